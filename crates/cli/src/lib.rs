@@ -1,5 +1,9 @@
-//! What the operator's tools do: they only read and create custom resources, with the rights of who runs them.
+//! The operator's tools. They work with the rights of who runs them.
 
+pub mod cluster;
+pub mod exit;
 pub mod look;
 pub mod object;
+pub mod output;
+pub mod pgctl;
 pub mod plan;

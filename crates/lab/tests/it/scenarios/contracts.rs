@@ -8,9 +8,13 @@ const TO_COME: [u32; 2] = [36, 37];
 
 #[test]
 fn each_contract_is_named_by_a_scenario() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/scenarios");
+    let lab = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let folders = ["tests/it/scenarios", "../cli/tests/it/tools"];
     let mut kept = BTreeSet::from(TO_COME);
-    for file in std::fs::read_dir(folder).unwrap() {
+    for file in folders
+        .iter()
+        .flat_map(|f| std::fs::read_dir(lab.join(f)).unwrap())
+    {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
         let comments = text.lines().filter_map(|l| l.trim().strip_prefix("//"));
         let comments = comments.filter(|l| !l.starts_with('!'));

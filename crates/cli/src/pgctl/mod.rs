@@ -3,12 +3,12 @@
 use std::io::Write;
 use std::process::ExitCode;
 
+use crate::object::Object;
+use crate::{look, plan};
 use anyhow::Context;
 use clap::{Parser, Subcommand, ValueEnum};
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverType};
 use farshore_api::{FailoverRequest, LocalRef};
-use farshore_cli::object::Object;
-use farshore_cli::{look, plan};
 use farshore_core::explain::{Explanation, explain};
 use farshore_core::words;
 use farshore_runtime::{Clock, Connector};
@@ -57,8 +57,7 @@ enum Kind {
     Unplanned,
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
+pub async fn main() -> ExitCode {
     let cli = Cli::parse();
     let context = cli.context.clone();
     // What is told was written for a reader whose current context is the hub's.

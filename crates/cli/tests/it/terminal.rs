@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// A running `farshore up` in a folder with the project's examples and charts; killed if the test fails.
+/// A running `farshore up` in a folder with the project's examples and charts; ended if the test fails.
 pub struct Terminal {
     up: Child,
     place: tempfile::TempDir,
@@ -12,13 +12,34 @@ pub struct Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        let _ = self.up.kill();
+        // Asked to end, not killed: real API servers are its children.
+        if let Ok(None) = self.up.try_wait() {
+            let _ = Command::new("kill").arg(self.up.id().to_string()).status();
+        }
         let _ = self.up.wait();
     }
 }
 
 fn kubectl() -> String {
     std::env::var("KUBECTL").unwrap_or_else(|_| "kubectl".into())
+}
+
+/// The folder of the programs that cargo has built.
+fn programs() -> PathBuf {
+    Path::new(env!("CARGO_BIN_EXE_pgctl"))
+        .parent()
+        .unwrap()
+        .into()
+}
+
+fn farshore() -> PathBuf {
+    let lab = programs().join("farshore");
+    assert!(
+        lab.exists(),
+        "{} is missing: run `cargo test --workspace`, or `cargo build -p farshore-lab` first",
+        lab.display()
+    );
+    lab
 }
 
 /// The folder of the project.
@@ -67,8 +88,9 @@ impl Terminal {
         for folder in ["examples", "charts"] {
             std::os::unix::fs::symlink(root().join(folder), place.path().join(folder)).unwrap();
         }
-        let mut up = Command::new(env!("CARGO_BIN_EXE_farshore"))
-            .arg("up")
+        let engine = std::env::var("FARSHORE_ENGINE").unwrap_or_else(|_| "embedded".into());
+        let mut up = Command::new(farshore())
+            .args(["up", "--engine", &engine])
             .current_dir(place.path())
             .stdout(Stdio::piped())
             .spawn()
@@ -83,20 +105,37 @@ impl Terminal {
         self.place.path()
     }
 
-    /// Types a command: whether it succeeded, and what it printed. Programs are also found where those of a real control
-    /// plane are.
-    pub fn types(&self, command: &str) -> (bool, String) {
+    /// A shell that would run a command. It finds our programs, and those of a real control plane.
+    pub fn shell(&self, command: &str) -> Command {
         let more = std::env::var_os("KUBEBUILDER_ASSETS").map(PathBuf::from);
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let path = std::env::join_paths(std::env::split_paths(&path).chain(more)).unwrap();
-        let ran = Command::new("sh")
+        let path = std::iter::once(programs())
+            .chain(std::env::split_paths(&path))
+            .chain(more);
+        let mut shell = Command::new("sh");
+        shell
             .arg("-ec")
             .arg(command.replace("kubectl ", &format!("{} ", kubectl())))
             .env("KUBECONFIG", ".farshore/kubeconfig")
-            .env("PATH", path)
-            .current_dir(self.folder())
-            .output()
-            .unwrap();
+            .env("HOME", self.folder())
+            .env("PATH", std::env::join_paths(path).unwrap())
+            .stdin(Stdio::null())
+            .current_dir(self.folder());
+        shell
+    }
+
+    /// Types a command that must end with this exit code; what it printed.
+    #[allow(dead_code, reason = "for the tests of the tools")]
+    pub fn exits(&self, code: i32, command: &str) -> String {
+        let ran = self.shell(command).output().unwrap();
+        let out = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
+        assert_eq!(ran.status.code(), Some(code), "{command}\n{out}");
+        out
+    }
+
+    /// Types a command: whether it succeeded, and what it printed.
+    pub fn types(&self, command: &str) -> (bool, String) {
+        let ran = self.shell(command).output().unwrap();
         let out = String::from_utf8_lossy(&ran.stdout).into_owned();
         (
             ran.status.success(),
@@ -113,7 +152,7 @@ impl Terminal {
 
     /// Does something to the lab, as `farshore fault` does.
     pub fn fault(&self, what: &str) {
-        let mut fault = Command::new(env!("CARGO_BIN_EXE_farshore"));
+        let mut fault = Command::new(farshore());
         let ran = fault
             .arg("fault")
             .args(what.split(' '))

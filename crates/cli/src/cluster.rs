@@ -1,0 +1,158 @@
+//! A cluster as the person at the terminal reaches it, and its errors as sentences.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use kube::client::ClientBuilder;
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::{Client, Config};
+
+use crate::exit::Exit;
+
+/// Where a cluster's address and credential are found. As flags, they name the hub.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct Access {
+    /// Kubeconfig of the hub [default: $KUBECONFIG, or ~/.kube/config]
+    #[arg(long, global = true, value_name = "FILE", help_heading = "Connection")]
+    pub kubeconfig: Option<PathBuf>,
+    /// Context of the hub in the kubeconfig [default: the current one]
+    #[arg(long, global = true, value_name = "NAME", help_heading = "Connection")]
+    pub context: Option<String>,
+}
+
+/// A client, with what an error needs to say whose it is.
+#[derive(Clone)]
+pub struct Cluster {
+    /// What sentences call it: `the hub`, `cluster east`.
+    pub name: String,
+    pub client: Client,
+    pub config: Config,
+}
+
+impl Access {
+    /// A client of the cluster that sentences call `name`. Nothing is sent yet. In a pod without a kubeconfig it is the
+    /// pod's own cluster. Fails with [`Exit::Usage`] if the kubeconfig cannot be used.
+    pub async fn connect(&self, name: &str) -> anyhow::Result<Cluster> {
+        let config = match self.config().await {
+            Ok(config) => config,
+            Err(error) => {
+                let named = self.kubeconfig.is_some()
+                    || self.context.is_some()
+                    || std::env::var_os("KUBECONFIG").is_some();
+                let own = Config::incluster().ok().filter(|_| !named);
+                own.ok_or_else(|| unusable(name, &error))?
+            }
+        };
+        Ok(Cluster {
+            name: name.into(),
+            client: client(config.clone())?,
+            config,
+        })
+    }
+
+    /// The kubeconfig, with all its contexts.
+    pub fn file(&self) -> Result<Kubeconfig, KubeconfigError> {
+        let named = self.kubeconfig.as_ref();
+        named.map_or_else(Kubeconfig::read, Kubeconfig::read_from)
+    }
+
+    async fn config(&self) -> Result<Config, KubeconfigError> {
+        let options = KubeConfigOptions {
+            context: self.context.clone(),
+            ..KubeConfigOptions::default()
+        };
+        Config::from_custom_kubeconfig(self.file()?, &options).await
+    }
+}
+
+fn client(mut config: Config) -> kube::Result<Client> {
+    config.connect_timeout = Some(Duration::from_secs(5));
+    config.default_retry = false;
+    let builder = ClientBuilder::try_from(config)?;
+    Ok(builder.with_layer(&farshore_runtime::PatienceLayer).build())
+}
+
+fn unusable(name: &str, error: &KubeconfigError) -> anyhow::Error {
+    Exit::Usage.because(match error {
+        // The parser quotes the text around the place, which may be a credential.
+        KubeconfigError::Parse(_) => {
+            format!("the kubeconfig of {name} is not valid. Check it with: kubectl config view")
+        }
+        KubeconfigError::LoadContext(context) => format!(
+            "the kubeconfig has no context {context} for {name}. List them with: kubectl config get-contexts"
+        ),
+        error => format!(
+            "there is no usable kubeconfig for {name}: {error}. Name one in KUBECONFIG (that of a lab is .farshore/kubeconfig)"
+        ),
+    })
+}
+
+impl Cluster {
+    /// The URL of its API server.
+    pub fn server(&self) -> String {
+        let url = self.config.cluster_url.to_string();
+        url.trim_end_matches('/').into()
+    }
+
+    /// Turns an error of a request to this cluster into a sentence that says what to do, with its exit code. Other
+    /// errors stay as they are.
+    pub fn failed(&self, error: impl Into<anyhow::Error>) -> anyhow::Error {
+        let error = error.into();
+        let Some(cause) = error.downcast_ref::<kube::Error>() else {
+            return error;
+        };
+        let who = format!("{} ({})", self.name, self.server());
+        let why = reason(cause);
+        let why = why.trim_end_matches('.');
+        match cause {
+            kube::Error::Api(status) if status.code == 401 => Exit::Refused.because(format!(
+                "{who} does not accept your credential: it has expired, was revoked, or is for another cluster. Log in again, or choose another context"
+            )),
+            kube::Error::Auth(_) => Exit::Refused.because(format!(
+                "your credential for {who} cannot be obtained: {why}. Log in again"
+            )),
+            kube::Error::Api(_) if why.contains("failed calling webhook") => Exit::Unreachable.because(format!(
+                "{who} cannot check the request: {why}. See whether the zone's manager runs, then try again"
+            )),
+            _ if is_silence(cause) => Exit::Unreachable.because(format!(
+                "{who} cannot be reached: {why}. Check the network, and the address and certificate in your kubeconfig, then try again"
+            )),
+            kube::Error::Api(status) => match (status.code, why.split_once("denied the request: ")) {
+                (_, Some((_, why))) => Exit::Refused.because(why),
+                (403, _) => Exit::Refused.because(format!(
+                    "{why}. Ask an administrator of {} for that right, or use a context that has it",
+                    self.name
+                )),
+                (400 | 409 | 422, _) => Exit::Refused.because(why),
+                // What is not found and has no name is a whole kind.
+                (404, _) if status.details.as_ref().is_none_or(|d| d.name.is_empty()) => Exit::Error.because(format!(
+                    "Site Recovery's hub is not installed on {}. Choose the hub's context with --context; list them with: kubectl config get-contexts",
+                    self.server()
+                )),
+                _ => Exit::Error.because(format!("{who} answered: {why}")),
+            },
+            _ => Exit::Error.because(format!("the answer of {who} cannot be read: {cause}. Use the version of this tool that is installed there")),
+        }
+    }
+}
+
+/// Whether the server gave no answer to the question, so that it is worth asking again.
+pub fn is_silence(error: &kube::Error) -> bool {
+    match error {
+        kube::Error::Api(status) => matches!(status.code, 429 | 500..),
+        kube::Error::HyperError(_) | kube::Error::Service(_) | kube::Error::ReadEvents(_) => true,
+        _ => false,
+    }
+}
+
+/// What went wrong, without the layers of the client.
+pub fn reason(error: &kube::Error) -> String {
+    if let kube::Error::Api(status) = error {
+        return status.message.clone();
+    }
+    let mut cause: &dyn std::error::Error = error;
+    while let Some(deeper) = cause.source() {
+        cause = deeper;
+    }
+    cause.to_string()
+}

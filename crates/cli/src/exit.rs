@@ -1,0 +1,58 @@
+//! How a tool ends: a sentence for the person, an exit code for the script.
+
+use std::process::ExitCode;
+
+use crate::output;
+
+/// The exit codes of failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// Anything else, such as an operation that ran and failed.
+    Error = 1,
+    /// The command line is wrong or incomplete.
+    Usage = 2,
+    /// A cluster did not answer.
+    Unreachable = 3,
+    /// A cluster, a safety check or the person who was asked said no.
+    Refused = 4,
+    /// The time to wait is over; the operation goes on.
+    Timeout = 5,
+    /// Ctrl-C ended a wait; the operation goes on.
+    Interrupted = 130,
+}
+
+/// An error with its exit code.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct Failure {
+    exit: Exit,
+    message: String,
+}
+
+impl Exit {
+    /// An error that ends the tool with this code, whatever context is added to it.
+    pub fn because(self, message: impl Into<String>) -> anyhow::Error {
+        anyhow::Error::new(Failure {
+            exit: self,
+            message: message.into(),
+        })
+    }
+
+    /// The code that an error ends the tool with.
+    pub fn of(error: &anyhow::Error) -> Self {
+        error
+            .downcast_ref::<Failure>()
+            .map_or(Self::Error, |failure| failure.exit)
+    }
+}
+
+/// Prints the error, if there is one, and returns the exit code.
+pub fn finish(result: anyhow::Result<()>) -> ExitCode {
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            output::note(&format!("error: {error:#}"));
+            ExitCode::from(Exit::of(&error) as u8)
+        }
+    }
+}

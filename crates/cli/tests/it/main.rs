@@ -1,0 +1,9 @@
+//! The tools and the documentation, typed into a terminal beside a running lab. One binary.
+
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
+mod helm;
+mod readme;
+mod runbook;
+mod terminal;
+mod tools;

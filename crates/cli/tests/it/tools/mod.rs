@@ -1,0 +1,1 @@
+//! What must work on both engines: with `FARSHORE_ENGINE=kube` the API servers are real ones.
