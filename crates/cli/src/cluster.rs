@@ -156,3 +156,14 @@ pub fn reason(error: &kube::Error) -> String {
     }
     cause.to_string()
 }
+
+/// Checks the name of an object on the command line: it becomes part of a URL.
+pub fn name(text: &str) -> Result<String, String> {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    let fits = text.starts_with(plain)
+        && text.ends_with(plain)
+        && text.chars().all(|c| plain(c) || "-.".contains(c));
+    fits.then(|| text.into()).ok_or_else(|| {
+        "a name has lower-case letters and digits, with '-' or '.' between them".into()
+    })
+}

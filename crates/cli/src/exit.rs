@@ -56,3 +56,17 @@ pub fn finish(result: anyhow::Result<()>) -> ExitCode {
         }
     }
 }
+
+/// The exit codes, as `--help` lists them.
+pub const HELP: &str = "Exit codes:
+  0  success
+  1  error, or the operation failed
+  2  wrong usage
+  3  a cluster cannot be reached
+  4  refused
+  5  timeout; the operation goes on";
+
+/// The same error and exit code, followed by one more sentence.
+pub fn advise(error: &anyhow::Error, advice: &str) -> anyhow::Error {
+    Exit::of(error).because(format!("{error:#}\n{advice}"))
+}

@@ -7,3 +7,7 @@ pub mod object;
 pub mod output;
 pub mod pgctl;
 pub mod plan;
+pub mod table;
+pub mod time;
+pub mod tsrctl;
+pub mod wait;

@@ -61,7 +61,7 @@ pub async fn zone(
 }
 
 /// When a Lease was renewed last, if its time is over since.
-fn expired(lease: &Lease, now: Timestamp) -> Option<Timestamp> {
+pub fn expired(lease: &Lease, now: Timestamp) -> Option<Timestamp> {
     let spec = lease.spec.as_ref()?;
     let renewed = spec.renew_time.as_ref()?.0;
     let seconds = spec.lease_duration_seconds.unwrap_or_default();

@@ -1,6 +1,10 @@
 //! Results go to stdout; questions, progress and errors to stderr.
 
-use std::io::Write;
+use std::io::{IsTerminal, Write};
+
+use serde::Serialize;
+
+use crate::exit::Exit;
 
 /// Prints a result. A reader that has gone is no error: the exit code still tells the outcome.
 pub fn print(text: &str) -> anyhow::Result<()> {
@@ -16,4 +20,92 @@ pub fn print(text: &str) -> anyhow::Result<()> {
 pub fn note(text: &str) {
     // There is nowhere left to report that this failed.
     let _ = writeln!(std::io::stderr(), "{text}");
+}
+
+/// The form of a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    Table,
+    Wide,
+    Json,
+    Yaml,
+}
+
+impl Format {
+    /// The value for a script, or the text for a person.
+    pub fn render(self, value: &impl Serialize, text: &str) -> anyhow::Result<String> {
+        let value = serde_json::to_value(value)?;
+        Ok(match self {
+            Self::Table | Self::Wide => text.into(),
+            Self::Json => format!("{value:#}"),
+            Self::Yaml => serde_saphyr::to_string(&value)?.trim_end().into(),
+        })
+    }
+
+    /// Prints what [`Self::render`] makes.
+    pub fn print(self, value: &impl Serialize, text: &str) -> anyhow::Result<()> {
+        print(&self.render(value, text)?)
+    }
+}
+
+/// Resolves when stdout is a pipe that nobody reads any more, even if nothing is written to it.
+pub async fn reader_gone() {
+    #[cfg(unix)]
+    {
+        use std::os::fd::AsFd;
+        use tokio::{io::Interest, net::unix::pipe::Sender};
+        // Unchecked leaves stdout blocking; nothing is written through this copy.
+        let copy = std::io::stdout().as_fd().try_clone_to_owned();
+        if let Ok(out) = copy.and_then(Sender::from_owned_fd_unchecked)
+            && out.ready(Interest::ERROR).await.is_ok()
+        {
+            return;
+        }
+    }
+    std::future::pending().await
+}
+
+/// Prints the script that completes a tool's commands and flags.
+pub fn completion(shell: clap_complete::Shell, mut tool: clap::Command) -> anyhow::Result<()> {
+    // Not straight to stdout: the generator panics at a broken pipe.
+    let mut script = Vec::new();
+    let name = tool.get_name().to_owned();
+    clap_complete::generate(shell, &mut tool, name, &mut script);
+    print(&String::from_utf8_lossy(&script))
+}
+
+/// Prints the version of a tool.
+pub fn version(tool: &str, format: Format) -> anyhow::Result<()> {
+    let version = env!("CARGO_PKG_VERSION");
+    format.print(
+        &serde_json::json!({ "version": version }),
+        &format!("{tool} {version}"),
+    )
+}
+
+// The flag of a command that asks before it acts.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Consent {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+impl Consent {
+    /// Fails with [`Exit::Refused`] unless the answer is yes, and with [`Exit::Usage`] where nobody can be asked.
+    pub fn ask(self, question: &str) -> anyhow::Result<()> {
+        if self.yes {
+            return Ok(());
+        }
+        if !std::io::stdin().is_terminal() {
+            return Err(Exit::Usage.because(format!("there is no terminal to ask on: \"{question}\" Nothing was changed. Confirm with --yes")));
+        }
+        write!(std::io::stderr(), "{question} [y/N] ")?;
+        let mut answer = String::new();
+        std::io::stdin().read_line(&mut answer)?;
+        match answer.trim().to_lowercase().as_str() {
+            "y" | "yes" => Ok(()),
+            _ => Err(Exit::Refused.because("not confirmed; nothing was changed")),
+        }
+    }
 }

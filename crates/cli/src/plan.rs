@@ -5,6 +5,7 @@ use farshore_api::FailoverRequest;
 use farshore_core::failover::plan::WHOLE;
 use http::header::{CONTENT_TYPE, WARNING};
 use http_body_util::BodyExt;
+use kube::core::Status;
 use kube::{Client, Resource};
 
 /// The sentences of the plan, in order. Nothing is stored. The hub also accepts a request that nobody has planned, so
@@ -17,14 +18,11 @@ pub async fn plan(hub: &Client, request: &FailoverRequest) -> anyhow::Result<Vec
         .body(serde_json::to_vec(request)?.into())?;
     let answer = hub.send(asked).await.context("asking the hub")?;
     if !answer.status().is_success() {
+        let code = answer.status();
         let body = answer.into_body().collect().await?.to_bytes();
-        let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
-        bail!(
-            "{}",
-            said["message"]
-                .as_str()
-                .unwrap_or("the hub refused it and did not say why")
-        );
+        let said = serde_json::from_slice(&body)
+            .unwrap_or_else(|_| Status::failure(&code.to_string(), ""));
+        return Err(kube::Error::Api(said.with_code(code.as_u16()).boxed()).into());
     }
     let warnings = answer.headers().get_all(WARNING).iter();
     let lines: Vec<String> = warnings

@@ -1,140 +1,181 @@
-//! `pgctl`: disaster recovery from a terminal.
+//! `pgctl`: disaster recovery from a terminal. It writes nothing but custom resources of the hub, so whatever it starts
+//! goes on without it.
 
-use std::io::Write;
+mod config;
+mod events;
+mod explain;
+mod failover;
+mod group;
+mod progress;
+mod protect;
+mod repair;
+mod session;
+mod status;
+mod test_failover;
+mod zone;
+
 use std::process::ExitCode;
 
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+
+use self::session::{Globals, Hub, Session};
 use crate::object::Object;
-use crate::{look, plan};
-use anyhow::Context;
-use clap::{Parser, Subcommand, ValueEnum};
-use farshore_api::failover_request::{FailoverRequestSpec, FailoverType};
-use farshore_api::{FailoverRequest, LocalRef};
-use farshore_core::explain::{Explanation, explain};
-use farshore_core::words;
-use farshore_runtime::{Clock, Connector};
-use kube::config::KubeConfigOptions;
-use kube::{Client, Config};
+use crate::{exit, output};
 
 #[derive(Parser)]
-#[command(name = "pgctl", version, about = "Site Recovery from a terminal")]
+#[command(name = "pgctl", version, about = "Protect virtual machines and move them between the clusters of a Site Recovery zone", long_about = None, after_help = format!("{EXAMPLES}\n\n{}", exit::HELP))]
 struct Cli {
-    /// Context of the hub in the kubeconfig; the current one unless told.
-    #[arg(long, global = true)]
-    context: Option<String>,
-    /// Namespace of the zone on the hub, `dr-<zone>`; that of the context unless told.
-    #[arg(short, long, global = true)]
-    namespace: Option<String>,
+    #[command(flatten)]
+    globals: Globals,
     #[command(subcommand)]
     command: Command,
 }
 
+const EXAMPLES: &str = "Examples:
+  pgctl status
+  pgctl explain pg/shop
+  pgctl failover shop --to west --wait
+  pgctl failover shop --to west --type unplanned --wait";
+
 #[derive(Subcommand)]
 enum Command {
-    /// Why an object is not well: each cause, and what leads from it to the object.
+    #[command(flatten)]
+    InZone(InZone),
+    /// List, create or delete zones
+    #[command(subcommand, visible_alias = "deployment", alias = "zones")]
+    Zone(zone::Verb),
+    /// Name the hubs that you work with
+    #[command(subcommand)]
+    Config(config::Verb),
+    /// Print the completion script for a shell
+    Completion { shell: clap_complete::Shell },
+    /// Print the version
+    Version,
+}
+
+#[derive(Subcommand)]
+enum InZone {
+    /// Show where groups run and how far their copies are behind
+    Status(status::Status),
+    /// Show why an object is not well, down to the cause
     Explain {
-        /// As kubectl names them: `pg/shop`, `protectionrequest/db01`; `vm/db01` for a protected VM.
+        /// As kubectl names them: `pg/shop`, `protectionrequest/db01`; `vm/db01` for a protected VM
         object: Object,
     },
-    /// What a failover would do now, and what is in its way. Nothing is stored or changed.
-    Plan {
-        /// The ProtectionGroup.
-        group: String,
-        /// The cluster to move to.
-        #[arg(long)]
-        to: String,
-        /// `unplanned` does not wait for a site that is lost.
-        #[arg(long = "type", value_enum, default_value_t = Kind::Planned)]
-        kind: Kind,
-        /// As `spec.force`.
-        #[arg(long)]
-        force: bool,
+    /// List the changes of replication health
+    Events(events::Events),
+    /// Show what a failover would do now; change nothing
+    Plan(failover::Plan),
+    /// Move a group to the other cluster
+    Failover(failover::Failover),
+    /// Move a group back to where it came from
+    Failback(failover::Failback),
+    /// Turn a running failover back
+    Abort(progress::Abort),
+    /// Rehearse a failover with isolated copies of the VMs
+    #[command(subcommand)]
+    Test(test_failover::Verb),
+    /// Replicate the disks of VMs to the other cluster
+    Protect(protect::Protect),
+    /// End the replication of VMs
+    Unprotect(protect::Unprotect),
+    /// Manage the groups of VMs that move together
+    #[command(alias = "groups")]
+    Group {
+        #[command(subcommand)]
+        verb: Option<group::Verb>,
     },
+    /// List protected VMs, or replace a lost node
+    #[command(subcommand, alias = "vms")]
+    Vm(Vm),
+    /// Choose whose data is kept after both sides have written
+    #[command(subcommand)]
+    SplitBrain(SplitBrain),
 }
 
-#[derive(Clone, Copy, ValueEnum)]
-enum Kind {
-    Planned,
-    Unplanned,
+#[derive(Subcommand)]
+enum Vm {
+    /// List the protected VMs
+    List,
+    /// Copy a VM's disks anew, because the node of its standby will not come back
+    ReplaceNode(repair::ReplaceNode),
 }
 
+#[derive(Subcommand)]
+enum SplitBrain {
+    /// Keep one cluster's data, and give up what the other wrote since the split
+    Resolve(repair::Resolve),
+}
+
+/// What the person typed to run this: kubectl runs a link named `kubectl-pg` as its plugin.
+fn program() -> &'static str {
+    let called = std::path::PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    if called.file_stem().is_some_and(|name| name == "kubectl-pg") {
+        "kubectl pg"
+    } else {
+        "pgctl"
+    }
+}
+
+/// Runs the command line of this process.
 pub async fn main() -> ExitCode {
-    let cli = Cli::parse();
-    let context = cli.context.clone();
-    // What is told was written for a reader whose current context is the hub's.
-    let on_hub = |text: &str| match &context {
-        Some(context) => words::in_context(text, context),
-        None => text.into(),
-    };
-    match run(cli, &on_hub).await {
-        Ok(text) => {
-            // Whoever reads may have gone.
-            let _ = writeln!(std::io::stdout(), "{text}");
-            ExitCode::SUCCESS
+    let typed = Cli::command().bin_name(program()).get_matches();
+    let cli = Cli::from_arg_matches(&typed).unwrap_or_else(|error| error.exit());
+    exit::finish(run(cli).await)
+}
+
+async fn run(
+    Cli {
+        mut globals,
+        command,
+    }: Cli,
+) -> anyhow::Result<()> {
+    match command {
+        Command::Version => output::version("pgctl", globals.output),
+        Command::Completion { shell } => output::completion(shell, Cli::command()),
+        Command::Config(verb) => verb.run(&globals).await,
+        Command::Zone(verb) => {
+            let hub = Hub::connect(globals).await?;
+            verb.run(&hub).await.map_err(|error| hub.failed(error))
         }
-        Err(error) => {
-            eprintln!("error: {}", on_hub(&format!("{error:#}")));
-            ExitCode::FAILURE
+        Command::InZone(mut command) => {
+            if let InZone::Protect(protect) = &mut command {
+                protect.take_namespace(&mut globals)?;
+            }
+            let hub = Hub::connect(globals).await?;
+            let done = async { command.run(&hub.session().await?).await };
+            done.await.map_err(|error| hub.failed(error))
         }
     }
 }
 
-async fn run(cli: Cli, on_hub: &dyn Fn(&str) -> String) -> anyhow::Result<String> {
-    let options = KubeConfigOptions {
-        context: cli.context,
-        ..KubeConfigOptions::default()
-    };
-    let config = Config::from_kubeconfig(&options)
-        .await
-        .map_err(|error| {
-            anyhow::anyhow!("{error}; name the kubeconfig of the hub in KUBECONFIG (that of a lab is .farshore/kubeconfig)")
-        })?;
-    let namespace = cli.namespace.unwrap_or(config.default_namespace.clone());
-    let hub = Client::try_from(config).context("using the kubeconfig")?;
-    match cli.command {
-        Command::Explain { object } => {
-            let world = look::zone(
-                &hub,
-                Connector::network(),
-                &namespace,
-                Clock::system().now(),
-            )
-            .await?;
-            let mut found = explain(&world, object.kind, &object.name);
-            anyhow::ensure!(found != Explanation::NotFound, object.missing(&namespace));
-            if let Explanation::Ails(chains) = &mut found {
-                for link in chains.iter_mut().flatten() {
-                    link.look = on_hub(&link.look);
-                }
-            }
-            let told = std::iter::once(found.to_string()).chain(world.unseen());
-            Ok(told.collect::<Vec<_>>().join("\n\n"))
+impl InZone {
+    async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+        match self {
+            Self::Status(status) => status.run(session).await,
+            Self::Explain { object } => explain::run(session, &object).await,
+            Self::Events(events) => events.run(session).await,
+            Self::Plan(plan) => plan.run(session).await,
+            Self::Failover(failover) => failover.run(session).await,
+            Self::Failback(failback) => failback.run(session).await,
+            Self::Abort(abort) => abort.run(session).await,
+            Self::Test(verb) => verb.run(session).await,
+            Self::Protect(protect) => protect.run(session).await,
+            Self::Unprotect(unprotect) => unprotect.run(session).await,
+            Self::Group { verb } => verb.unwrap_or(group::Verb::List).run(session).await,
+            Self::Vm(Vm::List) => protect::list(session).await,
+            Self::Vm(Vm::ReplaceNode(replace)) => replace.run(session).await,
+            Self::SplitBrain(SplitBrain::Resolve(resolve)) => resolve.run(session).await,
         }
-        Command::Plan {
-            group,
-            to,
-            kind,
-            force,
-        } => {
-            let spec = FailoverRequestSpec {
-                protection_group_ref: LocalRef { name: group },
-                target_cluster: to,
-                failover_type: match kind {
-                    Kind::Planned => FailoverType::Planned,
-                    Kind::Unplanned => FailoverType::Unplanned,
-                },
-                force,
-                drain_timeout_seconds: None,
-                hooks: None,
-                queue: false,
-                timeout_seconds: None,
-                reason: None,
-                abort: false,
-            };
-            let mut request = FailoverRequest::new("", spec);
-            request.metadata.name = None;
-            request.metadata.generate_name = Some("plan-".into());
-            request.metadata.namespace = Some(namespace);
-            Ok(on_hub(&plan::plan(&hub, &request).await?.join("\n")))
-        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_two_flags_of_a_command_collide() {
+        Cli::command().debug_assert();
     }
 }

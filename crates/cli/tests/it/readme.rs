@@ -1,7 +1,7 @@
 //! The README's second terminal: every command that it prints is run, with the real kubectl against
 //! the real binary.
 
-use crate::terminal::{Terminal, blocks, commands_of_the_readme, page};
+use crate::terminal::{Terminal, commands_of_the_readme, on_tty, page};
 
 #[test]
 fn the_commands_of_the_readme_work_as_they_stand() {
@@ -19,19 +19,14 @@ fn the_commands_of_the_readme_work_as_they_stand() {
         }
     }
 
-    // The credential that the documentation makes does what a zone needs, and nothing else.
-    let page = page("docs/site-recovery/credentials.md");
-    let blocks = blocks(&page);
-    terminal.does(blocks[0]);
-    terminal.does("kubectl --kubeconfig zone-east.kubeconfig get nodes");
-    let (done, out) =
-        terminal.types("kubectl --kubeconfig zone-east.kubeconfig -n shop get configmaps");
-    assert!(!done && out.contains("forbidden"), "{out}");
-    terminal.does(blocks[1]);
-    assert!(
-        !terminal.folder().join("zone-east.kubeconfig").exists(),
-        "the token is left in a file"
-    );
-    terminal.does("kubectl -n dr-metro wait --for=condition=Ready protectionzone/metro");
+    let readme = page("README.md");
+    let ours = readme
+        .lines()
+        .filter_map(|line| line.strip_prefix("target/release/pgctl "));
+    terminal.does("pgctl status --wait");
+    let told: String = ours
+        .map(|words| terminal.does(&on_tty(100, "y", &format!("pgctl {words}"))))
+        .collect();
+    assert!(told.contains("Completed"), "{told}");
     assert!(terminal.close());
 }

@@ -93,3 +93,26 @@ fn the_commands_of_the_runbook_work_as_they_stand() {
     );
     assert!(terminal.close());
 }
+
+#[test]
+fn each_command_of_the_short_table_is_one_that_the_test_of_the_pgctl_page_types() {
+    let (runbook, pgctl) = (
+        page("docs/site-recovery/runbook.md"),
+        page("docs/site-recovery/pgctl.md"),
+    );
+    let typed = blocks(&pgctl).concat();
+    let typed: Vec<_> = typed
+        .lines()
+        .map(|line| line.split('#').next().unwrap().trim())
+        .collect();
+    let table = runbook
+        .split("\n## ")
+        .find(|section| section.starts_with("In short"))
+        .unwrap();
+    for command in table
+        .split('`')
+        .filter(|quoted| quoted.starts_with("pgctl "))
+    {
+        assert!(typed.contains(&command), "{command}");
+    }
+}

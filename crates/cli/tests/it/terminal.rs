@@ -125,7 +125,6 @@ impl Terminal {
     }
 
     /// Types a command that must end with this exit code; what it printed.
-    #[allow(dead_code, reason = "for the tests of the tools")]
     pub fn exits(&self, code: i32, command: &str) -> String {
         let ran = self.shell(command).output().unwrap();
         let out = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
@@ -178,5 +177,100 @@ impl Terminal {
             "the lab leaves nothing behind"
         );
         ended
+    }
+}
+
+/// Asserts that a command has printed each of these.
+#[track_caller]
+pub fn says(out: &str, all: &[&str]) {
+    for words in all {
+        assert!(out.contains(words), "{words:?} is missing in:\n{out}");
+    }
+}
+
+/// A command on a pseudo-terminal of so many columns, whose questions all get this answer.
+pub fn on_tty(columns: u16, answer: &str, command: &str) -> String {
+    let command = command.replace('\'', r"'\''");
+    format!(
+        "printf '%s\\n' {answer} {answer} | TERM=xterm SHELL=/bin/sh script -qec 'set -e; stty cols {columns} rows 50; {command}' /dev/null"
+    )
+}
+
+/// The `sh` blocks of a page, to be typed in their order.
+pub struct Steps(std::vec::IntoIter<String>);
+
+impl Steps {
+    pub fn of(path: &str) -> Self {
+        let page = page(path);
+        let all = blocks(&page)
+            .into_iter()
+            .map(|block| block.strip_prefix("sh\n").unwrap().to_owned());
+        Self(Vec::from_iter(all).into_iter())
+    }
+
+    /// The next block, which must have these words.
+    #[track_caller]
+    pub fn with(&mut self, words: &str) -> String {
+        let block = self.0.next().unwrap();
+        says(&block, &[words]);
+        block
+    }
+
+    pub fn end(mut self) {
+        assert_eq!(self.0.next(), None, "a block of the page was not typed");
+    }
+}
+
+/// A command that runs while the test goes on.
+pub struct Running {
+    child: Child,
+    stderr: std::io::Lines<BufReader<std::process::ChildStderr>>,
+}
+
+impl Running {
+    pub fn start(terminal: &Terminal, command: &str) -> Self {
+        let mut shell = terminal.shell(&format!("exec {command}"));
+        let mut child = shell
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let stderr = BufReader::new(child.stderr.take().unwrap()).lines();
+        Self { child, stderr }
+    }
+
+    /// Reads stderr up to these words.
+    #[track_caller]
+    pub fn says(&mut self, words: &str) {
+        let mut lines = self
+            .stderr
+            .by_ref()
+            .map(Result::unwrap)
+            .inspect(|line| println!("{line}"));
+        assert!(
+            lines.any(|line| line.contains(words)),
+            "it ended without {words:?}"
+        );
+    }
+
+    /// Presses Ctrl-C.
+    pub fn interrupt(&self) {
+        Command::new("kill")
+            .args(["-INT", &self.child.id().to_string()])
+            .status()
+            .unwrap();
+    }
+
+    #[track_caller]
+    pub fn exits(mut self, code: i32) {
+        let rest: Vec<_> = self.stderr.by_ref().collect();
+        assert_eq!(self.child.wait().unwrap().code(), Some(code), "{rest:#?}");
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }

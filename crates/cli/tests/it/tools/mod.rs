@@ -1,1 +1,5 @@
 //! What must work on both engines: with `FARSHORE_ENGINE=kube` the API servers are real ones.
+
+mod pgctl;
+mod tsrctl;
+mod wrong_input;

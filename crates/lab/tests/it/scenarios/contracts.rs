@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// Those of `tsrctl` and of the support bundle, which are yet to come.
-const TO_COME: [u32; 2] = [36, 37];
+/// That of the support bundle, which is yet to come.
+const TO_COME: [u32; 1] = [37];
 
 #[test]
 fn each_contract_is_named_by_a_scenario() {

@@ -1,0 +1,53 @@
+//! `pgctl events`.
+
+use std::time::Duration;
+
+use farshore_api::{ProtectionGroup, RPOEvent};
+use farshore_core::words;
+
+use super::session::Session;
+use crate::cluster::name;
+use crate::table::cell;
+use crate::time;
+
+#[derive(clap::Args)]
+pub struct Events {
+    /// Only those of this group
+    #[arg(value_parser = name)]
+    group: Option<String>,
+    /// Only those that are younger, such as 1h
+    #[arg(long, value_name = "DURATION", value_parser = time::duration)]
+    since: Option<Duration>,
+}
+
+impl Events {
+    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+        let mut events: Vec<RPOEvent> = session.list().await?;
+        if let Some(group) = &self.group {
+            events.retain(|event| event.spec.protection_group == *group);
+            if events.is_empty() {
+                // A misspelt name must not look like a quiet night.
+                session.get::<ProtectionGroup>(group).await?;
+            }
+        }
+        events.retain(|event| {
+            self.since
+                .is_none_or(|since| time::since(event.spec.timestamp.0) < since.as_secs())
+        });
+        events.sort_by_key(|event| event.spec.timestamp.0);
+        session.hub.print_table(
+            &events,
+            "TIME GROUP EVENT STATUS RPO | MESSAGE",
+            |RPOEvent { spec, .. }| {
+                vec![
+                    words::moment(spec.timestamp.0),
+                    spec.protection_group.clone(),
+                    spec.event_type.to_string(),
+                    spec.new_status.to_string(),
+                    cell(spec.current_rpo_seconds.map(|s| format!("{s}s"))),
+                    spec.message.clone(),
+                ]
+            },
+        )
+    }
+}

@@ -1,0 +1,37 @@
+//! `pgctl explain`.
+
+use farshore_core::explain::{Explanation, explain};
+use farshore_runtime::{Clock, Connector};
+use serde_json::json;
+
+use super::session::Session;
+use crate::look;
+use crate::object::Object;
+
+pub async fn run(session: &Session<'_>, object: &Object) -> anyhow::Result<()> {
+    let Session { hub, namespace, .. } = session;
+    let world = look::zone(
+        &hub.cluster.client,
+        Connector::network(),
+        namespace,
+        Clock::system().now(),
+    )
+    .await?;
+    let mut found = explain(&world, object.kind, &object.name);
+    let causes = match &mut found {
+        Explanation::NotFound => anyhow::bail!(object.missing(namespace)),
+        Explanation::Well => Vec::new(),
+        Explanation::Ails(chains) => {
+            for link in chains.iter_mut().flatten() {
+                link.look = hub.in_context(&link.look);
+            }
+            chains.clone()
+        }
+    };
+    let unseen = Vec::from_iter(world.unseen());
+    let text = [vec![found.to_string()], unseen.clone()]
+        .concat()
+        .join("\n\n");
+    hub.format
+        .print(&json!({ "causes": causes, "unseen": unseen }), &text)
+}

@@ -1,0 +1,345 @@
+//! `pgctl group`.
+
+use std::time::Duration;
+
+use farshore_api::conditions::group::READY;
+use farshore_api::protection_group::{DesiredState, GroupMember};
+use farshore_api::{ProtectionGroup, ProtectionRequest};
+use farshore_core::conditions;
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::protect;
+use super::session::{Session, Waiting, age, line, title, unmet};
+use crate::cluster::name;
+use crate::exit::Exit;
+use crate::output::Consent;
+use crate::table::{cell, table};
+use crate::time;
+
+#[derive(clap::Subcommand)]
+pub enum Verb {
+    /// List the groups
+    List,
+    /// Show a group with its members
+    Show {
+        /// Name of the group
+        #[arg(value_parser = name)]
+        group: String,
+    },
+    /// Create a group of protected VMs
+    Create {
+        #[command(flatten)]
+        members: Members,
+        /// Start the VMs one after the other as they are named, and stop them in reverse
+        #[arg(long)]
+        in_order: bool,
+        /// Recovery point objective: how far the copies may be behind
+        #[arg(long, value_name = "DURATION", default_value = "0", value_parser = time::duration)]
+        rpo: Duration,
+    },
+    /// Add protected VMs to a group
+    Add {
+        #[command(flatten)]
+        members: Members,
+        /// Lower starts first and stops last [default: 0]
+        #[arg(long, value_name = "NUMBER")]
+        start_order: Option<i32>,
+    },
+    /// Take VMs out of a group; they stay protected
+    Remove(Members),
+    /// Start the VMs of a group
+    Start(Power),
+    /// Stop the VMs of a group
+    Stop(Power),
+    /// Delete a group; its VMs stay protected
+    Delete {
+        /// Name of the group
+        #[arg(value_parser = name)]
+        group: String,
+        #[command(flatten)]
+        consent: Consent,
+        #[command(flatten)]
+        waiting: Waiting,
+    },
+}
+
+#[derive(clap::Args)]
+pub struct Members {
+    /// Name of the group
+    #[arg(value_parser = name)]
+    group: String,
+    /// A VM, as NAME or NAMESPACE/NAME; repeat it, or separate several by commas
+    #[arg(long = "vm", value_name = "VM", required = true, value_delimiter = ',')]
+    vms: Vec<String>,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+#[derive(clap::Args)]
+pub struct Power {
+    /// Name of the group
+    #[arg(value_parser = name)]
+    group: String,
+    /// Refuse unless the group is active on this cluster
+    #[arg(long)]
+    cluster: Option<String>,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+const COLUMNS: &str = "GROUP CLUSTER DESIRED CURRENT VMS RPO-STATUS AGE";
+
+fn row(group: &ProtectionGroup) -> Vec<String> {
+    let status = group.status.clone().unwrap_or_default();
+    vec![
+        group.name_any(),
+        cell(status.active_cluster),
+        group.spec.desired_state.to_string(),
+        cell(status.current_state),
+        format!("{}/{}", cell(status.ready_vms), group.spec.members.len()),
+        cell(status.rpo_status),
+        age(group),
+        cell(status.last_failover),
+        cell(trouble(group)),
+    ]
+}
+
+fn is(member: &GroupMember, request: &ProtectionRequest) -> bool {
+    member.protection_request_ref == request.metadata.name
+        || member.vm_ref.as_ref().is_some_and(|vm| *vm == request.vm())
+}
+
+fn written(member: &GroupMember) -> String {
+    member
+        .protection_request_ref
+        .clone()
+        .unwrap_or_else(|| cell(member.vm_ref.as_ref()))
+}
+
+pub fn has(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {
+    group.spec.members.iter().any(|member| is(member, request))
+}
+
+pub fn trouble(group: &ProtectionGroup) -> Option<String> {
+    unmet(&group.status.as_ref()?.conditions, READY)
+}
+
+/// Whether the VMs are seen to do what the latest spec says.
+fn obeys(group: &ProtectionGroup) -> bool {
+    group.status.as_ref().is_some_and(|status| {
+        status.observed_generation == group.metadata.generation
+            && status
+                .current_state
+                .is_some_and(|now| now.as_str() == group.spec.desired_state.as_str())
+    })
+}
+
+pub fn is_ready(group: &ProtectionGroup) -> bool {
+    obeys(group)
+        && group
+            .status
+            .as_ref()
+            .is_some_and(|s| conditions::is_true(&s.conditions, READY))
+}
+
+/// Adds a VM, or gives one that is there its order.
+fn put(members: &mut Vec<GroupMember>, request: &ProtectionRequest, order: Option<i32>) {
+    match members.iter_mut().find(|member| is(member, request)) {
+        Some(member) => member.start_order = order.unwrap_or(member.start_order),
+        None => members.push(GroupMember {
+            protection_request_ref: Some(request.name_any()),
+            start_order: order.unwrap_or(0),
+            ..GroupMember::default()
+        }),
+    }
+}
+
+impl Verb {
+    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+        match self {
+            Self::List => session.hub.print_table(
+                &session.list().await?,
+                &format!("{COLUMNS} | LAST-FAILOVER MESSAGE"),
+                row,
+            ),
+            Self::Show { group } => show(session, &group).await,
+            Self::Create {
+                members,
+                in_order,
+                rpo,
+            } => {
+                let (requests, mut all) = (session.list().await?, Vec::new());
+                for (vm, order) in members.vms.iter().zip(0..) {
+                    put(
+                        &mut all,
+                        protect::find(session, &requests, vm)?,
+                        in_order.then_some(order),
+                    );
+                }
+                let spec = json!({ "members": all, "sla": { "rpoTargetSeconds": rpo.as_secs() } });
+                let group = session
+                    .create(json!({ "name": members.group }), spec)
+                    .await?;
+                settle(session, group, members.waiting, is_ready, "created").await
+            }
+            Self::Add {
+                members,
+                start_order,
+            } => {
+                let requests = session.list().await?;
+                let add = |all: &mut Vec<GroupMember>, vm: &str| {
+                    put(all, protect::find(session, &requests, vm)?, start_order);
+                    Ok(())
+                };
+                members.change(session, add).await
+            }
+            Self::Remove(members) => {
+                let (requests, group) = (session.list().await?, &members.group);
+                let remove = |all: &mut Vec<GroupMember>, vm: &str| {
+                    let found = match protect::find(session, &requests, vm) {
+                        Ok(request) => all.iter().position(|member| is(member, request)),
+                        Err(ambiguous) if Exit::of(&ambiguous) == Exit::Usage => {
+                            return Err(ambiguous);
+                        }
+                        // A member whose request is gone has to be taken out too.
+                        Err(_) => all.iter().position(|member| written(member) == vm),
+                    };
+                    all.remove(found.ok_or_else(|| {
+                        anyhow::anyhow!(
+                            "{vm} is not in group {group}. See its members with: {}",
+                            session.hub.command(&format!("group show {group}"))
+                        )
+                    })?);
+                    Ok(())
+                };
+                members.change(session, remove).await
+            }
+            Self::Start(power) => power.run(session, DesiredState::Running).await,
+            Self::Stop(power) => power.run(session, DesiredState::Stopped).await,
+            Self::Delete {
+                group,
+                consent,
+                waiting,
+            } => {
+                let found = session.get(&group).await?;
+                consent.ask(&format!("Its VMs cannot fail over until they are in another group. Delete group {group}?"))?;
+                session
+                    .delete(&[found], waiting, "group list -o wide", trouble)
+                    .await
+            }
+        }
+    }
+}
+
+async fn show(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
+    let (group, requests) =
+        futures::try_join!(session.get::<ProtectionGroup>(name), session.list())?;
+    let members = group.spec.members.iter().map(|member| {
+        let request = requests.iter().find(|request| is(member, request));
+        vec![
+            request.map_or_else(|| written(member), |r| r.vm().to_string()),
+            request
+                .map_or("NotProtected", |r| protect::phase(r).as_str())
+                .into(),
+            member.start_order.to_string(),
+            format!("{}s", member.start_delay_seconds),
+        ]
+    });
+    let mut parts = vec![
+        table(COLUMNS, [row(&group)]),
+        table("VM PROTECTION START-ORDER START-DELAY", members),
+    ];
+    parts.extend(trouble(&group));
+    session.hub.print(&group, &parts.join("\n\n"))
+}
+
+async fn settle(
+    session: &Session<'_>,
+    group: ProtectionGroup,
+    waiting: Waiting,
+    ended: fn(&ProtectionGroup) -> bool,
+    what: &str,
+) -> anyhow::Result<()> {
+    let again = format!("status {} --watch", group.name_any());
+    let look = |group: &ProtectionGroup| {
+        let status = group.status.clone().unwrap_or_default();
+        let mut lines = vec![line(
+            &title(group),
+            status.current_state.map_or("unknown", |s| s.as_str()),
+            trouble(group),
+        )];
+        lines.extend(status.vms.into_iter().map(|vm| {
+            line(
+                &format!("  {}/{}", vm.namespace, vm.name),
+                vm.state.as_str(),
+                vm.message,
+            )
+        }));
+        (lines, ended(group))
+    };
+    session
+        .hub
+        .done(&session.follow(group, waiting, &again, look).await?, what)
+}
+
+impl Members {
+    /// Changes the list as it was read, so that nobody's change is lost; reads it again if somebody came between.
+    async fn change(
+        &self,
+        session: &Session<'_>,
+        each: impl Fn(&mut Vec<GroupMember>, &str) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let mut tries = 0..5;
+        loop {
+            let mut group: ProtectionGroup = session.get(&self.group).await?;
+            self.vms
+                .iter()
+                .try_for_each(|vm| each(&mut group.spec.members, vm))?;
+            if group.spec.members.is_empty() {
+                return Err(Exit::Refused.because(format!(
+                    "a group has one VM at least. Delete it with: {}",
+                    session.hub.command(&format!("group delete {}", self.group))
+                )));
+            }
+            let change = json!({ "metadata": { "resourceVersion": group.resource_version() }, "spec": { "members": group.spec.members } });
+            match session.patch(&group, change).await {
+                Err(kube::Error::Api(status)) if status.is_conflict() && tries.next().is_some() => {
+                }
+                changed => {
+                    return settle(session, changed?, self.waiting, is_ready, "changed").await;
+                }
+            }
+        }
+    }
+}
+
+impl Power {
+    async fn run(self, session: &Session<'_>, desired: DesiredState) -> anyhow::Result<()> {
+        let group: ProtectionGroup = session.get(&self.group).await?;
+        if let Some(cluster) = &self.cluster {
+            session.peer_of(cluster)?;
+            if group
+                .status
+                .as_ref()
+                .and_then(|s| s.active_cluster.as_ref())
+                != Some(cluster)
+            {
+                return Err(Exit::Refused.because(format!("group {} is not active on cluster {cluster}, and only a failover takes it there. See where it is with: {}", self.group, session.hub.command("status"))));
+            }
+        }
+        let group = session
+            .patch(&group, json!({ "spec": { "desiredState": desired } }))
+            .await?;
+        let what = format!(
+            "{} {desired}",
+            if self.waiting.wait { "is" } else { "set to" }
+        );
+        let asked = if desired == DesiredState::Running {
+            |g: &ProtectionGroup| obeys(g) && g.spec.desired_state == DesiredState::Running
+        } else {
+            |g: &ProtectionGroup| obeys(g) && g.spec.desired_state == DesiredState::Stopped
+        };
+        settle(session, group, self.waiting, asked, &what).await
+    }
+}

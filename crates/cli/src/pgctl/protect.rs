@@ -1,0 +1,324 @@
+//! `pgctl protect`, `unprotect` and `vm list`.
+
+use farshore_api::conditions::request::{
+    DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
+};
+use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
+use farshore_api::protection_request::{ProtectionPhase, SyncMode};
+use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef, names};
+use farshore_core::words;
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::group;
+use super::session::{Globals, Session, Waiting, age, line, met, title, unmet};
+use crate::cluster::name;
+use crate::exit::Exit;
+use crate::output::{self, Consent};
+use crate::table::cell;
+use crate::wait::Progress;
+
+#[derive(clap::Args)]
+pub struct Protect {
+    /// The VMs, as NAMESPACE/NAME, or as NAME with -n
+    #[arg(required = true, value_name = "VM", value_parser = vm)]
+    vms: Vec<VmRef>,
+    /// The cluster that runs them [default: the zone's primary]
+    #[arg(long, value_name = "CLUSTER")]
+    source: Option<String>,
+    /// Stop a VM only while its disks are swapped, not for the whole first copy
+    #[arg(long)]
+    online: bool,
+    /// DRBDReplicationPolicy to record; the zone's default one still governs
+    #[arg(long, value_name = "NAME")]
+    policy: Option<String>,
+    /// Also copy the Secrets, ConfigMaps and instance types that a VM refers to
+    #[arg(long)]
+    copy_dependencies: bool,
+    /// Overwrite the old copy on the other cluster, sending only the blocks that differ
+    #[arg(long)]
+    reuse_standby: bool,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+#[derive(clap::Args)]
+pub struct Unprotect {
+    /// The VMs, as NAME or NAMESPACE/NAME
+    #[arg(required = true, value_name = "VM")]
+    vms: Vec<String>,
+    /// Keep the copy on the other cluster, for `protect --reuse-standby`
+    #[arg(long)]
+    keep_standby: bool,
+    #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+/// The namespace is empty where none was typed.
+fn vm(text: &str) -> Result<VmRef, String> {
+    Ok(match text.split_once('/') {
+        Some((namespace, vm)) => VmRef {
+            namespace: name(namespace)?,
+            name: name(vm)?,
+        },
+        None => VmRef {
+            namespace: String::new(),
+            name: name(text)?,
+        },
+    })
+}
+
+/// The request of a VM that is named as `NAME`, `NAMESPACE/NAME` or by its request. Nothing is guessed between two.
+pub fn find<'a>(
+    session: &Session<'_>,
+    all: &'a [ProtectionRequest],
+    vm: &str,
+) -> anyhow::Result<&'a ProtectionRequest> {
+    let is_meant = |r: &&ProtectionRequest| {
+        r.spec.vm_name == vm || r.vm().to_string() == vm || r.name_any() == vm || title(*r) == vm
+    };
+    match all.iter().filter(is_meant).collect::<Vec<_>>().as_slice() {
+        [one] => Ok(one),
+        [] => anyhow::bail!(
+            "zone {} protects no VM {vm}. List those that it does with: {}",
+            session.zone.name_any(),
+            session.hub.command("vm list")
+        ),
+        several => Err(Exit::Usage.because(format!(
+            "{vm} can mean {}; name one in full",
+            words::list_by(several, |r| format!("{} ({})", r.vm(), title(*r)))
+        ))),
+    }
+}
+
+pub fn phase(request: &ProtectionRequest) -> ProtectionPhase {
+    request
+        .status
+        .as_ref()
+        .and_then(|s| s.phase)
+        .unwrap_or(ProtectionPhase::Pending)
+}
+
+/// What keeps a VM from being safe, the most specific first.
+pub fn trouble(request: &ProtectionRequest) -> Option<String> {
+    let all = &request.status.as_ref()?.conditions;
+    unmet(all, UNPROTECTED)
+        .or(met(all, SPLIT_BRAIN))
+        .or(met(all, NODE_LOST))
+        .or(unmet(all, VALIDATED))
+        .or(unmet(all, PROTECTED))
+        .or(met(all, DEPENDENCIES_MISSING))
+}
+
+fn synced(request: &ProtectionRequest) -> Option<String> {
+    Some(format!("{}%", request.status.as_ref()?.sync_percent?))
+}
+
+pub fn progress(request: &ProtectionRequest) -> String {
+    let state = format!("{} {}", phase(request), synced(request).unwrap_or_default());
+    line(
+        &request.vm().to_string(),
+        state.trim_end(),
+        trouble(request),
+    )
+}
+
+pub async fn list(session: &Session<'_>) -> anyhow::Result<()> {
+    let all: Vec<ProtectionRequest> = session.list().await?;
+    session.hub.print_table(
+        &all,
+        "VM PHASE SYNCED CLUSTER NODE STANDBY-NODE AGE | REQUEST MESSAGE",
+        |request| {
+            let status = request.status.clone().unwrap_or_default();
+            vec![
+                request.vm().to_string(),
+                phase(request).to_string(),
+                cell(synced(request)),
+                request.spec.source_cluster.clone(),
+                cell(status.source_node),
+                cell(status.target_node),
+                age(request),
+                request.name_any(),
+                cell(trouble(request)),
+            ]
+        },
+    )
+}
+
+impl Protect {
+    /// Where a VM was named without its namespace, `-n` is that, and not the zone's.
+    pub fn take_namespace(&mut self, globals: &mut Globals) -> anyhow::Result<()> {
+        let typed = globals
+            .namespace
+            .take_if(|n| !n.starts_with(ZONE_NAMESPACE_PREFIX));
+        for vm in self.vms.iter_mut().filter(|vm| vm.namespace.is_empty()) {
+            vm.namespace = typed.clone().ok_or_else(|| {
+                Exit::Usage.because(format!(
+                    "name the VM with its namespace: NAMESPACE/{}",
+                    vm.name
+                ))
+            })?;
+        }
+        self.vms.sort();
+        self.vms.dedup();
+        Ok(())
+    }
+
+    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+        let hub = session.hub;
+        let mut all: Vec<ProtectionRequest> = session.list().await?;
+        let mut requests = Vec::new();
+        for vm in &self.vms {
+            let request = match all.iter().find(|r| r.vm() == *vm) {
+                Some(there) => self.existing(session, there)?,
+                None => self.create(session, vm, &all).await?,
+            };
+            all.push(request.clone());
+            requests.push(request);
+        }
+        if self.waiting.wait {
+            let look = async || {
+                let now = session.again(&requests).await?;
+                anyhow::ensure!(
+                    now.len() == requests.len(),
+                    "somebody has deleted a request. See what is left with: {}",
+                    hub.command("vm list")
+                );
+                let ended = now.iter().all(|r| {
+                    matches!(
+                        phase(r),
+                        ProtectionPhase::Protected | ProtectionPhase::Failed
+                    )
+                });
+                Ok(Progress {
+                    lines: now.iter().map(progress).collect(),
+                    end: ended.then_some(now),
+                })
+            };
+            requests = session.until(self.waiting, "vm list", look).await?;
+        }
+        hub.print_all(
+            &requests,
+            &requests.iter().map(progress).collect::<Vec<_>>().join("\n"),
+        )?;
+        let failed: Vec<_> = requests
+            .iter()
+            .filter(|r| phase(r) == ProtectionPhase::Failed)
+            .map(|r| r.vm().to_string())
+            .collect();
+        anyhow::ensure!(
+            failed.is_empty(),
+            "{} cannot be protected. The request goes on when the cause is removed; or withdraw it with: {}",
+            words::list(&failed),
+            hub.command(&format!("unprotect {}", failed.join(" ")))
+        );
+        Ok(())
+    }
+
+    fn existing(
+        &self,
+        session: &Session<'_>,
+        there: &ProtectionRequest,
+    ) -> anyhow::Result<ProtectionRequest> {
+        let (vm, source) = (there.vm(), &there.spec.source_cluster);
+        let why = if there.metadata.deletion_timestamp.is_some() {
+            "is being deleted".into()
+        } else if self.source.as_ref().is_some_and(|asked| asked != source) {
+            format!("names cluster {source}")
+        } else {
+            output::note(&format!("{} exists and is left as it is", title(there)));
+            return Ok(there.clone());
+        };
+        Err(Exit::Refused.because(format!(
+            "the request of {vm} {why}. To begin anew, first run: {}",
+            session.hub.command(&format!("unprotect {vm} --wait"))
+        )))
+    }
+
+    async fn create(
+        &self,
+        session: &Session<'_>,
+        vm: &VmRef,
+        all: &[ProtectionRequest],
+    ) -> anyhow::Result<ProtectionRequest> {
+        let primary = session.zone.spec.clusters.first().map(|c| c.name.clone());
+        let source = self.source.clone().or(primary).unwrap_or_default();
+        session.peer_of(&source)?;
+        let mut wished = [vm.name.clone(), format!("{}-{}", vm.namespace, vm.name)].into_iter();
+        let free = wished
+            .find(|name| names::fits_label(name) && all.iter().all(|r| r.name_any() != *name));
+        let mut metadata = free.map_or(
+            json!({ "generateName": "vm-" }),
+            |name| json!({ "name": name }),
+        );
+        if self.reuse_standby {
+            metadata["annotations"] = json!({ annotations::REUSE_STANDBY: "true" });
+        }
+        let (mode, down) = if self.online {
+            (SyncMode::Online, "while its disks are swapped")
+        } else {
+            (SyncMode::Offline, "until its disks are copied")
+        };
+        let spec = json!({
+            "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": source,
+            "syncMode": mode, "copyDependencies": self.copy_dependencies,
+            "replicationPolicyRef": self.policy.as_ref().map(|name| json!({ "name": name })),
+        });
+        let request = session.create(metadata, spec).await?;
+        output::note(&format!(
+            "{} created; {vm} is stopped {down}",
+            title(&request)
+        ));
+        Ok(request)
+    }
+}
+
+impl Unprotect {
+    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+        let (all, groups) = futures::try_join!(session.list(), session.list::<ProtectionGroup>())?;
+        let mut requests = Vec::new();
+        for vm in &self.vms {
+            let request = find(session, &all, vm)?;
+            if let Some(group) = groups
+                .iter()
+                .find(|g| g.metadata.deletion_timestamp.is_none() && group::has(g, request))
+            {
+                let name = group.name_any();
+                let way = if group.spec.members.len() == 1 {
+                    format!("group delete {name}")
+                } else {
+                    format!("group remove {name} --vm {vm}")
+                };
+                return Err(Exit::Refused.because(format!(
+                    "{vm} is in group {name}, which could not fail over any more. First run: {}",
+                    session.hub.command(&way)
+                )));
+            }
+            if !requests.contains(request) {
+                requests.push(request.clone());
+            }
+        }
+        let copy = if self.keep_standby {
+            "is no longer updated"
+        } else {
+            "is deleted"
+        };
+        let vms = words::list_by(&requests, |r| r.vm().to_string());
+        self.consent.ask(&format!(
+            "Each VM is restarted, and its copy {copy}. Stop protecting {vms}?"
+        ))?;
+        for request in requests.iter().filter(|_| self.keep_standby) {
+            session
+                .patch(
+                    request,
+                    json!({ "metadata": { "annotations": { annotations::KEEP_STANDBY: "true" } } }),
+                )
+                .await?;
+        }
+        session
+            .delete(&requests, self.waiting, "vm list -o wide", trouble)
+            .await
+    }
+}

@@ -1,0 +1,481 @@
+//! The hub and the zone that a command is about, and what every command does with them.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
+use farshore_api::{ProtectionZone, names};
+use farshore_core::{conditions, words};
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::{Api, Resource, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::config;
+use crate::cluster::{Access, Cluster, name};
+use crate::exit::Exit;
+use crate::output::{self, Format};
+use crate::table::{cell, table};
+use crate::time;
+use crate::wait::{self, Progress};
+
+#[derive(clap::Args)]
+pub struct Globals {
+    /// Output format
+    #[arg(
+        short,
+        long,
+        global = true,
+        value_enum,
+        default_value = "table",
+        value_name = "FORMAT",
+        display_order = 100
+    )]
+    pub output: Format,
+    /// The zone [default: the only one of the hub]
+    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
+    pub zone: Option<String>,
+    /// The zone by its namespace, dr-ZONE; for `protect NAME`, the VM's namespace
+    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
+    pub namespace: Option<String>,
+    /// A hub that was named with `config set-hub`
+    #[arg(long, global = true, value_name = "NAME", help_heading = "Connection")]
+    pub hub: Option<String>,
+    #[command(flatten)]
+    pub access: Access,
+    /// File of the named hubs [default: ~/.pgctl/config.yaml]
+    #[arg(
+        long,
+        alias = "file",
+        global = true,
+        env = "PGCTL_CONFIG",
+        value_name = "FILE",
+        help_heading = "Connection"
+    )]
+    pub config: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, clap::Args)]
+pub struct Waiting {
+    /// Show the progress until the end; the exit code tells the outcome
+    #[arg(long)]
+    pub wait: bool,
+    /// How long to wait; the operation itself goes on
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration, requires = "wait")]
+    pub timeout: Duration,
+}
+
+/// A kind of a zone's namespace.
+pub trait Kind:
+    Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+    + Clone
+    + std::fmt::Debug
+    + Serialize
+    + DeserializeOwned
+{
+}
+impl<K> Kind for K where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+        + Clone
+        + std::fmt::Debug
+        + Serialize
+        + DeserializeOwned
+{
+}
+
+pub struct Hub {
+    pub cluster: Cluster,
+    pub format: Format,
+    globals: Globals,
+    chosen: config::Entry,
+}
+
+impl Hub {
+    pub async fn connect(globals: Globals) -> anyhow::Result<Self> {
+        let chosen = config::choose(&globals)?;
+        let cluster = chosen.access().connect("the hub").await?;
+        Ok(Self {
+            cluster,
+            format: globals.output,
+            globals,
+            chosen,
+        })
+    }
+
+    /// A command of ours that reaches the same hub and zone when it is pasted.
+    pub fn command(&self, words: &str) -> String {
+        let typed = &self.globals;
+        let path = |file: &Option<PathBuf>| file.as_ref().map(|file| file.display().to_string());
+        let flags = [
+            ("config", path(&typed.config)),
+            ("hub", typed.hub.clone()),
+            ("kubeconfig", path(&typed.access.kubeconfig)),
+            ("context", typed.access.context.clone()),
+            ("zone", typed.zone.clone()),
+            ("namespace", typed.namespace.clone()),
+        ];
+        let flags = flags
+            .into_iter()
+            .filter(|(flag, _)| !words.contains(&format!("--{flag} ")));
+        let flags: String = flags
+            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", value?)))
+            .collect();
+        format!("{}{flags} {words}", super::program())
+    }
+
+    /// Messages of the controllers are written for a reader whose current context is the hub's.
+    pub fn in_context(&self, text: &str) -> String {
+        let context = self.chosen.context.as_ref();
+        context.map_or(text.into(), |context| words::in_context(text, context))
+    }
+
+    pub fn failed(&self, error: anyhow::Error) -> anyhow::Error {
+        let error = self.cluster.failed(error);
+        Exit::of(&error).because(self.in_context(&format!("{error:#}")))
+    }
+
+    pub fn print(&self, value: &impl Serialize, text: &str) -> anyhow::Result<()> {
+        self.format.print(value, &self.in_context(text))
+    }
+
+    /// Prints objects as a `List`, or this text.
+    pub fn print_all<K: Kind>(&self, items: &[K], text: &str) -> anyhow::Result<()> {
+        self.print(
+            &json!({ "apiVersion": "v1", "kind": "List", "items": items }),
+            text,
+        )
+    }
+
+    /// Prints objects as a table. The columns of `header` behind a `|` are those of `-o wide`.
+    pub fn print_table<K: Kind>(
+        &self,
+        items: &[K],
+        header: &str,
+        row: impl Fn(&K) -> Vec<String>,
+    ) -> anyhow::Result<()> {
+        if items.is_empty() && matches!(self.format, Format::Table | Format::Wide) {
+            output::note(&format!("No {} found.", K::kind(&())));
+            return Ok(());
+        }
+        let parts = if self.format == Format::Wide { 2 } else { 1 };
+        let header = header
+            .split(" | ")
+            .take(parts)
+            .collect::<Vec<_>>()
+            .join(" ");
+        self.print_all(items, &table(&header, items.iter().map(row)))
+    }
+
+    /// Prints what was done to an object, as kubectl does.
+    pub fn done<K: Kind>(&self, object: &K, what: &str) -> anyhow::Result<()> {
+        self.print(object, &format!("{} {what}", title(object)))
+    }
+
+    pub fn api<K: Kind>(&self, namespace: &str) -> Api<K> {
+        Api::namespaced(self.cluster.client.clone(), namespace)
+    }
+
+    pub async fn zones(&self) -> kube::Result<Vec<ProtectionZone>> {
+        Ok(Api::all(self.cluster.client.clone())
+            .list(&ListParams::default())
+            .await?
+            .items)
+    }
+
+    /// The zone of the flags, else of the named hub, else of the context's namespace, else the only one.
+    pub async fn session(&self) -> anyhow::Result<Session<'_>> {
+        let of_zone = |zone: &Option<String>| zone.as_deref().map(names::zone_namespace);
+        let (by_zone, by_namespace) = (of_zone(&self.globals.zone), self.globals.namespace.clone());
+        if by_zone.is_some() && by_namespace.is_some() && by_zone != by_namespace {
+            return Err(Exit::Usage.because(
+                "--zone and -n name different zones; leave -n out, and name a VM as NAMESPACE/NAME",
+            ));
+        }
+        let of_context = Some(self.cluster.config.default_namespace.clone())
+            .filter(|n| n.starts_with(ZONE_NAMESPACE_PREFIX));
+        if let Some(namespace) = by_zone
+            .or(by_namespace)
+            .or(of_zone(&self.chosen.zone))
+            .or(of_context)
+        {
+            return self.session_in(&namespace).await;
+        }
+        let zones = match self.zones().await {
+            Err(kube::Error::Api(status)) if status.code == 403 => {
+                return Err(Exit::Refused
+                    .because("you may not list the zones of this hub; name yours with --zone"));
+            }
+            zones => zones?,
+        };
+        match zones.as_slice() {
+            [zone] => Ok(Session::new(self, zone.clone())),
+            [] => anyhow::bail!(
+                "there is no zone on {}. If that is not the hub, choose it with --context; else make one with: {}",
+                self.cluster.server(),
+                self.command("zone create NAME --primary CLUSTER --dr CLUSTER")
+            ),
+            several => Err(Exit::Usage.because(format!(
+                "this hub has the zones {}; name one with --zone",
+                words::list_by(several, ResourceExt::name_any)
+            ))),
+        }
+    }
+
+    pub async fn session_in(&self, namespace: &str) -> anyhow::Result<Session<'_>> {
+        let zones: Vec<ProtectionZone> = self
+            .api(namespace)
+            .list(&ListParams::default())
+            .await?
+            .items;
+        let Some(zone) = zones
+            .into_iter()
+            .find(|zone| names::zone_namespace(&zone.name_any()) == namespace)
+        else {
+            anyhow::bail!(
+                "there is no zone in namespace {namespace} of {}. List the zones with: {}",
+                self.cluster.server(),
+                self.command("zone list")
+            );
+        };
+        Ok(Session::new(self, zone))
+    }
+
+    /// Creates an object of its metadata and spec; the rest of the spec has its defaults.
+    pub async fn create<K: Kind>(
+        &self,
+        namespace: &str,
+        metadata: Value,
+        spec: Value,
+    ) -> anyhow::Result<K> {
+        let object = serde_json::from_value(json!({ "metadata": metadata, "spec": spec }))?;
+        let by_us = PostParams {
+            field_manager: Some("pgctl".into()),
+            dry_run: false,
+        };
+        Ok(slim(self.api(namespace).create(&by_us, &object).await?))
+    }
+}
+
+pub struct Session<'a> {
+    pub hub: &'a Hub,
+    pub zone: ProtectionZone,
+    pub namespace: String,
+}
+
+impl<'a> Session<'a> {
+    pub fn new(hub: &'a Hub, zone: ProtectionZone) -> Self {
+        Self {
+            hub,
+            namespace: zone.namespace().unwrap_or_default(),
+            zone,
+        }
+    }
+
+    pub fn api<K: Kind>(&self) -> Api<K> {
+        self.hub.api(&self.namespace)
+    }
+
+    /// The zone's cluster that is not this one. Fails with [`Exit::Usage`] if the zone has no such cluster.
+    pub fn peer_of(&self, cluster: &str) -> anyhow::Result<&str> {
+        match self.zone.spec.clusters.as_slice() {
+            [one, other] | [other, one] if one.name == cluster => Ok(&other.name),
+            all => Err(Exit::Usage.because(format!(
+                "zone {} has no cluster {cluster}; it has {}",
+                self.zone.name_any(),
+                words::list_by(all, |c| c.name.clone())
+            ))),
+        }
+    }
+
+    pub async fn list<K: Kind>(&self) -> anyhow::Result<Vec<K>> {
+        Ok(self
+            .api()
+            .list(&ListParams::default())
+            .await?
+            .into_iter()
+            .map(slim)
+            .collect())
+    }
+
+    /// An object, or an error that names those that there are.
+    pub async fn get<K: Kind>(&self, name: &str) -> anyhow::Result<K> {
+        if let Some(found) = self.api().get_opt(name).await? {
+            return Ok(slim(found));
+        }
+        let others = match self.list::<K>().await?.as_slice() {
+            [] => "none".into(),
+            others => words::list_by(others, ResourceExt::name_any),
+        };
+        anyhow::bail!(
+            "zone {} has no {} {name}; it has {others}",
+            self.zone.name_any(),
+            K::kind(&())
+        )
+    }
+
+    pub async fn create<K: Kind>(&self, metadata: Value, spec: Value) -> anyhow::Result<K> {
+        self.hub.create(&self.namespace, metadata, spec).await
+    }
+
+    /// Merges a change into this very object, not into a later one of its name.
+    pub async fn patch<K: Kind>(&self, object: &K, mut change: Value) -> kube::Result<K> {
+        change["metadata"]["uid"] = json!(object.uid());
+        let by_us = PatchParams {
+            field_manager: Some("pgctl".into()),
+            ..PatchParams::default()
+        };
+        self.api()
+            .patch(&object.name_any(), &by_us, &Patch::Merge(change))
+            .await
+            .map(slim)
+    }
+
+    /// With `--wait`, the object when `look` has found it at its end; else as it is. `again` is the command that shows it.
+    pub async fn follow<K: Kind>(
+        &self,
+        object: K,
+        waiting: Waiting,
+        again: &str,
+        look: impl Fn(&K) -> (Vec<String>, bool),
+    ) -> anyhow::Result<K> {
+        if !waiting.wait {
+            return Ok(object);
+        }
+        self.until(waiting, again, async || {
+            let now = self.api::<K>().get_opt(&object.name_any()).await?;
+            let Some(now) = now.filter(|now| now.uid() == object.uid()) else {
+                anyhow::bail!(
+                    "somebody has deleted {}. See where things stand with: {}",
+                    title(&object),
+                    self.hub.command("status")
+                );
+            };
+            let (lines, ended) = look(&now);
+            Ok(Progress {
+                lines,
+                end: ended.then(|| slim(now)),
+            })
+        })
+        .await
+    }
+
+    /// [`wait::until`], with the command `again` as the way on.
+    pub async fn until<T>(
+        &self,
+        waiting: Waiting,
+        again: &str,
+        look: impl AsyncFn() -> anyhow::Result<Progress<T>>,
+    ) -> anyhow::Result<T> {
+        let next = format!(
+            "Nothing was cancelled; go on with: {}",
+            self.hub.command(again)
+        );
+        wait::until(&self.hub.cluster, waiting.timeout, &next, async || {
+            let Progress { lines, end } = look().await?;
+            Ok(Progress {
+                lines: lines.iter().map(|line| self.hub.in_context(line)).collect(),
+                end,
+            })
+        })
+        .await
+    }
+
+    /// Deletes objects and says so; with `--wait`, when they are gone. `why` tells what one still waits for.
+    pub async fn delete<K: Kind>(
+        &self,
+        objects: &[K],
+        waiting: Waiting,
+        again: &str,
+        why: impl Fn(&K) -> Option<String>,
+    ) -> anyhow::Result<()> {
+        for object in objects {
+            let this_one = Preconditions {
+                uid: object.uid(),
+                resource_version: None,
+            };
+            self.api::<K>()
+                .delete(
+                    &object.name_any(),
+                    &DeleteParams::default().preconditions(this_one),
+                )
+                .await?;
+        }
+        if waiting.wait {
+            self.until(waiting, again, async || {
+                let left = self.again(objects).await?;
+                let lines = left
+                    .iter()
+                    .map(|one| line(&title(one), "Deleting", why(one)))
+                    .collect();
+                Ok(Progress {
+                    lines,
+                    end: left.is_empty().then_some(()),
+                })
+            })
+            .await?;
+        }
+        let what = if waiting.wait {
+            "deleted"
+        } else {
+            "is being deleted"
+        };
+        let lines: Vec<_> = objects
+            .iter()
+            .map(|one| format!("{} {what}", title(one)))
+            .collect();
+        self.hub.print_all(objects, &lines.join("\n"))
+    }
+
+    /// Those of the objects that still exist, as they are now.
+    pub async fn again<K: Kind>(&self, objects: &[K]) -> anyhow::Result<Vec<K>> {
+        let mut now = match objects {
+            [one] => Vec::from_iter(self.api().get_opt(&one.name_any()).await?.map(slim)),
+            _ => self.list::<K>().await?,
+        };
+        now.retain(|now| objects.iter().any(|one| one.meta().uid == now.meta().uid));
+        Ok(now)
+    }
+}
+
+fn slim<K: Kind>(mut object: K) -> K {
+    object.meta_mut().managed_fields = None;
+    object
+}
+
+/// `protectiongroup/shop`.
+pub fn title<K: Kind>(object: &K) -> String {
+    format!("{}/{}", K::kind(&()).to_lowercase(), object.name_any())
+}
+
+pub fn age<K: Kind>(object: &K) -> String {
+    cell(
+        object
+            .creation_timestamp()
+            .map(|at| time::short(time::since(at.0))),
+    )
+}
+
+/// A line of progress.
+pub fn line(who: &str, state: &str, why: Option<String>) -> String {
+    let why = why
+        .filter(|why| !why.is_empty())
+        .map(|why| format!(": {why}"));
+    format!("{who}  {state}{}", why.unwrap_or_default())
+}
+
+/// The message of a condition that is there and not true.
+pub fn unmet(all: &[Condition], type_: &str) -> Option<String> {
+    conditions::get(all, type_)
+        .filter(|c| c.status != "True")
+        .map(|c| c.message.clone())
+}
+
+/// The message of a condition that is true.
+pub fn met(all: &[Condition], type_: &str) -> Option<String> {
+    conditions::get(all, type_)
+        .filter(|c| c.status == "True")
+        .map(|c| c.message.clone())
+}

@@ -1,0 +1,322 @@
+//! `pgctl status`: groups, their VMs, and what is wrong with them.
+
+use std::time::Duration;
+
+use console::Term;
+use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
+use farshore_api::meta::MANAGER_LEASE;
+use farshore_api::protection_group::CurrentState;
+use farshore_api::protection_request::ProtectionPhase;
+use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
+use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
+use farshore_core::words;
+use farshore_runtime::Clock;
+use kube::ResourceExt;
+use serde::Serialize;
+
+use super::session::{Session, Waiting, met};
+use super::{group, protect, zone};
+use crate::cluster::name;
+use crate::exit::Exit;
+use crate::look;
+use crate::output::{self, Format};
+use crate::table::{cell, table};
+use crate::wait::{self, Progress, Screen};
+
+const PACE: Duration = Duration::from_secs(2);
+/// A lost site gives every VM the same problem; more than these are shown by `-o wide`.
+const PROBLEMS_SHOWN: usize = 5;
+
+#[derive(clap::Args)]
+#[command(mut_arg("wait", |wait| wait.help("Wait until the groups are ready and their copies in sync")))]
+pub struct Status {
+    /// Only this group, with each of its VMs
+    #[arg(value_parser = name)]
+    group: Option<String>,
+    /// Keep showing it as it changes, until Ctrl-C
+    #[arg(short, long, conflicts_with = "wait")]
+    watch: bool,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+#[derive(Serialize)]
+struct Report {
+    zone: String,
+    /// There are groups, all are healthy, and the manager that says so is alive.
+    healthy: bool,
+    groups: Vec<Group>,
+    problems: Vec<String>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Group {
+    name: String,
+    healthy: bool,
+    active_cluster: Option<String>,
+    current_state: Option<CurrentState>,
+    replication: ReplicationGroupStatusStatus,
+    vms: Vec<Vm>,
+}
+
+#[derive(Serialize)]
+struct Vm {
+    namespace: String,
+    name: String,
+    state: Option<CurrentState>,
+    node: Option<String>,
+    protection: ProtectionPhase,
+}
+
+impl Group {
+    fn of(
+        group: &ProtectionGroup,
+        requests: &[ProtectionRequest],
+        replication: &[ReplicationGroupStatus],
+    ) -> Self {
+        let (name, status) = (group.name_any(), group.status.clone().unwrap_or_default());
+        let replication = replication
+            .iter()
+            .find(|r| r.spec.protection_group_ref.name == name);
+        let replication = replication
+            .and_then(|r| r.status.clone())
+            .unwrap_or_default();
+        let vms = requests
+            .iter()
+            .filter(|r| group::has(group, r))
+            .map(|request| {
+                let vm = request.vm();
+                let seen = status
+                    .vms
+                    .iter()
+                    .find(|seen| seen.name == vm.name && seen.namespace == vm.namespace);
+                Vm {
+                    namespace: vm.namespace,
+                    name: vm.name,
+                    state: seen.map(|seen| seen.state),
+                    node: request.status.as_ref().and_then(|s| s.source_node.clone()),
+                    protection: protect::phase(request),
+                }
+            });
+        let vms: Vec<_> = vms.collect();
+        let healthy = group::is_ready(group)
+            && met(&status.conditions, FAILOVER_IN_PROGRESS).is_none()
+            && replication.rpo_status == Some(RpoStatus::Compliant)
+            && vms
+                .iter()
+                .all(|vm| vm.protection == ProtectionPhase::Protected);
+        Self {
+            name,
+            healthy,
+            active_cluster: status.active_cluster,
+            current_state: status.current_state,
+            replication,
+            vms,
+        }
+    }
+
+    fn row(&self) -> Vec<String> {
+        let protected = self
+            .vms
+            .iter()
+            .filter(|vm| vm.protection == ProtectionPhase::Protected);
+        vec![
+            self.name.clone(),
+            cell(self.active_cluster.as_ref()),
+            cell(self.current_state),
+            format!("{}/{}", protected.count(), self.vms.len()),
+            cell(self.replication.rpo_status),
+            cell(
+                self.replication
+                    .current_rpo_seconds
+                    .map(|s| format!("{s}s")),
+            ),
+            cell(self.replication.out_of_sync_bytes.map(words::bytes)),
+        ]
+    }
+
+    fn vm_rows(&self) -> impl Iterator<Item = Vec<String>> {
+        self.vms.iter().map(|vm| {
+            let copy = self
+                .replication
+                .vms
+                .iter()
+                .find(|c| c.vm_name == vm.name && c.vm_namespace == vm.namespace);
+            vec![
+                format!("{}/{}", vm.namespace, vm.name),
+                cell(vm.state),
+                cell(vm.node.as_ref()),
+                vm.protection.to_string(),
+                cell(copy.and_then(|c| c.connection_state)),
+                cell(copy.and_then(|c| c.disk_state)),
+                cell(copy.and_then(|c| c.out_of_sync_bytes).map(words::bytes)),
+            ]
+        })
+    }
+}
+
+impl Status {
+    pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
+        if self.watch {
+            return tokio::select! {
+                biased;
+                () = output::reader_gone() => Ok(()),
+                ended = self.keep_showing(session) => ended,
+            };
+        }
+        let report = if self.waiting.wait {
+            let look = async || {
+                let report = self.read(session).await?;
+                let groups = report.groups.iter().map(|g| {
+                    format!(
+                        "{}  {}  {}",
+                        g.name,
+                        cell(g.current_state),
+                        cell(g.replication.rpo_status)
+                    )
+                });
+                Ok(Progress {
+                    lines: groups.chain(report.problems.clone()).collect(),
+                    end: report.healthy.then_some(report),
+                })
+            };
+            session.until(self.waiting, "status --watch", look).await?
+        } else {
+            self.read(session).await?
+        };
+        output::print(&self.render(session, &report)?)
+    }
+
+    async fn keep_showing(&self, session: &Session<'_>) -> anyhow::Result<()> {
+        let format = session.hub.format;
+        let for_people = matches!(format, Format::Table | Format::Wide);
+        let mut screen = Screen::on(Term::stdout()).filter(|_| for_people);
+        let mut shown = String::new();
+        loop {
+            let (text, answered) =
+                match wait::bounded(&session.hub.cluster, self.read(session)).await {
+                    Ok(report) => (self.render(session, &report)?, true),
+                    Err(error) if Exit::of(&error) == Exit::Unreachable => (
+                        format!(
+                            "The hub ({}) does not answer; trying again.",
+                            session.hub.cluster.server()
+                        ),
+                        false,
+                    ),
+                    Err(error) => return Err(error),
+                };
+            let now = words::moment(Clock::system().now());
+            match &mut screen {
+                Some(screen) => screen.draw(&format!("{now}\n{text}")),
+                None if text == shown => {}
+                None if !answered => output::note(&format!("{now} {text}")),
+                None if for_people => output::print(&format!("{now}\n{text}\n"))?,
+                None if format == Format::Yaml => output::print(&format!("---\n{text}"))?,
+                None => output::print(&text)?,
+            }
+            shown = text;
+            tokio::time::sleep(PACE).await;
+        }
+    }
+
+    async fn read(&self, session: &Session<'_>) -> anyhow::Result<Report> {
+        let name = session.zone.name_any();
+        let groups = async {
+            match &self.group {
+                Some(group) => Ok(vec![session.get(group).await?]),
+                None => session.list::<ProtectionGroup>().await,
+            }
+        };
+        let (zone, groups, requests, replication) = futures::try_join!(
+            session.get::<ProtectionZone>(&name),
+            groups,
+            session.list(),
+            session.list()
+        )?;
+        let mut problems = Vec::new();
+        let silent = match session.api().get_opt(MANAGER_LEASE).await {
+            Err(kube::Error::Api(status)) if status.code == 403 => {
+                problems.push("Whether this is up to date is not known: you may not read the Lease of the zone's manager.".into());
+                None
+            }
+            lease => lease?.and_then(|lease| look::expired(&lease, Clock::system().now())),
+        };
+        problems.extend(silent.map(|since| {
+            format!("This may be out of date: the zone's manager has been silent since {}. Look with: kubectl -n {} get pods", words::moment(since), session.namespace)
+        }));
+        problems.extend(zone::trouble(&zone).map(|why| format!("Zone {name}: {why}")));
+        if groups.is_empty() {
+            problems.push(format!(
+                "Zone {name} has no group yet. Make one of protected VMs with: {}",
+                session.hub.command("group create NAME --vm VM")
+            ));
+        }
+        for group in &groups {
+            let moving = group
+                .status
+                .as_ref()
+                .and_then(|s| met(&s.conditions, FAILOVER_IN_PROGRESS));
+            problems.extend(
+                moving
+                    .or(group::trouble(group))
+                    .map(|why| format!("Group {}: {why}", group.name_any())),
+            );
+        }
+        for request in &requests {
+            let grouped = groups.iter().any(|group| group::has(group, request));
+            let why = protect::trouble(request)
+                .or((!grouped).then(|| "it is in no group, so it cannot fail over".into()));
+            problems.extend(
+                why.filter(|_| grouped || self.group.is_none())
+                    .map(|why| format!("VM {}: {why}", request.vm())),
+            );
+        }
+        let groups: Vec<_> = groups
+            .iter()
+            .map(|group| Group::of(group, &requests, &replication))
+            .collect();
+        let healthy =
+            silent.is_none() && !groups.is_empty() && groups.iter().all(|group| group.healthy);
+        Ok(Report {
+            zone: name,
+            healthy,
+            groups,
+            problems,
+        })
+    }
+
+    fn render(&self, session: &Session<'_>, report: &Report) -> anyhow::Result<String> {
+        let (hub, groups) = (session.hub, &report.groups);
+        let wide = hub.format == Format::Wide;
+        let mut parts = Vec::new();
+        if !groups.is_empty() {
+            parts.push(table(
+                "GROUP CLUSTER STATE PROTECTED RPO-STATUS RPO OUT-OF-SYNC",
+                groups.iter().map(Group::row),
+            ));
+            if wide || self.group.is_some() {
+                parts.push(table(
+                    "VM STATE NODE PROTECTION LINK COPY OUT-OF-SYNC",
+                    groups.iter().flat_map(Group::vm_rows),
+                ));
+            }
+        }
+        let shown = if wide { usize::MAX } else { PROBLEMS_SHOWN };
+        parts.extend(report.problems.iter().take(shown).cloned());
+        if report.problems.len() > shown {
+            parts.push(format!(
+                "And {} more; -o wide shows all.",
+                report.problems.len() - shown
+            ));
+        }
+        if let Some(group) = groups.iter().find(|group| !group.healthy) {
+            parts.push(format!(
+                "Find the cause with: {}",
+                hub.command(&format!("explain pg/{}", group.name))
+            ));
+        }
+        hub.format
+            .render(report, &hub.in_context(&parts.join("\n\n")))
+    }
+}

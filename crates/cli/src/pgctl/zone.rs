@@ -1,0 +1,183 @@
+//! `pgctl zone`.
+
+use farshore_api::conditions::zone::{CLUSTERS_VALIDATED, KUBECONFIG_SECRET_NOT_FOUND, READY};
+use farshore_api::zone::ZonePhase;
+use farshore_api::{ProtectionRequest, ProtectionZone, names};
+use farshore_core::{conditions, words};
+use kube::ResourceExt;
+use serde_json::json;
+
+use super::session::{Hub, Session, Waiting, age, line, title, unmet};
+use crate::cluster::name;
+use crate::exit::Exit;
+use crate::output::Consent;
+use crate::table::cell;
+
+#[derive(clap::Subcommand)]
+pub enum Verb {
+    /// List the zones of the hub
+    List,
+    /// Create a zone of two clusters whose credentials tsrctl has stored
+    Create(Create),
+    /// Delete a zone that protects nothing, and what it has installed
+    Delete {
+        /// Name of the zone
+        #[arg(value_parser = name)]
+        name: String,
+        #[command(flatten)]
+        consent: Consent,
+        #[command(flatten)]
+        waiting: Waiting,
+    },
+}
+
+#[derive(clap::Args)]
+pub struct Create {
+    /// Name of the zone
+    #[arg(value_parser = name)]
+    name: String,
+    /// The cluster that runs the VMs at first; its Secret is CLUSTER-kubeconfig unless named
+    #[arg(long, value_name = "CLUSTER[=SECRET]")]
+    primary: String,
+    /// The cluster that stands in for it
+    #[arg(long, value_name = "CLUSTER[=SECRET]")]
+    dr: String,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+/// Why a zone is not ready.
+pub fn trouble(zone: &ProtectionZone) -> Option<String> {
+    let all = &zone.status.as_ref()?.conditions;
+    unmet(all, READY).or(unmet(all, CLUSTERS_VALIDATED))
+}
+
+fn phase(zone: &ProtectionZone) -> ZonePhase {
+    zone.status
+        .as_ref()
+        .and_then(|s| s.phase)
+        .unwrap_or(ZonePhase::Pending)
+}
+
+impl Verb {
+    pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
+        match self {
+            Self::List => hub.print_table(
+                &hub.zones().await?,
+                "ZONE PHASE CLUSTERS VMS AGE | MESSAGE",
+                |zone| {
+                    let clusters: Vec<_> =
+                        zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
+                    let vms = zone.status.as_ref().and_then(|s| s.protected_vms);
+                    vec![
+                        zone.name_any(),
+                        phase(zone).to_string(),
+                        clusters.join(","),
+                        cell(vms),
+                        age(zone),
+                        cell(trouble(zone)),
+                    ]
+                },
+            ),
+            Self::Create(create) => create.run(hub).await,
+            Self::Delete {
+                name,
+                consent,
+                waiting,
+            } => {
+                let session = hub.session_in(&names::zone_namespace(&name)).await?;
+                let requests: Vec<ProtectionRequest> = session.list().await?;
+                if !requests.is_empty() {
+                    return Err(Exit::Refused.because(format!(
+                        "zone {name} still protects {}. End that first with: {}",
+                        words::list_by(&requests, |r| r.vm().to_string()),
+                        hub.command(&format!("unprotect VM --zone {name}"))
+                    )));
+                }
+                consent.ask(&format!(
+                    "Delete zone {name} of hub {}, and remove Site Recovery from its clusters?",
+                    hub.cluster.server()
+                ))?;
+                session
+                    .delete(
+                        std::slice::from_ref(&session.zone),
+                        waiting,
+                        "zone list -o wide",
+                        trouble,
+                    )
+                    .await
+            }
+        }
+    }
+}
+
+impl Create {
+    async fn run(self, hub: &Hub) -> anyhow::Result<()> {
+        let name = &self.name;
+        let clusters = [&self.primary, &self.dr].map(|typed| {
+            let (cluster, secret) = typed
+                .split_once('=')
+                .map_or((typed.as_str(), format!("{typed}-kubeconfig")), |(c, s)| {
+                    (c, s.into())
+                });
+            json!({ "name": cluster, "kubeconfigSecretRef": { "name": secret } })
+        });
+        let credentials = format!(
+            "Store that of each cluster with: tsrctl zone-credential create --zone {name} --cluster CLUSTER"
+        );
+        let made = hub
+            .create(
+                &names::zone_namespace(name),
+                json!({ "name": name }),
+                json!({ "clusters": clusters }),
+            )
+            .await;
+        let zone: ProtectionZone = made.map_err(|error| match error.downcast_ref() {
+            Some(kube::Error::Api(status))
+                if status
+                    .details
+                    .as_ref()
+                    .is_some_and(|d| d.kind == "namespaces") =>
+            {
+                Exit::Refused.because(format!("zone {name} has no credentials yet. {credentials}"))
+            }
+            _ => error,
+        })?;
+        let lacks_secret = |zone: &ProtectionZone| {
+            let validated = zone
+                .status
+                .as_ref()
+                .and_then(|s| conditions::get(&s.conditions, CLUSTERS_VALIDATED));
+            validated.is_some_and(|c| c.reason == KUBECONFIG_SECRET_NOT_FOUND)
+        };
+        let look = |zone: &ProtectionZone| {
+            let ended =
+                matches!(phase(zone), ZonePhase::Ready | ZonePhase::Failed) || lacks_secret(zone);
+            (
+                vec![line(&title(zone), phase(zone).as_str(), trouble(zone))],
+                ended,
+            )
+        };
+        let zone = Session::new(hub, zone.clone())
+            .follow(zone, self.waiting, "zone list -o wide", look)
+            .await?;
+        hub.done(
+            &zone,
+            if phase(&zone) == ZonePhase::Ready {
+                "created and ready"
+            } else {
+                "created"
+            },
+        )?;
+        anyhow::ensure!(
+            !lacks_secret(&zone),
+            "the zone waits for a credential. {credentials}"
+        );
+        anyhow::ensure!(
+            phase(&zone) != ZonePhase::Failed,
+            "{}",
+            cell(trouble(&zone))
+        );
+        Ok(())
+    }
+}

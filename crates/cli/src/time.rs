@@ -1,0 +1,52 @@
+//! Durations as people type and read them.
+
+use std::time::Duration;
+
+use farshore_runtime::Clock;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+
+/// Reads `90s`, `1h30m`, `365d` or `0`.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    let read = || {
+        let span: Span = if text == "0" { "0s" } else { text }.parse().ok()?;
+        span.to_duration(SpanRelativeTo::days_are_24_hours())
+            .ok()?
+            .try_into()
+            .ok()
+    };
+    read().ok_or_else(|| "write a duration with its unit, such as 90s, 10m, 1h30m or 365d".into())
+}
+
+/// Seconds in the largest unit of which there are two, as kubectl shows ages.
+pub fn short(seconds: u64) -> String {
+    let mut units = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into_iter();
+    let (size, unit) = units
+        .find(|(size, _)| seconds >= 2 * size)
+        .unwrap_or((1, 's'));
+    format!("{}{unit}", seconds / size)
+}
+
+/// Seconds since a moment; 0 for one that is yet to come.
+pub fn since(moment: Timestamp) -> u64 {
+    Clock::system()
+        .now()
+        .duration_since(moment)
+        .as_secs()
+        .try_into()
+        .unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_duration_has_a_unit_and_is_not_negative() {
+        for (text, seconds) in [("0", 0), ("90s", 90), ("1h30m", 5400), ("2d", 172_800)] {
+            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)));
+        }
+        for text in ["", "5", "-5s", "1y", "soon"] {
+            assert!(duration(text).is_err(), "{text}");
+        }
+    }
+}

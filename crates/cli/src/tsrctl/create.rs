@@ -1,0 +1,143 @@
+//! `zone-credential create`.
+
+use farshore_api::meta::labels;
+use farshore_core::words;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::Api;
+use kube::api::PostParams;
+use serde_json::json;
+
+use super::account::{self, Order};
+use super::store::{CLUSTER, CLUSTER_UID, Place, Slot, Store};
+use super::{Source, kubeconfig};
+use crate::cluster::{Access, Cluster, name};
+use crate::exit::Exit;
+use crate::output::Format;
+
+#[derive(clap::Args)]
+pub struct Create {
+    #[command(flatten)]
+    place: Place,
+    /// Name of the workload cluster in the zone; also the default of --source-context
+    #[arg(long, value_parser = name)]
+    cluster: String,
+    #[command(flatten)]
+    source: Source,
+    /// Name of the Secret on the hub [default: CLUSTER-kubeconfig]
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    secret_name: Option<String>,
+    /// Name of the ServiceAccount on the workload cluster
+    #[arg(long, value_name = "NAME", default_value = account::DEFAULT, value_parser = name)]
+    service_account: String,
+    /// Lifetime of the token, or `never`
+    #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = account::lifetime)]
+    token_ttl: u64,
+    /// Address at which the hub reaches the cluster [default: that of the source context]
+    #[arg(long, value_name = "URL")]
+    server: Option<String>,
+    /// Check both clusters and show what would be made; with -o yaml, the manifests
+    #[arg(long)]
+    dry_run: bool,
+}
+
+impl Create {
+    pub async fn run(self, hub: &Cluster, access: &Access, format: Format) -> anyhow::Result<()> {
+        let cluster = &self.cluster;
+        let store = self.place.open(hub).await?;
+        let slot = store.slot(cluster, self.secret_name.as_ref()).await?;
+        let (name, namespace) = (&slot.name, &store.namespace);
+        self.check(&store, &slot)?;
+        store.may(hub, "create", &slot).await?;
+        let admin = self.source.connect(access, cluster).await?;
+        let uid = store.confirm(cluster, &admin, hub).await?;
+        if self.dry_run {
+            let items = account::manifests(&self.service_account)?;
+            let lines = items.iter().map(|item| {
+                let [kind, name] = [&item["kind"], &item["metadata"]["name"]]
+                    .map(|v| v.as_str().unwrap_or_default());
+                format!(
+                    "{}/{name} applied on cluster {cluster} (dry run)\n",
+                    kind.to_lowercase()
+                )
+            });
+            let text = format!(
+                "{}secret/{name} created in {namespace} (dry run)",
+                lines.collect::<String>()
+            );
+            return format.print(
+                &json!({ "apiVersion": "v1", "kind": "List", "items": items }),
+                &text,
+            );
+        }
+
+        account::grant(&admin, &self.service_account).await?;
+        let mut endpoint = kubeconfig::endpoint_of(&admin);
+        if let Some(server) = &self.server {
+            endpoint["server"] = json!(server);
+        }
+        make_namespace(hub, namespace).await?;
+        let order = Order {
+            cluster,
+            uid: &uid,
+            endpoint,
+            account: &self.service_account,
+            lifetime: self.token_ttl,
+        };
+        let new = order.issue(&admin).await?;
+        let secret = serde_json::from_value(json!({
+            "metadata": {
+                "name": name,
+                "labels": { labels::ZONE: self.place.zone, CLUSTER: cluster },
+                "annotations": { CLUSTER_UID: uid },
+            },
+            "data": { &slot.key: ByteString(new.0.clone()) },
+        }))?;
+        if let Err(error) = store.secrets.create(&PostParams::default(), &secret).await {
+            return Err(account::not_stored(error, hub, &admin, &new).await);
+        }
+        format.print(
+            &json!({ "secret": name, "namespace": namespace, "cluster": cluster, "expires": new.expiry() }),
+            &format!("secret/{name} created in {namespace} (cluster {cluster}, expires {})", new.expiry()),
+        )
+    }
+
+    fn check(&self, store: &Store, slot: &Slot) -> anyhow::Result<()> {
+        let (zone, cluster, name) = (&self.place.zone, &self.cluster, &slot.name);
+        let why = if slot.secret.is_some() {
+            format!(
+                "Secret {name} exists in {}. Replace its token with: tsrctl zone-credential rotate --zone {zone} --cluster {cluster}",
+                store.namespace
+            )
+        } else if store.zone.is_some() && !store.clusters().contains(cluster) {
+            format!(
+                "zone {zone} has no cluster {cluster}; it has {}",
+                words::list(&Vec::from_iter(store.clusters()))
+            )
+        } else if self
+            .secret_name
+            .as_ref()
+            .is_some_and(|wished| wished != name)
+        {
+            format!(
+                "zone {zone} expects the credential of cluster {cluster} in Secret {name}; leave --secret-name out"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Exit::Refused.because(why))
+    }
+}
+
+async fn make_namespace(hub: &Cluster, name: &str) -> kube::Result<()> {
+    let mut namespace = Namespace::default();
+    namespace.metadata.name = Some(name.into());
+    match Api::all(hub.client.clone())
+        .create(&PostParams::default(), &namespace)
+        .await
+    {
+        // Who may not make namespaces may have been given this one.
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 409) => Ok(()),
+        made => made.map(drop),
+    }
+}

@@ -1,0 +1,126 @@
+//! The kubeconfig of a zone, and what its token says of itself.
+
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
+use farshore_runtime::Connector;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+
+/// The content of a kubeconfig Secret. It has no `Debug`: it holds a token.
+#[derive(Clone)]
+pub struct Kubeconfig(pub Vec<u8>);
+
+/// How a cluster is reached and recognized, as the `cluster` of a kubeconfig that needs no other file.
+pub fn endpoint_of(cluster: &Cluster) -> Value {
+    let config = &cluster.config;
+    let mut endpoint = json!({ "server": cluster.server() });
+    if let Some(certificates) = &config.root_cert {
+        let pem = certificates.iter().map(|der| {
+            let lines: String = der
+                .chunks(48)
+                .map(|line| BASE64_STANDARD.encode(line) + "\n")
+                .collect();
+            format!("-----BEGIN CERTIFICATE-----\n{lines}-----END CERTIFICATE-----\n")
+        });
+        endpoint["certificate-authority-data"] =
+            BASE64_STANDARD.encode(pem.collect::<String>()).into();
+    }
+    if let Some(name) = &config.tls_server_name {
+        endpoint["tls-server-name"] = json!(name);
+    }
+    if config.accept_invalid_certs {
+        crate::output::note(&format!(
+            "warning: your kubeconfig does not verify the certificate of {}, so the zone will not either",
+            cluster.name
+        ));
+        endpoint["insecure-skip-tls-verify"] = true.into();
+    }
+    endpoint
+}
+
+impl Kubeconfig {
+    pub fn new(endpoint: &Value, token: &str) -> Self {
+        let file = json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "zone",
+            "contexts": [{ "name": "zone", "context": { "cluster": "zone", "user": "zone" } }],
+            "clusters": [{ "name": "zone", "cluster": endpoint }],
+            "users": [{ "name": "zone", "user": { "token": token } }],
+        });
+        Self(format!("{file:#}\n").into_bytes())
+    }
+
+    /// A client as the zone would make it: a kubeconfig that names a program or a file is refused.
+    pub async fn connect(&self, cluster: &str) -> anyhow::Result<Cluster> {
+        Ok(Cluster {
+            name: format!("cluster {cluster}"),
+            client: Connector::network().connect(&self.0, "tsrctl").await?,
+            config: kube::Config::new(self.server().unwrap_or_default().parse()?),
+        })
+    }
+
+    /// The `cluster` or `user` of the current context.
+    fn part(&self, part: &str) -> Option<Value> {
+        let file: Value = serde_saphyr::from_str(std::str::from_utf8(&self.0).ok()?).ok()?;
+        let named = |what: &str, name: &Value| {
+            let mut all = file[format!("{what}s")].as_array()?.iter();
+            Some(all.find(|entry| entry["name"] == *name)?[what].clone())
+        };
+        named(part, &named("context", &file["current-context"])?[part])
+    }
+
+    pub fn endpoint(&self) -> Option<Value> {
+        self.part("cluster").filter(Value::is_object)
+    }
+
+    pub fn server(&self) -> Option<String> {
+        self.endpoint()?["server"].as_str().map(Into::into)
+    }
+
+    fn claims(&self) -> Option<Value> {
+        let user = self.part("user")?;
+        let claims = user["token"].as_str()?.split('.').nth(1)?;
+        serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
+    }
+
+    pub fn user(&self) -> Option<String> {
+        self.claims()?["sub"].as_str().map(Into::into)
+    }
+
+    /// The ServiceAccount of the token, if it is in the namespace of ours.
+    pub fn account(&self) -> Option<String> {
+        let prefix = format!("system:serviceaccount:{}:", super::account::NAMESPACE);
+        crate::cluster::name(self.user()?.strip_prefix(&prefix)?).ok()
+    }
+
+    pub fn expires(&self) -> Option<Timestamp> {
+        Timestamp::from_second(self.claims()?["exp"].as_i64()?).ok()
+    }
+
+    /// The expiry for a person: a moment, `never` or `unknown`.
+    pub fn expiry(&self) -> String {
+        let without = if self.claims().is_some() {
+            "never"
+        } else {
+            "unknown"
+        };
+        self.expires().map_or(without.into(), |at| at.to_string())
+    }
+
+    /// The lifetime that the token was issued with, in seconds; 0 if it has no end.
+    pub fn lifetime(&self) -> Option<u64> {
+        let claims = self.claims()?;
+        claims["exp"]
+            .as_u64()
+            .map_or(Some(0), |end| end.checked_sub(claims["iat"].as_u64()?))
+    }
+
+    /// The Secret of the workload cluster whose deletion revokes the token.
+    pub fn bound_to(&self) -> Option<String> {
+        self.account()?;
+        let claims = self.claims()?;
+        let name = claims["kubernetes.io"]["secret"]["name"].as_str();
+        crate::cluster::name(name.or(claims["kubernetes.io/serviceaccount/secret.name"].as_str())?)
+            .ok()
+    }
+}

@@ -1,0 +1,248 @@
+//! `zone-credential rotate`. Whenever it is interrupted, the stored token is valid, and the Secret says which older
+//! ones the next rotation has to revoke.
+
+use std::time::Duration;
+
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::account::{self, Order};
+use super::kubeconfig::{Kubeconfig, endpoint_of};
+use super::store::{Place, Slot, Store, TO_REVOKE};
+use super::{AS_ADMINISTRATOR, Source};
+use crate::cluster::{Access, Cluster, name};
+use crate::exit::{Exit, advise};
+use crate::output::{self, Format};
+use crate::time;
+use crate::wait::{self, Progress};
+
+const YEAR_SECONDS: u64 = 365 * 86_400;
+const UNFINISHED: &str =
+    "The new token is stored and the old one may still be valid: rotate again to finish.";
+
+#[derive(clap::Args)]
+pub struct Rotate {
+    #[command(flatten)]
+    place: Place,
+    /// Name of the workload cluster in the zone
+    #[arg(long, value_parser = name)]
+    cluster: String,
+    #[command(flatten)]
+    source: Source,
+    /// Lifetime of the new token, or `never` [default: that of the old one]
+    #[arg(long, value_name = "DURATION", value_parser = account::lifetime)]
+    token_ttl: Option<u64>,
+    /// Address at which the hub reaches the cluster [default: the stored one]
+    #[arg(long, value_name = "URL")]
+    server: Option<String>,
+    /// How long the old token stays valid after the zone has accepted the new one; its manager needs 10s
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = time::duration)]
+    grace: Duration,
+    /// How long the zone may take to accept the new token before the old one is put back
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = time::duration)]
+    timeout: Duration,
+}
+
+impl Rotate {
+    pub async fn run(self, hub: &Cluster, access: &Access, format: Format) -> anyhow::Result<()> {
+        let cluster = &self.cluster;
+        let store = self.place.open(hub).await?;
+        let slot = store.slot(cluster, None).await?;
+        let before = version(store.existing(&slot)?);
+        store.may(hub, "patch", &slot).await?;
+        let old = slot.kubeconfig();
+        let own = account::as_itself(&old, cluster).await;
+        let old_works = match &own {
+            Ok(own) => store.confirm(cluster, own, hub).await.is_ok(),
+            Err(_) => false,
+        };
+        let issuer = if self.source.is_named() {
+            self.source.connect(access, cluster).await?
+        } else {
+            own?
+        };
+        let uid = store.confirm(cluster, &issuer, hub).await?;
+        let new = self.issue(&issuer, &uid, &old, old_works).await?;
+
+        let stored = match write(&store, &slot, &before, &new, Some(&old), &slot.tokens()).await {
+            Ok(stored) => stored,
+            Err(error) => return Err(account::not_stored(error, hub, &issuer, &new).await),
+        };
+        let unfinished = |error: anyhow::Error| advise(&hub.failed(error), UNFINISHED);
+        if store.user_of(&slot).is_some() {
+            match self.accepted(hub, &store, &stored).await {
+                Err(error) if Exit::of(&error) == Exit::Timeout && old_works => {
+                    // The manager may hold the new token by now, so that one gets the grace.
+                    let unused: Vec<_> =
+                        slot.left_over().into_iter().chain(new.bound_to()).collect();
+                    let restored = write(&store, &slot, &stored, &old, None, &unused)
+                        .await
+                        .map_err(|e| unfinished(e.into()))?;
+                    self.grace(hub, "The old token is back in place.").await?;
+                    account::revoke(&issuer, &unused).await?;
+                    write(&store, &slot, &restored, &old, None, &[]).await?;
+                    anyhow::bail!(
+                        "the zone has not accepted the new token in time, so the old one is back in place. See why with: kubectl -n {} describe protectionzone {}",
+                        store.namespace,
+                        self.place.zone
+                    );
+                }
+                accepted => accepted?,
+            }
+            self.grace(hub, UNFINISHED).await?;
+        }
+        let finish = async {
+            // Somebody who has put an older token back meanwhile must not lose it.
+            let now = store.slot(cluster, None).await?;
+            anyhow::ensure!(
+                now.kubeconfig().0 == new.0,
+                "somebody else has changed Secret {} meanwhile",
+                slot.name
+            );
+            account::revoke(&new.connect(cluster).await?, &slot.tokens()).await?;
+            Ok(write(
+                &store,
+                &slot,
+                &version(store.existing(&now)?),
+                &new,
+                None,
+                &[],
+            )
+            .await?)
+        };
+        let after = finish.await.map_err(unfinished)?;
+        if old_works && old.bound_to().is_none() {
+            output::note(&format!("warning: {}", account::irrevocable(&old)));
+        }
+        format.print(
+            &json!({
+                "secret": slot.name, "namespace": store.namespace, "cluster": cluster, "expires": new.expiry(),
+                "resourceVersion": after, "revoked": old.bound_to().is_some(),
+            }),
+            &format!("secret/{} rotated (resourceVersion {before} -> {after})", slot.name),
+        )
+    }
+
+    async fn issue(
+        &self,
+        issuer: &Cluster,
+        uid: &str,
+        old: &Kubeconfig,
+        old_works: bool,
+    ) -> anyhow::Result<Kubeconfig> {
+        let as_admin = self.source.is_named();
+        let account = old.account().or(as_admin.then(|| account::DEFAULT.into())).ok_or_else(|| {
+            Exit::Refused.because(format!("the stored credential was not made by tsrctl and cannot renew itself. {AS_ADMINISTRATOR}"))
+        })?;
+        if as_admin {
+            account::grant(issuer, &account).await?;
+        }
+        // Address and certificate of a credential that does not work may be what is wrong with it.
+        let mut endpoint = old
+            .endpoint()
+            .filter(|_| old_works || !as_admin)
+            .unwrap_or_else(|| endpoint_of(issuer));
+        if let Some(server) = &self.server {
+            endpoint["server"] = json!(server);
+        }
+        if let Some(was) = old.server().filter(|was| endpoint["server"] != *was) {
+            output::note(&format!(
+                "The address changes from {was} to {}.",
+                endpoint["server"].as_str().unwrap_or_default()
+            ));
+        }
+        let lifetime = self
+            .token_ttl
+            .or(old.account().and(old.lifetime()))
+            .unwrap_or(YEAR_SECONDS);
+        let order = Order {
+            cluster: &self.cluster,
+            uid,
+            endpoint,
+            account: &account,
+            lifetime,
+        };
+        order
+            .issue(issuer)
+            .await
+            .map_err(|error| match Exit::of(&error) {
+                Exit::Refused if !as_admin => advise(&error, AS_ADMINISTRATOR),
+                _ => error,
+            })
+    }
+
+    /// Waits until the zone controller has reached the cluster with this version of the Secret.
+    async fn accepted(&self, hub: &Cluster, store: &Store, version: &String) -> anyhow::Result<()> {
+        wait::until(hub, self.timeout, UNFINISHED, async || {
+            let zone = store.zones.get(&self.place.zone).await?;
+            let status = zone.status.unwrap_or_default();
+            let read = status.credentials.iter().any(|c| {
+                c.cluster == self.cluster && c.secret_resource_version.as_ref() == Some(version)
+            });
+            let reached = status
+                .clusters
+                .iter()
+                .any(|c| c.name == self.cluster && c.reachable);
+            let mut lines =
+                vec!["The new token is tested and stored; the zone has to accept it.".into()];
+            lines.extend(zone.spec.paused.then(|| {
+                "The zone is paused, and accepts nothing until spec.paused is false.".into()
+            }));
+            Ok(Progress {
+                lines,
+                end: (read && reached).then_some(()),
+            })
+        })
+        .await
+    }
+
+    /// The manager does not report which token it uses; it reads the Secret again within ten seconds.
+    async fn grace(&self, hub: &Cluster, if_interrupted: &str) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let waited = wait::until(hub, self.grace, if_interrupted, async || {
+            let lines = vec![format!(
+                "Both tokens stay valid for {}.",
+                time::short(self.grace.as_secs())
+            )];
+            Ok(Progress {
+                lines,
+                end: (began.elapsed() >= self.grace).then_some(()),
+            })
+        });
+        match waited.await {
+            Err(error) if Exit::of(&error) != Exit::Timeout => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn version(secret: &Secret) -> String {
+    secret.resource_version().unwrap_or_default()
+}
+
+/// Writes the Secret if it still has resourceVersion `read`, and returns its new one.
+async fn write(
+    store: &Store,
+    slot: &Slot,
+    read: &str,
+    current: &Kubeconfig,
+    previous: Option<&Kubeconfig>,
+    to_revoke: &[String],
+) -> kube::Result<String> {
+    let bytes = |kubeconfig: &Kubeconfig| ByteString(kubeconfig.0.clone());
+    let to_revoke = Some(to_revoke.join(",")).filter(|all| !all.is_empty());
+    let patch = Patch::Merge(json!({
+        "metadata": { "resourceVersion": read, "annotations": { TO_REVOKE: to_revoke } },
+        "data": { &slot.key: bytes(current), format!("{}.previous", slot.key): previous.map(bytes) },
+    }));
+    Ok(version(
+        &store
+            .secrets
+            .patch(&slot.name, &PatchParams::default(), &patch)
+            .await?,
+    ))
+}

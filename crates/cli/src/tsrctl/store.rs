@@ -1,0 +1,240 @@
+//! The credentials of one zone as the hub holds them, whether or not the zone exists yet.
+
+use std::collections::BTreeSet;
+
+use farshore_api::meta::{KUBECONFIG_KEY, WORKLOAD_NAMESPACE, annotations};
+use farshore_api::{ProtectionZone, names};
+use k8s_openapi::api::core::v1::{Namespace, Secret};
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
+
+use super::kubeconfig::Kubeconfig;
+use super::probe;
+use crate::cluster::{Cluster, name};
+use crate::exit::Exit;
+
+/// Label of a kubeconfig Secret: the name of its cluster.
+pub const CLUSTER: &str = "siterecovery.trilio.io/cluster";
+/// Annotation of a kubeconfig Secret: the UID of its cluster's namespace kube-system.
+pub const CLUSTER_UID: &str = "siterecovery.trilio.io/cluster-uid";
+/// Annotation of a kubeconfig Secret during a rotation: the Secrets that replaced tokens are bound to, with commas.
+pub const TO_REVOKE: &str = "siterecovery.trilio.io/to-revoke";
+
+#[derive(clap::Args)]
+pub struct Place {
+    /// Name of the zone
+    #[arg(short, long, value_parser = name)]
+    pub zone: String,
+    /// Namespace of the zone on the hub [default: dr-ZONE]
+    #[arg(short, long, value_parser = name)]
+    namespace: Option<String>,
+}
+
+pub struct Store {
+    pub namespace: String,
+    pub secrets: Api<Secret>,
+    pub zones: Api<ProtectionZone>,
+    pub zone: Option<ProtectionZone>,
+    labelled: Vec<Secret>,
+}
+
+/// Where the credential of one cluster belongs, and what is there.
+pub struct Slot {
+    pub name: String,
+    pub key: String,
+    pub secret: Option<Secret>,
+}
+
+impl Slot {
+    pub fn kubeconfig(&self) -> Kubeconfig {
+        let data = self
+            .secret
+            .as_ref()
+            .and_then(|s| s.data.as_ref()?.get(&self.key));
+        Kubeconfig(data.map(|bytes| bytes.0.clone()).unwrap_or_default())
+    }
+
+    /// What a rotation that was interrupted has left to revoke.
+    pub fn left_over(&self) -> Vec<String> {
+        let noted = self
+            .secret
+            .iter()
+            .filter_map(|s| s.annotations().get(TO_REVOKE));
+        noted
+            .flat_map(|all| all.split(','))
+            .filter_map(|one| name(one).ok())
+            .collect()
+    }
+
+    /// The Secrets that all its tokens are bound to, the one in use last.
+    pub fn tokens(&self) -> Vec<String> {
+        self.left_over()
+            .into_iter()
+            .chain(self.kubeconfig().bound_to())
+            .collect()
+    }
+}
+
+impl Place {
+    pub async fn open(&self, hub: &Cluster) -> anyhow::Result<Store> {
+        let namespace = self
+            .namespace
+            .clone()
+            .unwrap_or_else(|| names::zone_namespace(&self.zone));
+        let secrets: Api<Secret> = Api::namespaced(hub.client.clone(), &namespace);
+        let zones: Api<ProtectionZone> = Api::namespaced(hub.client.clone(), &namespace);
+        // A list tells a cluster that is no hub from a hub without the zone.
+        let found = zones.list(&ListParams::default()).await?.items;
+        let zone = found
+            .iter()
+            .find(|zone| zone.name_any() == self.zone)
+            .cloned();
+        if let (None, Some(other)) = (&zone, found.first()) {
+            return Err(Exit::Usage.because(format!(
+                "namespace {namespace} belongs to zone {}; name that with --zone",
+                other.name_any()
+            )));
+        }
+        if zone.is_none() && is_claimed(hub).await {
+            anyhow::bail!(
+                "{} is a workload cluster of a zone. Choose the hub's context with --context",
+                hub.server()
+            );
+        }
+        let labelled = secrets
+            .list(&ListParams::default().labels(CLUSTER))
+            .await?
+            .items;
+        Ok(Store {
+            namespace,
+            secrets,
+            zones,
+            zone,
+            labelled,
+        })
+    }
+}
+
+/// Whether it can be seen that a zone has claimed this cluster, which then has the kinds of a hub too.
+async fn is_claimed(cluster: &Cluster) -> bool {
+    let namespaces: Api<Namespace> = Api::all(cluster.client.clone());
+    let ours = namespaces.get(WORKLOAD_NAMESPACE).await;
+    ours.is_ok_and(|ours| ours.annotations().contains_key(annotations::OWNER_ZONE))
+}
+
+impl Store {
+    /// The clusters that the zone names or that have a credential.
+    pub fn clusters(&self) -> BTreeSet<String> {
+        let named = self
+            .zone
+            .iter()
+            .flat_map(|zone| &zone.spec.clusters)
+            .map(|c| &c.name);
+        named
+            .chain(self.labelled.iter().filter_map(|s| s.labels().get(CLUSTER)))
+            .cloned()
+            .collect()
+    }
+
+    fn made_for(&self, cluster: &str) -> Option<&Secret> {
+        self.labelled
+            .iter()
+            .find(|s| s.labels().get(CLUSTER).is_some_and(|c| c == cluster))
+    }
+
+    /// The zone, if it uses this Secret.
+    pub fn user_of(&self, slot: &Slot) -> Option<&ProtectionZone> {
+        self.zone.as_ref().filter(|zone| {
+            zone.spec
+                .clusters
+                .iter()
+                .any(|c| c.kubeconfig_secret_ref.name == slot.name)
+        })
+    }
+
+    /// The Secret that the zone names, else the one made for the cluster, else the one `wished` or of the usual name.
+    pub async fn slot(&self, cluster: &str, wished: Option<&String>) -> anyhow::Result<Slot> {
+        let mut named = self.zone.iter().flat_map(|zone| &zone.spec.clusters);
+        let named = named
+            .find(|c| c.name == cluster)
+            .map(|c| &c.kubeconfig_secret_ref);
+        let name = named
+            .map(|r| r.name.clone())
+            .or(self.made_for(cluster).map(ResourceExt::name_any))
+            .or(wished.cloned())
+            .unwrap_or_else(|| format!("{cluster}-kubeconfig"));
+        Ok(Slot {
+            secret: self.secrets.get_opt(&name).await?,
+            key: named.map_or(KUBECONFIG_KEY.into(), |r| r.key.clone()),
+            name,
+        })
+    }
+
+    /// The Secret of a slot, or the error that says how to make it.
+    pub fn existing<'a>(&self, slot: &'a Slot) -> anyhow::Result<&'a Secret> {
+        slot.secret.as_ref().ok_or_else(|| {
+            anyhow::anyhow!("there is no Secret {} in {}. Check --zone and --cluster, or make it with `tsrctl zone-credential create`", slot.name, self.namespace)
+        })
+    }
+
+    fn uid(&self, cluster: &str) -> Option<&String> {
+        let mut seen = self
+            .zone
+            .iter()
+            .flat_map(|zone| &zone.status)
+            .flat_map(|s| &s.clusters);
+        let seen = seen
+            .find(|c| c.name == cluster)
+            .and_then(|c| c.cluster_uid.as_ref());
+        seen.or_else(|| self.made_for(cluster)?.annotations().get(CLUSTER_UID))
+    }
+
+    /// Refuses a server whose identity `uid` is not that of the cluster with this name.
+    pub fn recognize(&self, cluster: &str, server: &str, uid: &String) -> anyhow::Result<()> {
+        let other = self
+            .clusters()
+            .into_iter()
+            .find(|c| c != cluster && self.uid(c) == Some(uid));
+        let is = match (self.uid(cluster), other) {
+            (Some(known), _) if known == uid => return Ok(()),
+            (None, None) => return Ok(()),
+            (_, Some(other)) => format!("cluster {other}"),
+            (Some(_), None) => "another cluster".into(),
+        };
+        Err(Exit::Refused.because(format!("{server} is {is}, not cluster {cluster}")))
+    }
+
+    /// The identity of the cluster that is about to be changed, if it is the right one.
+    pub async fn confirm(
+        &self,
+        cluster: &str,
+        source: &Cluster,
+        hub: &Cluster,
+    ) -> anyhow::Result<String> {
+        let uid = probe::identity(source)
+            .await
+            .map_err(|e| source.failed(e))?;
+        // Who administers one zone may not be allowed to ask the hub who it is.
+        let known = if self.uid(cluster) != Some(&uid)
+            && probe::identity(hub).await.is_ok_and(|hub| hub == uid)
+        {
+            Err(Exit::Refused.because(format!(
+                "{} is the hub, not cluster {cluster}",
+                source.server()
+            )))
+        } else {
+            self.recognize(cluster, &source.server(), &uid)
+        };
+        known.map_err(|e| crate::exit::advise(&e, super::AS_ADMINISTRATOR))?;
+        Ok(uid)
+    }
+
+    /// Refuses early who could not finish on the hub what they begin on the workload cluster.
+    pub async fn may(&self, hub: &Cluster, verb: &str, slot: &Slot) -> anyhow::Result<()> {
+        let right = farshore_core::zone::permissions::Permission::new("", "secrets", verb);
+        if probe::allowed(hub, &right, Some(&self.namespace), Some(&slot.name)).await? {
+            return Ok(());
+        }
+        Err(Exit::Refused.because(format!("you may not {right} in namespace {}. Ask an administrator of the hub for that right, or use a context that has it", self.namespace)))
+    }
+}

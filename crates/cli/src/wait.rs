@@ -1,0 +1,175 @@
+//! Following an operation to its end: redrawn in place on a terminal, a line for each change elsewhere.
+//!
+//! It asks again and again instead of watching: a watch on a hub that has gone silent looks like one on which nothing
+//! happens, and that difference is what the person needs to know.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use console::{Term, measure_text_width};
+use farshore_core::words;
+use farshore_runtime::Clock;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::cluster::Cluster;
+use crate::exit::{Exit, advise};
+use crate::{output, time};
+
+const PACE: Duration = Duration::from_millis(500);
+/// After so long without an answer the hub counts as unreachable.
+const LOOK_LIMIT: Duration = Duration::from_secs(10);
+
+/// One look at an operation.
+pub struct Progress<T> {
+    /// Where it stands, the most important first.
+    pub lines: Vec<String>,
+    /// Its result, once it has ended.
+    pub end: Option<T>,
+}
+
+/// One look at the hub, bounded in time, with its error as a sentence.
+pub async fn bounded<T>(
+    hub: &Cluster,
+    look: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let late =
+        || kube::Error::Service(format!("no answer within {} s", LOOK_LIMIT.as_secs()).into());
+    let seen = timeout(LOOK_LIMIT, look)
+        .await
+        .unwrap_or_else(|_| Err(late().into()));
+    seen.map_err(|error| hub.failed(error))
+}
+
+/// Looks until the operation has ended. A hub that does not answer is asked again until `limit` is over. Where the end
+/// was not seen, the error closes with `next`, and its code is [`Exit::Timeout`], [`Exit::Unreachable`] or
+/// [`Exit::Interrupted`].
+pub async fn until<T>(
+    hub: &Cluster,
+    limit: Duration,
+    next: &str,
+    look: impl AsyncFn() -> anyhow::Result<Progress<T>>,
+) -> anyhow::Result<T> {
+    let follow = async {
+        let began = Instant::now();
+        let mut screen = Screen::on(Term::stderr());
+        let mut told = Vec::new();
+        loop {
+            let seen = bounded(hub, look()).await;
+            let over = began.elapsed() >= limit;
+            let Progress { lines, end } = match seen {
+                Ok(progress) => progress,
+                Err(error) if Exit::of(&error) != Exit::Unreachable => return Err(error),
+                Err(error) if over => {
+                    return Err(advise(&error, &format!("The outcome is not known. {next}")));
+                }
+                Err(_) => Progress {
+                    lines: vec![format!(
+                        "The hub ({}) does not answer; trying again until the timeout.",
+                        hub.server()
+                    )],
+                    end: None,
+                },
+            };
+            match &mut screen {
+                // The result says all that the progress did.
+                Some(screen) if end.is_some() => screen.draw(""),
+                Some(screen) => screen.draw(&format!(
+                    "Waiting: {} of {}\n{}",
+                    time::short(began.elapsed().as_secs()),
+                    time::short(limit.as_secs()),
+                    lines.join("\n")
+                )),
+                None => log(&told, &lines),
+            }
+            told = lines;
+            if let Some(end) = end {
+                return Ok(end);
+            }
+            if over {
+                return Err(Exit::Timeout.because(format!(
+                    "it has not ended within {}. {next}",
+                    time::short(limit.as_secs())
+                )));
+            }
+            sleep(PACE).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        Ok(()) = tokio::signal::ctrl_c() => Err(Exit::Interrupted.because(format!("interrupted. {next}"))),
+        end = follow => end,
+    }
+}
+
+fn log(before: &[String], lines: &[String]) {
+    let before = BTreeSet::from_iter(before);
+    for line in lines.iter().filter(|line| !before.contains(line)) {
+        output::note(&format!("{} {line}", words::moment(Clock::system().now())));
+    }
+}
+
+/// The last rows of a terminal, drawn anew when they change.
+pub struct Screen {
+    term: Term,
+    shown: Vec<String>,
+}
+
+impl Screen {
+    /// `None` where the cursor cannot be moved.
+    pub fn on(term: Term) -> Option<Self> {
+        let dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
+        (term.is_term() && !dumb).then(|| Self {
+            term,
+            shown: Vec::new(),
+        })
+    }
+
+    /// Replaces what was drawn before.
+    pub fn draw(&mut self, text: &str) {
+        let (height, width) = self.term.size();
+        let lines = visible(text, height.into(), width.into());
+        if lines == self.shown {
+            return;
+        }
+        // A terminal that has gone is no reason to give up the wait.
+        let _ = self
+            .term
+            .clear_last_lines(self.shown.iter().map(|line| rows(line, width.into())).sum());
+        if !lines.is_empty() {
+            let _ = self.term.write_line(&lines.join("\n"));
+        }
+        self.shown = lines;
+    }
+}
+
+/// The terminal wraps long lines itself, so that a command in one can be copied.
+fn rows(line: &str, width: usize) -> usize {
+    measure_text_width(line).div_ceil(width.max(1)).max(1)
+}
+
+/// The lines that fit: what has scrolled off the top could not be drawn anew.
+fn visible(text: &str, height: usize, width: usize) -> Vec<String> {
+    let mut used = 0;
+    let fitting = text.lines().take_while(|line| {
+        used += rows(line, width);
+        used + 2 <= height
+    });
+    let mut lines: Vec<String> = fitting.map(Into::into).collect();
+    let hidden = text.lines().count() - lines.len();
+    if hidden > 0 {
+        lines.push(format!("({hidden} more)"));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thousand_vms_are_drawn_within_a_small_terminal() {
+        let lines = visible(&format!("{}\n", "x".repeat(41)).repeat(1000), 10, 40);
+        assert_eq!(lines.iter().map(|line| rows(line, 40)).sum::<usize>(), 9);
+        assert_eq!(lines.last().unwrap(), "(996 more)");
+    }
+}

@@ -1,0 +1,177 @@
+//! What goes wrong around pgctl: each ends with a sentence that says what to do, and an exit code.
+
+use serde_json::Value;
+
+use crate::terminal::{Running, Terminal, on_tty, says};
+
+#[test]
+fn wrong_input_gets_a_sentence_and_an_exit_code() {
+    let Some(t) = Terminal::open() else {
+        return;
+    };
+    let zone = "pgctl deployment create metro --primary east --dr west --wait";
+    says(&t.exits(1, "pgctl status"), &["no zone", "zone create"]);
+    says(&t.exits(4, zone), &["tsrctl zone-credential create"]);
+    t.does(&format!(
+        "kubectl --context east apply -f examples/site-recovery/2-vms.yaml
+        tsrctl zone-credential create --zone metro --cluster east
+        tsrctl zone-credential create --zone metro --cluster west
+        {zone}
+        pgctl protect db01 -n shop --zone metro --online --wait
+        pgctl group create shop --vm db01
+        pgctl status --wait"
+    ));
+    mistakes(&t);
+    a_read_only_user(&t);
+    a_narrow_terminal_and_a_broken_pipe(&t);
+    assert_eq!(
+        t.does("kubectl -n dr-metro get fr -o name"),
+        "",
+        "what was refused has made a request"
+    );
+    waits_that_end_badly(&t);
+    assert!(t.close());
+}
+
+fn mistakes(t: &Terminal) {
+    for (code, command, words) in [
+        (1, "status --context east", "with --context"),
+        (2, "status --context north", "get-contexts"),
+        (2, "status --kubeconfig nowhere", "no usable kubeconfig"),
+        (2, "status --hub nowhere", "config list"),
+        (
+            2,
+            "config set-hub a --file .farshore/kubeconfig",
+            "not a configuration",
+        ),
+        (2, "status ../secrets", "a name has"),
+        (1, "status --zone metor", "zone list"),
+        (1, "events shoe", "it has shop"),
+        (1, "failover shoe --to west", "it has shop"),
+        (2, "failover shop --to north", "it has east"),
+        (4, "failover shop --to east --yes", "already"),
+        (2, "failover shop --to west", "--yes"),
+        (4, "failback shop --yes", "--to CLUSTER"),
+        (2, "protect web01", "NAMESPACE/web01"),
+        (0, "protect shop/db01", "left as it is"),
+        (1, "protect elsewhere/db01 --wait", "cannot be protected"),
+        (2, "unprotect db01 --yes", "name one in full"),
+        (0, "unprotect elsewhere/db01 --yes --wait", "deleted"),
+        (
+            4,
+            "unprotect db01 --yes --context hub",
+            "pgctl --context hub group delete shop",
+        ),
+        (4, "group remove shop --vm db01", "group delete"),
+        (4, "group start shop --cluster west", "only a failover"),
+        (4, "zone delete metro --yes", "still protects shop/db01"),
+        (
+            4,
+            "split-brain resolve db01 --keep west --yes",
+            "not in split brain",
+        ),
+        (4, "vm replace-node db01 --yes", "no node"),
+        (
+            4,
+            "vm replace-node db01 --side east --yes",
+            "--type unplanned",
+        ),
+        // The hub that is in use is really the one that is asked, unless a flag names another.
+        (0, "config set-cluster quorum --context east", "in use"),
+        (1, "status", "with --context"),
+        (0, "status --context hub", "Compliant"),
+        (0, "config delete-hub quorum", "deleted"),
+    ] {
+        says(&t.exits(code, &format!("pgctl {command}")), &[words]);
+    }
+    says(
+        &t.exits(4, &on_tty(80, "n", "pgctl failover shop --to west")),
+        &["nothing was changed"],
+    );
+}
+
+fn a_read_only_user(t: &Terminal) {
+    t.does(
+        "kubectl -n dr-metro create serviceaccount viewer
+        kubectl -n dr-metro create role viewer --verb=get,list --resource=pz,pg,pr,fr,rgs,secrets
+        kubectl -n dr-metro create rolebinding viewer --role=viewer --serviceaccount=dr-metro:viewer
+        kubectl config set-credentials viewer --token=$(kubectl -n dr-metro create token viewer)
+        kubectl config set-context viewer --cluster=hub --user=viewer",
+    );
+    let viewer =
+        |code, command: &str| t.exits(code, &format!("{command} --context viewer --zone metro"));
+    says(&t.exits(4, "pgctl status --context viewer"), &["--zone"]);
+    says(&viewer(0, "pgctl status"), &["Compliant"]);
+    for command in [
+        "pgctl failover shop --to west --yes",
+        "pgctl group stop shop",
+        "tsrctl zone-credential rotate --cluster east",
+    ] {
+        says(&viewer(4, command), &["Ask an administrator of the hub"]);
+    }
+    t.does("kubectl config set-credentials viewer --token=revoked");
+    says(&viewer(4, "pgctl status"), &["expired", "Log in again"]);
+}
+
+fn a_narrow_terminal_and_a_broken_pipe(t: &Terminal) {
+    let out = t.does(&on_tty(
+        40,
+        "n",
+        "pgctl status shop; pgctl vm list; pgctl group list",
+    ));
+    says(&out, &["shop/db01", "Compliant"]);
+    assert!(out.lines().all(|line| line.len() <= 40), "{out}");
+
+    for (code, command) in [
+        (0, "pgctl status"),
+        (0, "pgctl status --watch"),
+        (0, "tsrctl completion zsh"),
+        (1, "pgctl status shoe"),
+    ] {
+        let (_, pipe) = std::io::pipe().unwrap();
+        let ended = t
+            .shell(command)
+            .stderr(pipe.try_clone().unwrap())
+            .stdout(pipe)
+            .status();
+        assert_eq!(ended.unwrap().code(), Some(code), "{command}");
+    }
+}
+
+fn waits_that_end_badly(t: &Terminal) {
+    t.fault("link cut");
+    t.does(
+        "kubectl -n dr-metro wait --for=jsonpath='{.status.phase}'=Degraded pr/db01 --timeout=120s",
+    );
+    says(&t.exits(4, "pgctl plan shop --to west"), &["It waits in"]);
+    let out = t.exits(5, "pgctl failover shop --to west --yes --wait --timeout 1s");
+    says(&out, &["go on with: pgctl failover status shop-to-west-"]);
+    assert!(!out.contains('\x1b'), "{out}");
+    t.does("pgctl abort shop");
+    let failed = t.exits(1, "pgctl failover status shop --wait -o json 2>/dev/null");
+    assert_eq!(
+        serde_json::from_str::<Value>(&failed).unwrap()["status"]["state"],
+        "Failed"
+    );
+    says(&t.exits(4, "pgctl abort shop"), &["has ended already"]);
+
+    // The hub goes down in the middle of two waits: one outlasts that, the other does not.
+    let mut patient = Running::start(t, "pgctl status shop --wait");
+    patient.says("VM shop/db01");
+    let mut hasty = Running::start(
+        t,
+        "pgctl failover shop --to west --yes --wait --timeout 10s",
+    );
+    hasty.says("created");
+    t.fault("hub down");
+    patient.says("does not answer");
+    hasty.says("The outcome is not known");
+    hasty.exits(3);
+    says(
+        &t.exits(3, "pgctl status"),
+        &["cannot be reached", "try again"],
+    );
+    t.fault("link heal");
+    t.fault("hub up");
+    patient.exits(0);
+}
