@@ -108,6 +108,13 @@ rules:
   - apiGroups: ["networking.k8s.io"]
     resources: ["networkpolicies"]
     verbs: ["list", "create"]
+  # The support bundle.
+  - apiGroups: [""]
+    resources: ["pods/log"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["events", "persistentvolumes"]
+    verbs: ["list"]
 
   # From here on: what the workload chart grants its own processes. Kubernetes lets nobody grant what they do not hold,
   # unless they may `escalate` and `bind`; but who may do that can make themselves anything, now and later. A test keeps

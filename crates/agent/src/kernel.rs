@@ -1,6 +1,7 @@
 //! The one interface through which the agent drives DRBD on its node. The lab's simulated kernel
 //! implements it; the real tools (`drbdadm`, `drbdmeta`, `drbdsetup`) fit the same operations.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use farshore_core::drbd::model::{ResourceConfig, ResourceState};
@@ -17,6 +18,10 @@ pub trait Kernel: Send + Sync {
 
     /// State of every resource of this node, by name (`drbdsetup status --json`).
     fn status(&self) -> BoxFuture<'_, Result<Vec<ResourceState>, KernelError>>;
+
+    /// What a support bundle holds of this node: texts by file name (`res/<resource>.res`, `status.json`, …), with
+    /// secrets masked. It only reads; what cannot be read says why in its text.
+    fn report(&self) -> BoxFuture<'_, BTreeMap<String, String>>;
 
     /// The device under which the kubelet offers a block volume to a pod of this node, or `None`
     /// while it is not attached here.

@@ -8,6 +8,7 @@ pub mod kernel;
 mod memory;
 mod observe;
 mod reconcile;
+mod report;
 mod startup;
 mod watch;
 
@@ -114,7 +115,8 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         triggers,
         CONCURRENCY,
     );
-    tokio::join!(work, startup);
+    let work = async { tokio::join!(work, startup) };
+    futures::future::join(work, report::run(&process, &kernel)).await;
     Ok(())
 }
 

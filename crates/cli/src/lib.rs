@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod exit;
+pub mod gather;
 pub mod look;
 pub mod object;
 pub mod output;

@@ -68,6 +68,10 @@ impl Doors {
         matches!(self.way, Way::Outside(_))
     }
 
+    pub(crate) fn way(&self) -> &Way {
+        &self.way
+    }
+
     fn owners(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
         self.owners.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -264,7 +268,7 @@ impl Proxy {
         Ok(proxy)
     }
 
-    fn places(&self) -> MutexGuard<'_, BTreeMap<String, SocketAddr>> {
+    pub(crate) fn places(&self) -> MutexGuard<'_, BTreeMap<String, SocketAddr>> {
         self.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

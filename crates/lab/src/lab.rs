@@ -154,6 +154,9 @@ impl Lab {
             sim.install(nodes, name != "hub")
                 .await
                 .with_context(|| format!("preparing cluster {name}"))?;
+            for node in node_names(name, nodes) {
+                sim::kubelet::serve(&sim, node).await?;
+            }
             sim.start(nodes, name != "hub");
             let admin = wire.own_client(name, &token).await?;
             if name != "hub" {

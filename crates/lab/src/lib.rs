@@ -15,6 +15,7 @@ pub mod fence;
 pub mod guest;
 pub mod guests;
 pub mod lab;
+pub mod logs;
 pub mod measure;
 pub mod processes;
 mod pulse;

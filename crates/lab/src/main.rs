@@ -10,10 +10,11 @@ use clap::{Parser, Subcommand};
 use farshore_lab::engine::Engine;
 use farshore_lab::faults::Words;
 use farshore_lab::lab::{Lab, LabOptions};
-use farshore_lab::{bench, bench_api, bench_memory, control, demo, drbd, sim};
+use farshore_lab::{bench, bench_api, bench_memory, control, demo, drbd, logs, sim};
 use farshore_runtime::Clock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
+use tracing_subscriber::prelude::*;
 
 /// A lab of a thousand VMs spends a third of its time in the system's allocator.
 #[global_allocator]
@@ -41,7 +42,13 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Start the lab and keep it running until Ctrl-C; drive it with kubectl from another terminal.
-    Up(Place),
+    Up {
+        #[command(flatten)]
+        place: Place,
+        /// Leave the zone controller out, to install it yourself as docs/install.md says.
+        #[arg(long)]
+        bare: bool,
+    },
     /// Tell the story: protect virtual machines, move them to the other site, move them back.
     Demo(Place),
     /// Inject a fault into a running lab.
@@ -121,9 +128,10 @@ fn main() -> ExitCode {
 async fn begin() -> ExitCode {
     let cli = Cli::parse();
     let filter = tracing_subscriber::EnvFilter::new(&cli.log);
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
+    let stderr = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    tracing_subscriber::registry()
+        .with(matches!(cli.command, Command::Up { .. }).then(logs::layer))
+        .with(stderr.with_filter(filter))
         .init();
     match run(cli.command).await {
         Ok(code) => code,
@@ -136,11 +144,11 @@ async fn begin() -> ExitCode {
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Up(place) => up(place).await,
+        Command::Up { place, bare } => up(place, bare).await,
         Command::Demo(place) => {
             let begun = tokio::time::Instant::now();
             let mut interrupts = Interrupts::listen()?;
-            let lab = start(&place, &mut interrupts).await?;
+            let lab = start(&place, false, &mut interrupts).await?;
             let told = tokio::select! {
                 biased;
                 () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
@@ -176,10 +184,10 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn up(place: Place) -> anyhow::Result<ExitCode> {
+async fn up(place: Place, bare: bool) -> anyhow::Result<ExitCode> {
     let begun = tokio::time::Instant::now();
     let mut interrupts = Interrupts::listen()?;
-    let lab = start(&place, &mut interrupts).await?;
+    let lab = start(&place, bare, &mut interrupts).await?;
     say(&format!(
         "lab is ready ({:.2} s)\n  export KUBECONFIG={}\n  kubectl --context hub get pz,pr,pg,fr,rgs -A",
         begun.elapsed().as_secs_f64(),
@@ -197,7 +205,7 @@ fn say(words: &str) {
     let _ = writeln!(std::io::stdout(), "{words}");
 }
 
-async fn start(place: &Place, interrupts: &mut Interrupts) -> anyhow::Result<Arc<Lab>> {
+async fn start(place: &Place, bare: bool, interrupts: &mut Interrupts) -> anyhow::Result<Arc<Lab>> {
     if control::answers(&place.dir).await {
         anyhow::bail!(
             "a lab runs in {} already; stop it, or choose another folder with --dir",
@@ -218,10 +226,11 @@ async fn start(place: &Place, interrupts: &mut Interrupts) -> anyhow::Result<Arc
         seed: u64::from_str_radix(&drawn[..16], 16)?,
         webhooks: true,
     };
+    let begin = if bare { Lab::bare } else { Lab::start };
     let started = tokio::select! {
         biased;
         () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-        started = Lab::start(options, shutdown.clone()) => started.context("the lab could not start"),
+        started = begin(options, shutdown.clone()) => started.context("the lab could not start"),
     };
     let lab = match started {
         Ok(lab) => Arc::new(lab),

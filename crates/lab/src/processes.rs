@@ -14,11 +14,13 @@ use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
 
 use crate::apart::Apart;
 use crate::doors::Front;
 use crate::drbd::World;
 use crate::fence::{Fence, Moment};
+use crate::logs::Log;
 use crate::sim::{Sim, SimError};
 use crate::wire::Wire;
 
@@ -50,6 +52,9 @@ struct Running {
     process: String,
     cluster: String,
     node: String,
+    /// Namespace and name.
+    pod: (String, String),
+    log: Log,
     restarts: Arc<Mutex<i32>>,
     life: Arc<Mutex<Option<Life>>>,
     end: CancellationToken,
@@ -113,6 +118,7 @@ impl Processes {
         let end = self.0.shutdown.child_token();
         let mut env = environment(container, pod, node);
         let front = Front::of(sim, pod, address, &mut env, &end).await?;
+        let log = Log::new(self.0.clock.clone());
         let start = Start {
             process,
             identity: pod.name_any(),
@@ -123,6 +129,7 @@ impl Processes {
             args: container.args.clone().unwrap_or_default(),
             token,
             front,
+            log: log.clone(),
         };
         let restarts = Arc::new(Mutex::new(0));
         let life = Arc::new(Mutex::new(None));
@@ -137,6 +144,8 @@ impl Processes {
             process: process.into(),
             cluster: sim.cluster.clone(),
             node: node.into(),
+            pod: (pod.namespace().unwrap_or_default(), pod.name_any()),
+            log,
             restarts,
             life,
             end,
@@ -148,6 +157,14 @@ impl Processes {
             .expect("no panic while held")
             .insert(uid, entry);
         Ok(())
+    }
+
+    /// The log of a pod, if it runs a process of ours.
+    pub(crate) fn log(&self, cluster: &str, namespace: &str, pod: &str) -> Option<Log> {
+        let running = self.0.running.lock().expect("no panic while held");
+        let mut here = running.values().filter(|r| r.cluster == cluster);
+        here.find(|r| r.pod.0 == namespace && r.pod.1 == pod)
+            .map(|r| r.log.clone())
     }
 
     /// How often the container of a pod was started again.
@@ -246,6 +263,7 @@ struct Start {
     token: String,
     /// Where it answers.
     front: Front,
+    log: Log,
 }
 
 /// Starts a process again whenever it ends, as a kubelet does.
@@ -282,9 +300,10 @@ async fn supervise(
         };
         let stop = process.shutdown.clone();
         let kernel = lab.world.kernel(&start.cluster, &start.node);
+        let span = start.log.begin();
         let mut task = match lab.apart.program().map(|p| alone(&lab, &start, p, &stop)) {
             Some(Some(program)) => tokio::spawn(program),
-            _ => tokio::spawn(run(start.process, process, kernel)),
+            _ => tokio::spawn(run(start.process, process, kernel).instrument(span)),
         };
         *life.lock().expect("no panic while held") = Some(Life {
             fence: fence.clone(),
@@ -312,6 +331,7 @@ async fn supervise(
                 "the process ended by itself; starting it again"
             ),
             Ok(Err(error)) => {
+                start.log.write(&error.to_string());
                 tracing::warn!(process = start.process, cluster = start.cluster, %error, "the process ended; starting it again");
                 pause = (pause * 2).min(LONGEST_BACKOFF);
             }
@@ -371,9 +391,10 @@ async fn run(
 fn ours(pod: &Pod) -> Option<(&'static str, &Container)> {
     pod.spec.as_ref()?.containers.iter().find_map(|container| {
         let image = container.image.as_deref()?;
-        let name = image.split([':', '@']).next().unwrap_or(image);
+        // From whichever registry.
+        let name = image.rsplit('/').next()?.split([':', '@']).next();
         OURS.iter()
-            .find(|ours| **ours == name)
+            .find(|ours| ours.rsplit('/').next() == name)
             .map(|ours| (*ours, container))
     })
 }

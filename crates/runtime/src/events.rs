@@ -76,6 +76,15 @@ impl Recorder {
         note: &'a Note,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            // Events expire within hours; the log is what a support bundle finds the next morning.
+            tracing::info!(
+                kind = about.kind,
+                namespace = about.namespace,
+                name = about.name,
+                reason = note.reason,
+                "{}",
+                note.message
+            );
             if let Err(error) = self.try_publish(about, note).await {
                 tracing::warn!(%error, reason = note.reason, "cannot publish an event");
             }

@@ -13,6 +13,7 @@ pub mod events;
 pub mod leader;
 mod listening;
 pub mod metrics;
+pub mod node_report;
 mod patience;
 mod process;
 pub mod remote;

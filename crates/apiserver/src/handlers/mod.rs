@@ -8,6 +8,7 @@ mod earlier;
 mod eviction;
 mod fitting;
 pub(crate) mod granting;
+mod logs;
 mod modify;
 mod nonresource;
 mod options;

@@ -9,7 +9,7 @@ use super::apply;
 use super::fitting::in_namespace;
 use super::modify::{self, Write};
 use super::write::{Managed, Unknown};
-use super::{Call, Reply, eviction, fitting, proxy, read};
+use super::{Call, Reply, eviction, fitting, logs, proxy, read};
 use crate::admission::{Kind, Operation};
 use crate::auth::{Bound, Grant, User};
 use crate::conversion;
@@ -79,6 +79,7 @@ pub(crate) async fn answer(call: &mut Call, verb: &str) -> ApiResult<Reply> {
             Some(paths) => scale(call, verb, paths).await,
             None => Err(ApiError::no_such_resource()),
         },
+        ("log", _) => logs::get(call).await,
         ("token", _) => token(call).await,
         ("binding", _) => binding(call).await,
         ("eviction", _) => eviction::evict(call).await,

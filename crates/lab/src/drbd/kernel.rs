@@ -1,11 +1,13 @@
 //! The agent's [`Kernel`] over the simulated state.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use farshore_agent::kernel::{Kernel, KernelError};
 use farshore_core::drbd::model::{ResourceConfig, ResourceState};
 use futures::future::BoxFuture;
+use serde_json::json;
 use tokio::sync::watch;
 
 use super::Shared;
@@ -94,6 +96,25 @@ impl Kernel for NodeKernel {
         Box::pin(async {
             self.up()?;
             Ok(self.shared.lock().status(&self.place))
+        })
+    }
+
+    fn report(&self) -> BoxFuture<'_, BTreeMap<String, String>> {
+        Box::pin(async {
+            let state = self.shared.lock();
+            let own = state
+                .resources
+                .iter()
+                .filter(|((on, _), _)| *on == self.place);
+            let configs = Vec::from_iter(own.map(|(_, resource)| &resource.config));
+            BTreeMap::from([
+                ("module-version".into(), "simulated\n".into()),
+                ("show.json".into(), format!("{:#}\n", json!(configs))),
+                (
+                    "status.json".into(),
+                    format!("{:#}\n", json!(state.status(&self.place))),
+                ),
+            ])
         })
     }
 

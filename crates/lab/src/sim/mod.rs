@@ -3,6 +3,7 @@
 //! thing it stands for.
 
 mod addresses;
+pub(crate) mod kubelet;
 mod kubevirt;
 mod kubevirt_crds;
 mod nodes;

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// That of the support bundle, which is yet to come.
-const TO_COME: [u32; 1] = [37];
-
 #[test]
 fn each_contract_is_named_by_a_scenario() {
     let lab = Path::new(env!("CARGO_MANIFEST_DIR"));
     let folders = ["tests/it/scenarios", "../cli/tests/it/tools"];
-    let mut kept = BTreeSet::from(TO_COME);
+    let mut kept = BTreeSet::new();
     for file in folders
         .iter()
         .flat_map(|f| std::fs::read_dir(lab.join(f)).unwrap())

@@ -12,6 +12,7 @@ mod dependencies;
 mod disks;
 mod explain;
 mod failover;
+mod gather;
 mod interruption;
 mod links;
 mod metrics;

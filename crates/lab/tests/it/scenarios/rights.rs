@@ -167,6 +167,7 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
 
     refer(&lab).await;
     rehearse(&lab).await;
+    super::gather::bundle(&lab, 600).await;
     did(&lab, &mut done);
 
     // A failover with a hook, to nodes that have lost quorum.

@@ -1,0 +1,188 @@
+//! The command line, and the bundle on disk.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Parser;
+use farshore_core::words::{bytes, count};
+use farshore_runtime::{CancellationToken, Clock, Connector};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use jiff::Timestamp;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::{Options, collect};
+use crate::cluster::Access;
+use crate::exit::{Exit, finish};
+use crate::output;
+use crate::time::duration;
+
+/// Collect a support bundle from the hub and the workload clusters of its zones. Only reads; credentials are masked.
+#[derive(Parser)]
+#[command(name = "gather", version)]
+struct Cli {
+    /// Folder for the bundle [default: must-gather-<time>]
+    #[arg(long, env = "GATHER_DEST_DIR", value_name = "DIR")]
+    dest_dir: Option<PathBuf>,
+    /// Also pack the bundle into this .tar.gz
+    #[arg(long, value_name = "FILE")]
+    archive: Option<PathBuf>,
+    /// Only this zone; can be repeated [default: all]
+    #[arg(long, value_name = "NAME")]
+    zone: Vec<String>,
+    /// Read a workload cluster through a context of your kubeconfig, not with the zone's credential; can be repeated
+    #[arg(long, value_name = "ZONE/CLUSTER=CONTEXT", value_parser = own_context)]
+    cluster: Vec<((String, String), String)>,
+    /// Only log lines newer than this, such as 30m or 2d
+    #[arg(long, env = "MUST_GATHER_SINCE", value_name = "DURATION", value_parser = duration)]
+    since: Option<Duration>,
+    /// Only log lines after this time (RFC 3339)
+    #[arg(
+        long,
+        env = "MUST_GATHER_SINCE_TIME",
+        value_name = "TIME",
+        conflicts_with = "since"
+    )]
+    since_time: Option<Timestamp>,
+    /// Time limit for each cluster
+    #[arg(long, env = "GATHER_TIMEOUT", default_value = "10m", value_name = "DURATION", value_parser = duration)]
+    timeout: Duration,
+    /// Size limit of the collected files in MiB, before compression
+    #[arg(long, default_value_t = 256, value_name = "MIB", value_parser = clap::value_parser!(u16).range(1..))]
+    max_size: u16,
+    #[command(flatten)]
+    hub: Access,
+}
+
+fn own_context(text: &str) -> Result<((String, String), String), &'static str> {
+    let parts = text
+        .split_once('=')
+        .and_then(|(place, context)| Some((place.split_once('/')?, context)));
+    let ((zone, cluster), context) = parts.ok_or("write it as in metro/east=my-context")?;
+    Ok(((zone.into(), cluster.into()), context.into()))
+}
+
+/// Runs `gather` with the arguments of this process.
+pub async fn main() -> ExitCode {
+    finish(run(Cli::parse()).await)
+}
+
+async fn run(cli: Cli) -> anyhow::Result<()> {
+    let clock = Clock::system();
+    let now = clock.now();
+    let hub = cli.hub.connect("the hub").await?;
+    let mut clients = BTreeMap::new();
+    for (place, context) in cli.cluster {
+        let mut access = cli.hub.clone();
+        access.context = Some(context);
+        let cluster = access.connect(&format!("cluster {}", place.1)).await?;
+        clients.insert(place, cluster.client);
+    }
+    let folder = cli
+        .dest_dir
+        .unwrap_or_else(|| now.strftime("must-gather-%Y%m%d-%H%M%S").to_string().into());
+    prepare(&folder, cli.archive.as_deref())?;
+    let options = Options {
+        zones: cli.zone,
+        clients,
+        since: cli
+            .since_time
+            .or(cli.since.and_then(|since| now.checked_sub(since).ok())),
+        timeout: cli.timeout,
+        max_bytes: usize::from(cli.max_size) << 20,
+        stop: on_signal()?,
+    };
+    output::note(&format!(
+        "Reading the hub ({}) and its workload clusters. Ctrl-C keeps what was read so far.",
+        hub.server()
+    ));
+    let gathered = collect(hub.client.clone(), Connector::network(), clock, &options).await;
+    let files = gathered.bundle.into_files();
+    write(&folder, &files).with_context(|| unwritable(&folder, "--dest-dir"))?;
+    let size = bytes(files.values().map(|text| text.len() as i64).sum());
+    let mut told = format!(
+        "{}\nWrote {} ({size}) to {}",
+        files["summary.md"],
+        count(files.len(), "file"),
+        folder.display()
+    );
+    if let Some(archive) = &cli.archive {
+        pack(archive, &files, now).with_context(|| unwritable(archive, "--archive"))?;
+        told += &format!(" and {}", archive.display());
+    }
+    output::print(&told)?;
+    if options.stop.is_cancelled() {
+        return Err(Exit::Interrupted.because("interrupted: the bundle is not complete"));
+    }
+    gathered
+        .failure
+        .map_or(Ok(()), |error| Err(hub.failed(error)))
+}
+
+fn on_signal() -> std::io::Result<CancellationToken> {
+    let stop = CancellationToken::new();
+    for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
+        let (mut signal, stop) = (signal(kind)?, stop.clone());
+        tokio::spawn(async move {
+            signal.recv().await;
+            stop.cancel();
+        });
+    }
+    Ok(stop)
+}
+
+fn unwritable(path: &Path, flag: &str) -> String {
+    format!(
+        "{} cannot be written (choose another place with {flag})",
+        path.display()
+    )
+}
+
+/// Makes the folder before anything is read. An earlier bundle is evidence: it is neither overwritten nor mixed in.
+fn prepare(folder: &Path, archive: Option<&Path>) -> anyhow::Result<()> {
+    let summary = folder.join("summary.md");
+    for (path, flag) in [
+        (Some(summary.as_path()), "--dest-dir"),
+        (archive, "--archive"),
+    ] {
+        if let Some(path) = path.filter(|path| path.exists()) {
+            return Err(Exit::Usage.because(format!(
+                "{} exists already. Choose another place with {flag}",
+                path.display()
+            )));
+        }
+    }
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+    made.with_context(|| unwritable(folder, "--dest-dir"))
+}
+
+fn write(folder: &Path, files: &BTreeMap<String, String>) -> std::io::Result<()> {
+    for (path, text) in files {
+        let path = folder.join(path);
+        fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        fs::write(path, text)?;
+    }
+    Ok(())
+}
+
+fn pack(archive: &Path, files: &BTreeMap<String, String>, now: Timestamp) -> std::io::Result<()> {
+    let file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(archive)?;
+    let mut tar = tar::Builder::new(GzEncoder::new(file, Compression::default()));
+    for (path, text) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(text.len() as u64);
+        header.set_mode(0o644);
+        header.set_mtime(now.as_second().unsigned_abs());
+        tar.append_data(&mut header, format!("must-gather/{path}"), text.as_bytes())?;
+    }
+    tar.into_inner()?.finish()?.sync_all()
+}

@@ -1,0 +1,248 @@
+//! What is collected of the hub.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Context;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use farshore_api::meta::{MANAGER_LEASE, components, labels};
+use farshore_api::names::zone_namespace;
+use farshore_core::explain::World;
+use farshore_runtime::Connector;
+use kube::Client;
+use serde_json::{Value, json};
+
+use super::reader::{APPS, CORE, OURS, Reader, WEBHOOKS, typed, why};
+use super::summary::Topic;
+use super::{items, logs, name, namespace, text};
+use crate::exit::Exit;
+
+const KINDS: [&str; 8] = [
+    "protectionzones",
+    "drbdreplicationpolicies",
+    "protectionrequests",
+    "protectiongroups",
+    "failoverrequests",
+    "testfailovers",
+    "replicationgroupstatuses",
+    "rpoevents",
+];
+const WITHOUT_HUB: &str =
+    "To read a workload cluster without the hub, add --cluster ZONE/CLUSTER=CONTEXT";
+
+/// What the hub knows of a zone.
+#[derive(Default)]
+pub struct Zone {
+    /// For each workload cluster a client, or why there is none.
+    pub clients: BTreeMap<String, Result<Client, String>>,
+    /// Namespaces of its VMs and of their test copies.
+    pub namespaces: BTreeSet<String>,
+    /// Its objects, if all of them could be read.
+    pub world: Option<World>,
+}
+
+/// Collects the hub. Returns its zones by name, and why they are not known if they are not.
+pub async fn collect(
+    hub: &Reader<'_>,
+    connector: &Connector,
+) -> (BTreeMap<String, Zone>, Option<anyhow::Error>) {
+    let mut zones = BTreeMap::new();
+    if let Err(error) = hub.version(WITHOUT_HUB).await {
+        return (zones, Some(error));
+    }
+    let listed = list_zones(hub).await.inspect_err(|error| {
+        let what = format!(
+            "{}: its zones are not known: {}. With rights in one zone only, add --zone NAME",
+            hub.folder,
+            why(error)
+        );
+        hub.bundle.found(Topic::Unread, &what);
+    });
+    for object in listed.iter().flatten() {
+        // A zone in the wrong namespace is refused, and must not hide the right one of its name.
+        let key = match namespace(object) == zone_namespace(name(object)) {
+            true => name(object).to_owned(),
+            false => format!("{}.{}", name(object), namespace(object)),
+        };
+        zones.insert(key, zone(hub, object, connector).await);
+    }
+    hub.copy_list(&format!("{CORE}/nodes"), "nodes.yaml").await;
+    // Logs come last: a node that does not answer takes its time.
+    let controller = components::PROTECTIONZONE_CONTROLLER;
+    let deployments = process(hub, "", controller, controller).await;
+    if deployments.is_empty() && listed.as_ref().is_ok_and(Vec::is_empty) {
+        let what = "it has no zone and no zone controller. If it is not the hub, name the hub with --context";
+        hub.bundle
+            .found(Topic::Unread, &format!("{}: {what}", hub.folder));
+    }
+    if let Some(home) = deployments.first().map(namespace) {
+        hub.copy_list(&format!("{CORE}/namespaces/{home}/events"), "events.yaml")
+            .await;
+    }
+    for home in listed.iter().flatten().map(namespace) {
+        let (scope, folder) = (format!("/namespaces/{home}"), format!("zones/{home}"));
+        process(hub, &scope, components::MANAGER_CONTROL_PLANE, &folder).await;
+    }
+    (zones, listed.err())
+}
+
+async fn list_zones(hub: &Reader<'_>) -> anyhow::Result<Vec<Value>> {
+    if hub.options.zones.is_empty() {
+        return hub.try_list(&format!("{OURS}/protectionzones")).await;
+    }
+    let mut all = Vec::new();
+    for zone in &hub.options.zones {
+        let url = format!("{OURS}/namespaces/{}/protectionzones", zone_namespace(zone));
+        let found = hub.try_list(&url).await?;
+        if found.is_empty() {
+            return Err(Exit::Usage.because(format!(
+                "the hub has no zone {zone}. List them with: kubectl get protectionzones -A"
+            )));
+        }
+        all.extend(found);
+    }
+    Ok(all)
+}
+
+/// Collects the pods of a component with their logs. Returns its Deployments.
+async fn process(hub: &Reader<'_>, scope: &str, component: &str, folder: &str) -> Vec<Value> {
+    let url = |api: &str, plural: &str| {
+        format!(
+            "{api}{scope}/{plural}?labelSelector={}%3D{component}",
+            labels::COMPONENT
+        )
+    };
+    let deployments = hub
+        .copy_list(
+            &url(APPS, "deployments"),
+            &format!("{folder}/deployments.yaml"),
+        )
+        .await;
+    if deployments.as_ref().is_some_and(Vec::is_empty) {
+        hub.bundle.found(
+            Topic::Process,
+            &format!(
+                "{}/{folder}: there is no Deployment {component}",
+                hub.folder
+            ),
+        );
+    }
+    let pods = hub
+        .copy_list(&url(CORE, "pods"), &format!("{folder}/pods.yaml"))
+        .await;
+    for pod in pods.iter().flatten() {
+        logs::collect(hub, pod, &format!("{folder}/logs/{}", name(pod))).await;
+    }
+    deployments.unwrap_or_default()
+}
+
+async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
+    let home = namespace(object);
+    let url = |api: &str, plural: &str| format!("{api}/namespaces/{home}/{plural}");
+    let file = |file: &str| format!("zones/{home}/{file}");
+    let mut zone = Zone::default();
+    for cluster in items(object, "/spec/clusters") {
+        let client = connect(
+            hub,
+            &url(CORE, "secrets"),
+            &cluster["kubeconfigSecretRef"],
+            connector,
+        )
+        .await;
+        zone.clients
+            .insert(text(cluster, "/name").into(), client.map_err(|e| why(&e)));
+    }
+    let mut read = BTreeMap::new();
+    for kind in KINDS {
+        let all = hub
+            .copy_each(&url(OURS, kind), &file(&format!("crs/{kind}")))
+            .await;
+        read.extend(all.map(|all| (kind, all)));
+    }
+    hub.copy_each(
+        &url("/apis/drbd.io/v1alpha1", "drbdvolumes"),
+        &file("crs/drbdvolumes"),
+    )
+    .await;
+    let leases = hub
+        .copy_each(
+            &url("/apis/coordination.k8s.io/v1", "leases"),
+            &file("leases"),
+        )
+        .await;
+    let lease = leases
+        .into_iter()
+        .flatten()
+        .find(|lease| name(lease) == MANAGER_LEASE);
+    let lease = lease.and_then(|lease| serde_json::from_value(lease).ok());
+    let silent = lease.and_then(|lease| crate::look::expired(&lease, hub.bundle.now()));
+    hub.copy_list(&url(CORE, "events"), &file("events.yaml"))
+        .await;
+    hub.copy(
+        &format!("{WEBHOOKS}/site-recovery-manager-{}", name(object)),
+        &file("webhooks.yaml"),
+    )
+    .await;
+    if let Some(secrets) = hub.list(&url(CORE, "secrets")).await {
+        hub.keep(
+            &file("secrets-metadata.yaml"),
+            secrets.iter().map(outline).collect(),
+        );
+    }
+    let named = read.values().flatten().flat_map(|o| {
+        [
+            text(o, "/spec/vmNamespace"),
+            text(o, "/status/testNamespace"),
+        ]
+    });
+    zone.namespaces = named.filter(|n| !n.is_empty()).map(str::to_owned).collect();
+    zone.world = world(&read, silent);
+    zone
+}
+
+fn world(
+    read: &BTreeMap<&str, Vec<Value>>,
+    manager_silent: Option<jiff::Timestamp>,
+) -> Option<World> {
+    Some(World {
+        manager_silent,
+        zones: typed(read.get("protectionzones")?)?,
+        groups: typed(read.get("protectiongroups")?)?,
+        requests: typed(read.get("protectionrequests")?)?,
+        failovers: typed(read.get("failoverrequests")?)?,
+        tests: typed(read.get("testfailovers")?)?,
+        replication: typed(read.get("replicationgroupstatuses")?)?,
+        sites: BTreeMap::new(),
+    })
+}
+
+async fn connect(
+    hub: &Reader<'_>,
+    secrets: &str,
+    reference: &Value,
+    connector: &Connector,
+) -> anyhow::Result<Client> {
+    let (name, key) = (text(reference, "/name"), text(reference, "/key"));
+    let secret = hub.get(&format!("{secrets}/{name}")).await?;
+    let kubeconfig =
+        decoded(&secret["data"][key]).with_context(|| format!("Secret {name} has no key {key}"))?;
+    Ok(connector.connect(&kubeconfig, "gather").await?)
+}
+
+fn decoded(value: &Value) -> Option<Vec<u8>> {
+    STANDARD.decode(value.as_str()?).ok()
+}
+
+/// All that is told of a Secret. Not its annotations: `kubectl apply` leaves a copy of the values there.
+fn outline(secret: &Value) -> Value {
+    let data = secret["data"].as_object().into_iter().flatten();
+    let sizes =
+        data.map(|(key, value)| json!({"key": key, "bytes": decoded(value).map(|v| v.len())}));
+    json!({
+        "name": name(secret),
+        "type": secret["type"],
+        "creationTimestamp": secret["metadata"]["creationTimestamp"],
+        "resourceVersion": secret["metadata"]["resourceVersion"],
+        "keys": Value::from_iter(sizes),
+    })
+}

@@ -1,0 +1,66 @@
+//! The logs of a pod, and the report of DRBD that an agent leaves in its own.
+
+use farshore_runtime::node_report::{MARK, NodeReport};
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::reader::{CORE, Reader};
+use super::{items, name, namespace, text};
+
+/// Lines at the end of a log that are asked for.
+const TAIL: usize = 50_000;
+
+/// Keeps the log of each container in a folder, and the previous one of those that were restarted. Returns the newest
+/// report in them.
+pub async fn collect(reader: &Reader<'_>, pod: &Value, folder: &str) -> Option<NodeReport> {
+    let url = format!(
+        "{CORE}/namespaces/{}/pods/{}/log",
+        namespace(pod),
+        name(pod)
+    );
+    let mut report = None;
+    for status in items(pod, "/status/containerStatuses")
+        .iter()
+        .chain(items(pod, "/status/initContainerStatuses"))
+    {
+        let container = text(status, "/name");
+        for (life, previous) in [("current", false), ("previous", true)] {
+            if previous && status["restartCount"] == 0 {
+                continue;
+            }
+            let file = format!("{folder}/{container}.{life}.log");
+            // `--since` is applied here and not by the kubelet: the last report may be older.
+            let url = format!(
+                "{url}?container={container}&previous={previous}&timestamps=true&tailLines={TAIL}"
+            );
+            match reader.text(&url).await {
+                Ok(log) => {
+                    report = report.or_else(|| log.lines().rev().find_map(NodeReport::from_line));
+                    reader.bundle.text(
+                        &format!("{}/{file}", reader.folder),
+                        &readable(&log, reader.options.since),
+                    );
+                }
+                Err(error) => reader.missed(&file, &error),
+            }
+        }
+    }
+    report
+}
+
+/// The lines since a time, without colours and the kubelet's timestamps. Reports are taken out: what is packed cannot
+/// be masked.
+fn readable(log: &str, since: Option<Timestamp>) -> String {
+    let mut kept = String::new();
+    for line in log.lines().filter(|line| !line.contains(MARK)) {
+        let stamped = line
+            .split_once(' ')
+            .and_then(|(at, rest)| Some((at.parse().ok()?, rest)));
+        let (at, line) = stamped.unwrap_or((Timestamp::MAX, line));
+        if since.is_none_or(|since| at >= since) {
+            kept += &console::strip_ansi_codes(line);
+            kept.push('\n');
+        }
+    }
+    kept
+}

@@ -1,0 +1,221 @@
+//! Reads one cluster into its folder of the bundle, until its time is over. What cannot be read is recorded.
+
+use anyhow::anyhow;
+use kube::Client;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep_until};
+
+use super::summary::{self, Topic};
+use super::{Bundle, Options, name, namespace, text};
+use crate::cluster::reason;
+
+pub const CORE: &str = "/api/v1";
+pub const APPS: &str = "/apis/apps/v1";
+pub const OURS: &str = "/apis/siterecovery.trilio.io/v1alpha1";
+pub const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
+/// Requests to one cluster at a time.
+pub const AT_ONCE: usize = 8;
+/// Objects in one answer.
+const PAGE: usize = 500;
+/// Objects of one list.
+const LONGEST_LIST: usize = 20_000;
+
+pub struct Reader<'a> {
+    client: Client,
+    deadline: Instant,
+    /// The cluster's folder, which is also what messages call it.
+    pub folder: String,
+    pub bundle: &'a Bundle,
+    pub options: &'a Options,
+}
+
+/// Why nothing more is read of a cluster.
+#[derive(Debug, thiserror::Error)]
+enum Over {
+    #[error("its time was over before everything was read; raise --timeout")]
+    Time,
+    #[error("gather was interrupted before everything was read")]
+    Interrupted,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(client: Client, folder: String, bundle: &'a Bundle, options: &'a Options) -> Self {
+        Self {
+            client,
+            deadline: Instant::now() + options.timeout,
+            folder,
+            bundle,
+            options,
+        }
+    }
+
+    /// The answer to a GET.
+    pub async fn text(&self, url: &str) -> anyhow::Result<String> {
+        let request = http::Request::get(url).body(Vec::new())?;
+        let answer = tokio::select! {
+            biased;
+            () = self.options.stop.cancelled() => return Err(Over::Interrupted.into()),
+            () = sleep_until(self.deadline) => return Err(Over::Time.into()),
+            answer = self.client.request_text(request) => answer,
+        };
+        let answer = match answer {
+            // A log may hold any bytes.
+            Err(kube::Error::FromUtf8(bytes)) => {
+                Ok(String::from_utf8_lossy(bytes.as_bytes()).into())
+            }
+            answer => answer,
+        };
+        let outcome = answer
+            .as_ref()
+            .map_or_else(reason, |text| format!("{} bytes", text.len()));
+        self.bundle
+            .journal(&format!("{}: GET {url}: {outcome}", self.folder));
+        Ok(answer?)
+    }
+
+    pub async fn get(&self, url: &str) -> anyhow::Result<Value> {
+        Ok(Value::Object(serde_json::from_str(&self.text(url).await?)?))
+    }
+
+    /// All objects of a list, page by page.
+    pub async fn try_list(&self, url: &str) -> anyhow::Result<Vec<Value>> {
+        let first = format!(
+            "{url}{}limit={PAGE}",
+            if url.contains('?') { '&' } else { '?' }
+        );
+        let (mut all, mut next) = (Vec::new(), first.clone());
+        loop {
+            let mut page = self.get(&next).await?;
+            let Value::Array(items) = page["items"].take() else {
+                return Err(anyhow!("the answer is not a list"));
+            };
+            for mut item in items.into_iter().filter(Value::is_object) {
+                item["apiVersion"] = page["apiVersion"].clone();
+                item["kind"] = text(&page, "/kind").trim_end_matches("List").into();
+                all.push(slim(item));
+            }
+            let more = text(&page, "/metadata/continue");
+            if more.is_empty() {
+                return Ok(all);
+            }
+            if all.len() >= LONGEST_LIST {
+                self.missed(
+                    url,
+                    &anyhow!("only the first {LONGEST_LIST} objects were read"),
+                );
+                return Ok(all);
+            }
+            next = format!(
+                "{first}&continue={}",
+                String::from_iter(form_urlencoded::byte_serialize(more.as_bytes()))
+            );
+        }
+    }
+
+    /// As [`Self::try_list`]; `None` is recorded.
+    pub async fn list(&self, url: &str) -> Option<Vec<Value>> {
+        self.try_list(url)
+            .await
+            .inspect_err(|e| self.missed(url, e))
+            .ok()
+    }
+
+    /// Records what could not be read.
+    pub fn missed(&self, what: &str, error: &anyhow::Error) {
+        self.bundle.gap(&match error.is::<Over>() {
+            true => format!("{}: {error}", self.folder),
+            false => format!("{}: {what}: {}", self.folder, why(error)),
+        });
+    }
+
+    /// Keeps the cluster's version. One that does not even tell that is recorded, and not worth asking further.
+    pub async fn version(&self, advice: &str) -> anyhow::Result<()> {
+        let version = self.get("/version").await.inspect_err(|error| {
+            self.bundle.found(
+                Topic::Unread,
+                &format!("{}: {}. {advice}", self.folder, why(error)),
+            );
+        })?;
+        self.keep("cluster-version.yaml", version);
+        Ok(())
+    }
+
+    /// Keeps an object or a `List`, and notes for the summary what is wrong with it.
+    pub fn keep(&self, file: &str, object: Value) {
+        let path = format!("{}/{file}", self.folder);
+        summary::examine(self.bundle, &path, &object);
+        self.bundle.object(&path, object);
+    }
+
+    pub fn keep_list(&self, file: &str, items: &[Value]) {
+        self.keep(
+            file,
+            json!({"apiVersion": "v1", "kind": "List", "items": items}),
+        );
+    }
+
+    /// Reads an object into a file. There is no file of one that does not exist.
+    pub async fn copy(&self, url: &str, file: &str) {
+        match self.get(url).await {
+            Ok(object) => self.keep(file, slim(object)),
+            Err(error) if is_absent(&error) => {}
+            Err(error) => self.missed(url, &error),
+        }
+    }
+
+    /// Reads a list into one file.
+    pub async fn copy_list(&self, url: &str, file: &str) -> Option<Vec<Value>> {
+        self.list(url)
+            .await
+            .inspect(|all| self.keep_list(file, all))
+    }
+
+    /// Reads a list into a folder, a file for each object; below its namespace, if the list is of all namespaces.
+    pub async fn copy_each(&self, url: &str, folder: &str) -> Option<Vec<Value>> {
+        let all = self.list(url).await?;
+        for object in &all {
+            let file = match url.contains("/namespaces/") {
+                true => format!("{folder}/{}.yaml", name(object)),
+                false => format!("{folder}/{}/{}.yaml", namespace(object), name(object)),
+            };
+            self.keep(&file, object.clone());
+        }
+        Some(all)
+    }
+}
+
+/// Keeps who wrote an object and when, without the lists of their fields, which are half of its size.
+fn slim(mut object: Value) -> Value {
+    let writers = object
+        .pointer_mut("/metadata/managedFields")
+        .and_then(Value::as_array_mut);
+    for writer in writers
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_object_mut)
+    {
+        writer.remove("fieldsV1");
+    }
+    object
+}
+
+/// Objects as their type. Files are written without it, so that they hold the fields of any version.
+pub fn typed<K: DeserializeOwned>(all: &[Value]) -> Option<Vec<K>> {
+    all.iter()
+        .map(|object| K::deserialize(object).ok())
+        .collect()
+}
+
+pub fn is_absent(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 404)
+}
+
+/// An error without the layers of the client.
+pub fn why(error: &anyhow::Error) -> String {
+    error
+        .downcast_ref()
+        .map_or_else(|| error.to_string(), reason)
+        .trim()
+        .into()
+}

@@ -1,0 +1,187 @@
+//! What is collected of a workload cluster. Of namespaces without a VM of the zone, nothing is.
+
+use std::collections::BTreeSet;
+
+use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
+use farshore_core::Seen;
+use farshore_core::explain::Site;
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use serde_json::{Value, json};
+
+use super::hub::Zone;
+use super::reader::{APPS, AT_ONCE, CORE, OURS, Reader, WEBHOOKS, is_absent, typed, why};
+use super::summary::Topic;
+use super::{Bundle, Options, items, logs, name, namespace, text};
+
+/// What is read in each namespace: API, resource, file.
+const NAMESPACED: [(&str, &str, &str); 6] = [
+    ("/apis/kubevirt.io/v1", "virtualmachines", "vms.yaml"),
+    (
+        "/apis/kubevirt.io/v1",
+        "virtualmachineinstances",
+        "vmis.yaml",
+    ),
+    (CORE, "persistentvolumeclaims", "pvc.yaml"),
+    (
+        "/apis/snapshot.storage.k8s.io/v1",
+        "volumesnapshots",
+        "volumesnapshots.yaml",
+    ),
+    (
+        "/apis/networking.k8s.io/v1",
+        "networkpolicies",
+        "networkpolicies.yaml",
+    ),
+    (CORE, "events", "events.yaml"),
+];
+
+/// Collects the clusters of a zone, and adds what they hold to its world.
+pub async fn collect(zone_name: &str, zone: &mut Zone, bundle: &Bundle, options: &Options) {
+    let namespaces = &zone.namespaces;
+    let sites = zone.clients.iter().map(|(cluster, client)| async move {
+        let folder = format!("workload/{zone_name}/{cluster}");
+        let advice = format!(
+            "If a context of yours reaches it, add --cluster {zone_name}/{cluster}=CONTEXT"
+        );
+        let site = match client {
+            Ok(client) => {
+                let reader = Reader::new(client.clone(), folder, bundle, options);
+                match reader.version(&advice).await {
+                    Ok(()) => site(&reader, namespaces.clone()).await,
+                    Err(error) => Seen::Unknown(why(&error)),
+                }
+            }
+            Err(why) => {
+                bundle.found(Topic::Unread, &format!("{folder}: {why}. {advice}"));
+                Seen::Unknown(why.clone())
+            }
+        };
+        (cluster.clone(), site)
+    });
+    let sites = join_all(sites).await;
+    if let Some(world) = &mut zone.world {
+        world.sites.extend(sites);
+    }
+}
+
+async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Site> {
+    let resources = site
+        .copy_each(&format!("{OURS}/drbdresources"), "crs/drbdresources")
+        .await;
+    site.copy_each(&format!("{OURS}/protectiongroups"), "crs/protectiongroups")
+        .await;
+    let nodes = site.copy_list(&format!("{CORE}/nodes"), "nodes.yaml").await;
+    if let Some(nodes) = &nodes {
+        let taints = nodes
+            .iter()
+            .map(|node| (name(node), json!(items(node, "/spec/taints"))));
+        site.keep("taints.yaml", taints.collect());
+    }
+    namespaces.extend(resources.iter().flatten().map(|r| namespace(r).to_owned()));
+    namespaces.insert(WORKLOAD_NAMESPACE.into());
+    machines(site, &namespaces).await;
+    stack(site).await;
+    match (
+        resources.as_deref().and_then(typed),
+        nodes.as_deref().and_then(typed),
+    ) {
+        (Some(resources), Some(nodes)) => Seen::Present(Site { resources, nodes }),
+        _ => Seen::Unknown("its nodes or DRBDResources could not be read".into()),
+    }
+}
+
+/// The VMs and their storage.
+async fn machines(site: &Reader<'_>, namespaces: &BTreeSet<String>) {
+    for (api, plural, file) in NAMESPACED {
+        let lists = stream::iter(namespaces).map(|namespace| async move {
+            let url = format!("{api}/namespaces/{namespace}/{plural}");
+            site.try_list(&url).await.inspect_err(|error| {
+                // A cluster need not have snapshots.
+                if !is_absent(error) {
+                    site.missed(&url, error);
+                }
+            })
+        });
+        let lists: Vec<_> = lists.buffered(AT_ONCE).collect().await;
+        if lists.iter().any(Result::is_ok) {
+            site.keep_list(file, &Vec::from_iter(lists.into_iter().flatten().flatten()));
+        }
+    }
+    if let Some(mut volumes) = site.list(&format!("{CORE}/persistentvolumes")).await {
+        volumes.retain(|volume| namespaces.contains(text(volume, "/spec/claimRef/namespace")));
+        site.keep_list("pv.yaml", &volumes);
+    }
+    site.copy_list(
+        "/apis/storage.k8s.io/v1/storageclasses",
+        "storageclasses.yaml",
+    )
+    .await;
+}
+
+/// What the zone runs on the cluster.
+async fn stack(site: &Reader<'_>) {
+    let home = format!("namespaces/{WORKLOAD_NAMESPACE}");
+    for (url, file) in [
+        (
+            format!("{CORE}/{home}"),
+            format!("namespace-{WORKLOAD_NAMESPACE}.yaml").as_str(),
+        ),
+        (
+            format!("{WEBHOOKS}/site-recovery-workload"),
+            "webhooks.yaml",
+        ),
+        (
+            format!("{APPS}/{home}/deployments/workload-control-plane"),
+            "deployment.yaml",
+        ),
+        (
+            format!(
+                "{APPS}/{home}/daemonsets/site-recovery-site-recovery-workload-control-plane-agent"
+            ),
+            "daemonset.yaml",
+        ),
+    ] {
+        site.copy(&url, file).await;
+    }
+    let ours = format!("labelSelector={}", labels::ZONE);
+    site.copy_list(&format!("/apis/batch/v1/jobs?{ours}"), "jobs.yaml")
+        .await;
+    let pods = site
+        .copy_list(&format!("{CORE}/pods?{ours}"), "pods.yaml")
+        .await;
+    let pods = pods
+        .iter()
+        .flatten()
+        .filter(|pod| namespace(pod) == WORKLOAD_NAMESPACE);
+    stream::iter(pods)
+        .for_each_concurrent(AT_ONCE, |pod| pod_logs(site, pod))
+        .await;
+}
+
+/// The logs of our own processes only: a hook may print anything.
+async fn pod_logs(site: &Reader<'_>, pod: &Value) {
+    let node = text(pod, "/spec/nodeName");
+    match pod["metadata"]["labels"][labels::COMPONENT].as_str() {
+        Some(components::DRBD_NODE_AGENT) if !node.is_empty() => {
+            let report = logs::collect(site, pod, &format!("logs/agent/{node}")).await;
+            let folder = format!("{}/drbd/{node}", site.folder);
+            let Some(report) = report else {
+                return site.bundle.gap(&format!(
+                    "{folder}: no report was found in the log of the node's agent; it writes one at least every 10 minutes, at log level info"
+                ));
+            };
+            site.bundle.text(
+                &format!("{folder}/timestamp"),
+                &format!("{:.0}\n", report.at),
+            );
+            for (file, text) in &report.files {
+                site.bundle.text(&format!("{folder}/{file}"), text);
+            }
+        }
+        Some(component @ components::WORKLOAD_CONTROL_PLANE) => {
+            logs::collect(site, pod, &format!("logs/{component}/{}", name(pod))).await;
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,171 @@
+//! `gather` from a workstation, with the commands of its page.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+
+use crate::terminal::{Terminal, blocks, page};
+
+/// A zone with two protected VMs, one of which has a password in its cloud-init. The zone's Secrets are applied, so
+/// that their annotations hold their values too.
+const PROTECT: &str = r#"
+kubectl create namespace dr-metro
+for c in east west; do
+  kubectl -n dr-metro create secret generic $c-kubeconfig --from-file=kubeconfig=.farshore/zone-$c.kubeconfig --dry-run=client -o yaml | kubectl apply -f -
+done
+kubectl apply -f examples/site-recovery/1-zone.yaml
+kubectl --context east apply -f examples/site-recovery/2-vms.yaml
+kubectl --context east -n shop patch vm db01 --type=json -p '[{"op": "add", "path": "/spec/template/spec/volumes/-",
+  "value": {"name": "init", "cloudInitNoCloud": {"userData": "chpasswd: root:hunter22"}}}]'
+kubectl -n dr-metro wait --for=condition=Ready protectionzone/metro --timeout=300s
+kubectl apply -f examples/site-recovery/3-protection.yaml
+kubectl -n dr-metro wait --for=condition=Protected protectionrequest --all --timeout=300s
+"#;
+
+/// Every value of every Secret of the lab, encoded and not, and every token; each with where it is from.
+fn secrets(terminal: &Terminal) -> Vec<(String, String)> {
+    let mut all = vec![("cloud-init".into(), "hunter22".into())];
+    for cluster in ["hub", "east", "west"] {
+        let list = terminal.does(&format!(
+            "kubectl --context {cluster} get secrets -A -o json"
+        ));
+        let list: Value = serde_json::from_str(&list).unwrap();
+        for secret in list["items"].as_array().unwrap() {
+            // An authority's certificate is public: webhooks are configured with it.
+            let data = secret["data"].as_object().unwrap().iter();
+            for (key, value) in data.filter(|(key, _)| *key != "ca.crt") {
+                let value = value.as_str().unwrap();
+                let plain = String::from_utf8(STANDARD.decode(value).unwrap()).unwrap();
+                let from = format!("{} {key}", secret["metadata"]["name"]);
+                let lines = plain
+                    .lines()
+                    .filter(|l| key.ends_with(".key") && l.len() > 40);
+                all.extend(
+                    lines
+                        .chain([value, &plain])
+                        .map(|v| (from.clone(), v.to_owned())),
+                );
+            }
+        }
+    }
+    let tokens = terminal.does("for f in .farshore/*.kubeconfig; do kubectl --kubeconfig $f config view --raw -o jsonpath='{..token} '; done");
+    all.extend(
+        tokens
+            .split_whitespace()
+            .map(|t| ("token".into(), t.into())),
+    );
+    all
+}
+
+#[test]
+fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_down() {
+    let Some(terminal) = Terminal::open() else {
+        return;
+    };
+    let page = page("docs/site-recovery/gather.md");
+    let commands: Vec<&str> = blocks(&page)
+        .into_iter()
+        .filter(|b| b.starts_with("\ngather "))
+        .collect();
+    let [plain, narrow, without_hub] = commands[..] else {
+        panic!("{commands:?}")
+    };
+    let holds = |files: &str, what: &str| {
+        let text = terminal.does(&format!("cat {files}"));
+        assert!(text.contains(what), "{what} is not in {files}:\n{text}");
+    };
+    terminal.does(PROTECT);
+    // An agent reports as it starts, and has a previous log from then on.
+    terminal.fault("restart drbd-node-agent");
+    terminal.does("kubectl --context east -n trilio-site-recovery-system wait pod -l app.kubernetes.io/component=drbd-node-agent \
+        --for=jsonpath='{.status.containerStatuses[0].restartCount}'=1 --timeout=120s");
+
+    terminal.does(plain);
+    terminal.does("tar xzf bundle.tar.gz && diff -r must-gather bundle");
+    assert_eq!(terminal.does("cat bundle/errors.txt"), "");
+    holds("bundle/summary.md", "had 1 restart");
+    holds(
+        "bundle/manager/protectionzone-controller/logs/*/protectionzone.current.log",
+        "leading",
+    );
+    holds(
+        "bundle/manager/zones/dr-metro/logs/*/manager.current.log",
+        "db01",
+    );
+    holds(
+        "bundle/manager/zones/dr-metro/secrets-metadata.yaml",
+        "east-kubeconfig",
+    );
+    holds(
+        "bundle/workload/metro/west/logs/workload-control-plane/*/*.current.log",
+        "leading",
+    );
+    holds(
+        "bundle/workload/metro/east/logs/agent/*/agent.previous.log",
+        "INFO",
+    );
+    holds("bundle/workload/metro/east/drbd/*/status.json", "UpToDate");
+    holds(
+        "bundle/workload/metro/east/drbd/*/show.json",
+        r#""sharedSecret": "***""#,
+    );
+    holds("bundle/workload/metro/east/vms.yaml", "userData");
+
+    let everything = terminal.does("find bundle -type f -exec cat {} +");
+    let secrets = secrets(&terminal);
+    for kind in ["drbd-secret-", "tls.key", "kubeconfig", "token"] {
+        assert!(
+            secrets.iter().any(|(from, _)| from.contains(kind)),
+            "{kind}"
+        );
+    }
+    for (from, secret) in secrets {
+        assert!(!everything.contains(&secret), "{from} is in the bundle");
+    }
+    assert!(!everything.contains(farshore_runtime::node_report::MARK));
+
+    // As `oc adm must-gather --since-time` runs it, with nobody reading its output.
+    terminal.does(
+        "mkdir pod; GATHER_DEST_DIR=pod MUST_GATHER_SINCE_TIME=2999-01-01T00:00:00Z gather | true",
+    );
+    assert_eq!(terminal.does("cat pod/manager/zones/*/logs/*/*.log"), "");
+    holds("pod/workload/metro/east/drbd/*/status.json", "UpToDate");
+
+    terminal.does("cp .farshore/hub.kubeconfig other
+        kubectl create serviceaccount nobody
+        kubectl --kubeconfig other config set-credentials nobody --token=$(kubectl create token nobody)
+        kubectl --kubeconfig other config set-credentials expired --token=expired
+        for user in nobody expired; do kubectl --kubeconfig other config set-context $user --cluster=hub --user=$user; done");
+    for (code, command, says) in [
+        (2, plain, "exists already"),
+        (2, "gather --since 5", "with its unit"),
+        (2, "gather --dest-dir a --zone metor", "no zone metor"),
+        (1, "gather --dest-dir other/b", "--dest-dir"),
+        (
+            4,
+            "gather --dest-dir c --kubeconfig other --context nobody",
+            "Ask an administrator",
+        ),
+        (
+            4,
+            "gather --dest-dir d --kubeconfig other --context expired",
+            "Log in again",
+        ),
+        (0, "gather --dest-dir e --context east", "--context"),
+    ] {
+        let out = terminal.exits(code, command);
+        assert!(out.contains(says), "{command}\n{out}");
+    }
+
+    terminal.fault("east down");
+    let out = terminal.does(narrow);
+    assert!(
+        out.contains("could not be read\n\n- workload/metro/east: "),
+        "{out}"
+    );
+    holds("must-gather-*/workload/metro/west/vms.yaml", "db01");
+    terminal.fault("hub down");
+    terminal.exits(3, without_hub);
+    holds("sites/workload/metro/west/vms.yaml", "db01");
+    assert!(terminal.close());
+}
