@@ -1,9 +1,17 @@
-# Image of the controller; the tag is the chart's appVersion unless set here.
+# All images, also those that the controller installs: <registry>/<name>:<tag>. None is published, so name your own
+# registry. The tag is the chart's appVersion unless set here.
 image:
-  repository: farshore/protectionzone
+  registry: farshore
   tag: ""
   pullPolicy: IfNotPresent
+# Named in the pods of all stacks. The Secrets themselves are not copied.
 imagePullSecrets: []
+# Values for the charts that the controller installs: site-recovery-manager-control-plane and
+# site-recovery-workload-control-plane.
+manager: {}
+workload: {}
+# Whether a FailoverRequest with `force: true` takes the verb `force`. Needs Kubernetes 1.30 on the hub.
+restrictForce: true
 # Filter of the log, as in RUST_LOG.
 logLevel: info
 # Whether each stack gets admission webhooks. Without them, bad input is told in conditions instead of being refused.

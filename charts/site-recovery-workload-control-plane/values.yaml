@@ -10,6 +10,11 @@ image:
   repository: farshore/workload-manager
   tag: ""
   pullPolicy: IfNotPresent
+# The pods that keep volumes attached, in the namespaces of the VMs.
+anchor:
+  image:
+    repository: farshore/anchor
+    tag: ""
 imagePullSecrets: []
 # Filter of the log, as in RUST_LOG.
 logLevel: info

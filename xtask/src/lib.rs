@@ -3,4 +3,5 @@
 pub mod crd_docs;
 pub mod fuzz;
 pub mod layers;
+pub mod manifests;
 pub mod mutants;

@@ -7,6 +7,8 @@ use anyhow::{Context, bail};
 const USAGE: &str = "\
 usage: cargo xtask <task>
   docs    write docs/reference/crds.md from the API types
+  manifests
+          write the CRDs of the controller's chart from the API types, and deploy/ from that chart
   layers  check that dependencies between the crates only point down
   bench   print the figures of the lab; `bench site-recovery` those of a zone with 1,000 VMs; `bench apiserver`
           compares its API server with the real one, which it takes from KUBEBUILDER_ASSETS (release build)
@@ -20,6 +22,10 @@ fn main() -> anyhow::Result<()> {
             std::fs::write(&path, xtask::crd_docs::render()?)
                 .with_context(|| format!("writing {}", path.display()))?;
             println!("wrote docs/reference/crds.md");
+        }
+        Some("manifests") => {
+            xtask::manifests::write()?;
+            println!("wrote {}", xtask::manifests::FOLDERS.join(" and "));
         }
         Some("layers") => {
             let breaches = xtask::layers::breaches()?;

@@ -29,7 +29,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: protectionzone
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ .Values.image.registry }}/protectionzone:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - name: POD_NAME
@@ -44,6 +44,24 @@ spec:
               value: {{ .Values.logLevel | quote }}
             - name: WEBHOOKS
               value: {{ .Values.webhooks | quote }}
+            - name: STACK_VALUES
+              value: |
+                image:
+                  registry: {{ required "image.registry: name the registry that holds the images" .Values.image.registry | quote }}
+                  tag: {{ .Values.image.tag | default .Chart.AppVersion | quote }}
+                  pullPolicy: {{ .Values.image.pullPolicy }}
+                {{- with .Values.imagePullSecrets }}
+                imagePullSecrets:
+                  {{- toYaml . | nindent 18 }}
+                {{- end }}
+                {{- with .Values.manager }}
+                manager:
+                  {{- toYaml . | nindent 18 }}
+                {{- end }}
+                {{- with .Values.workload }}
+                workload:
+                  {{- toYaml . | nindent 18 }}
+                {{- end }}
             {{- with .Values.metrics.address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}

@@ -46,6 +46,8 @@ spec:
             # Must be set, yet does not narrow what the process sees: protected VMs live in any namespace.
             - name: WATCH_NAMESPACE
               value: {{ .Release.Namespace | quote }}
+            - name: ANCHOR_IMAGE
+              value: "{{ .Values.anchor.image.repository }}:{{ .Values.anchor.image.tag | default .Chart.AppVersion }}"
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- with .Values.metrics.address }}

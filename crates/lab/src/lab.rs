@@ -238,7 +238,9 @@ impl Lab {
             name: "site-recovery".into(),
             namespace: SYSTEM_NAMESPACE.into(),
         };
-        for manifest in chart.render(&release, &json!({ "webhooks": webhooks }))? {
+        // In a simulation every person is an administrator.
+        let values = json!({ "webhooks": webhooks, "restrictForce": !self.clock.is_virtual() });
+        for manifest in chart.render(&release, &values)? {
             apply(&hub, &manifest).await?;
         }
         let deployments: Api<Deployment> = Api::namespaced(hub, SYSTEM_NAMESPACE);

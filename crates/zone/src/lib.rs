@@ -14,6 +14,7 @@ mod reconcile;
 mod release;
 mod removal;
 mod stack;
+mod values;
 mod wanted;
 mod watches;
 

@@ -26,6 +26,7 @@ use kube::{Api, Client, ResourceExt};
 
 use crate::certificate::{self, Trusted};
 use crate::claim::{self, Owner};
+use crate::values::StackValues;
 use crate::wanted::{self, Wanted, Webhooks};
 use crate::watches::Watches;
 use crate::{CONTROLLER, MANAGER, crds, policy, probe, stack};
@@ -49,6 +50,7 @@ pub struct Zones {
     pub(crate) needed: BTreeSet<Permission>,
     /// Clients by namespace of the zone.
     clusters: Mutex<BTreeMap<String, Clusters>>,
+    pub(crate) values: StackValues,
     /// What was rendered, with its webhooks.
     stacks: Mutex<BTreeMap<StackOf, (Webhooks, Arc<Wanted>)>>,
     /// What is remembered of certificates that are being renewed, by namespace of the zone.
@@ -87,6 +89,7 @@ impl Zones {
             definitions,
             needed,
             clusters: Mutex::default(),
+            values: StackValues::read(process)?,
             stacks: Mutex::default(),
             trusted: Mutex::default(),
             failing: Mutex::default(),
@@ -456,8 +459,10 @@ impl Zones {
             return Ok(wanted.clone());
         }
         let wanted = Arc::new(match site {
-            Site::Hub => wanted::manager(&key.0, &key.1, &webhooks)?,
-            Site::Cluster(name) => wanted::workload(&key.0, name, openshift, &webhooks)?,
+            Site::Hub => wanted::manager(&key.0, &key.1, &webhooks, &self.values)?,
+            Site::Cluster(name) => {
+                wanted::workload(&key.0, name, openshift, &webhooks, &self.values)?
+            }
         });
         stacks.insert(key, (webhooks, wanted.clone()));
         Ok(wanted)

@@ -47,8 +47,9 @@ impl Zones {
         for step in &removal.steps {
             match step {
                 Step::Uninstall(Site::Hub) => {
-                    let wanted = wanted::manager(&name, &namespace, &wanted::Webhooks::any())
-                        .map_err(|e| ReconcileError::new(e.to_string()))?;
+                    let wanted =
+                        wanted::manager(&name, &namespace, &wanted::Webhooks::any(), &self.values)
+                            .map_err(|e| ReconcileError::new(e.to_string()))?;
                     manifests::uninstall(&self.hub(), &wanted.manifests, &name)
                         .await
                         .during("removing the manager's stack")?;
@@ -60,8 +61,14 @@ impl Zones {
                         .map_err(|e| ReconcileError::new(e.to_string()))?;
                 }
                 Step::Uninstall(Site::Cluster(cluster)) => {
-                    let wanted = wanted::workload(&name, cluster, true, &wanted::Webhooks::any())
-                        .map_err(|e| ReconcileError::new(e.to_string()))?;
+                    let wanted = wanted::workload(
+                        &name,
+                        cluster,
+                        true,
+                        &wanted::Webhooks::any(),
+                        &self.values,
+                    )
+                    .map_err(|e| ReconcileError::new(e.to_string()))?;
                     let client = client(&clients, cluster)?;
                     manifests::uninstall(client, &wanted.manifests, &name)
                         .await

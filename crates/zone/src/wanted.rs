@@ -5,6 +5,8 @@ use farshore_api::meta::WORKLOAD_NAMESPACE;
 use farshore_chart::{Chart, ChartError, MANAGER_CONTROL_PLANE, Release, WORKLOAD_CONTROL_PLANE};
 use serde_json::{Value, json};
 
+use crate::values::StackValues;
+
 /// Release of the manager's chart.
 const MANAGER_RELEASE: &str = "site-recovery-manager";
 /// Release of the workload chart.
@@ -61,7 +63,12 @@ impl Wanted {
 }
 
 /// The manager of a zone.
-pub fn manager(zone: &str, namespace: &str, webhooks: &Webhooks) -> Result<Wanted, ChartError> {
+pub fn manager(
+    zone: &str,
+    namespace: &str,
+    webhooks: &Webhooks,
+    given: &StackValues,
+) -> Result<Wanted, ChartError> {
     let release = Release {
         name: MANAGER_RELEASE.into(),
         namespace: namespace.into(),
@@ -69,7 +76,7 @@ pub fn manager(zone: &str, namespace: &str, webhooks: &Webhooks) -> Result<Wante
     let values = json!({ "zone": { "name": zone }, "webhook": {
         "enabled": webhooks.enabled, "caBundle": webhooks.bundle, "controllerNamespace": webhooks.trusts,
     } });
-    Wanted::of(MANAGER_CONTROL_PLANE, release, values)
+    Wanted::of(MANAGER_CONTROL_PLANE, release, given.of_manager(&values))
 }
 
 /// The stack of a workload cluster.
@@ -78,6 +85,7 @@ pub fn workload(
     cluster: &str,
     openshift: bool,
     webhooks: &Webhooks,
+    given: &StackValues,
 ) -> Result<Wanted, ChartError> {
     let release = Release {
         name: WORKLOAD_RELEASE.into(),
@@ -92,5 +100,5 @@ pub fn workload(
             "managerUsers": webhooks.trusts.as_deref().unwrap_or_default(),
         },
     });
-    Wanted::of(WORKLOAD_CONTROL_PLANE, release, values)
+    Wanted::of(WORKLOAD_CONTROL_PLANE, release, given.of_workload(&values))
 }

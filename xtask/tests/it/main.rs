@@ -1,5 +1,7 @@
 //! The repository keeps its own rules.
 
+mod installation;
+
 #[test]
 fn dependencies_between_the_crates_only_point_down() {
     let breaches = xtask::layers::breaches().unwrap();

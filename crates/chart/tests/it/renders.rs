@@ -81,7 +81,7 @@ fn manifests_come_in_helms_install_order_and_carry_its_marks() {
         assert!(
             kinds[workload..]
                 .iter()
-                .all(|k| *k == "Deployment" || *k == "DaemonSet"),
+                .all(|k| *k == "Deployment" || *k == "DaemonSet" || k.starts_with("Validating")),
             "{kinds:?}"
         );
         for manifest in &manifests {
@@ -263,6 +263,7 @@ fn the_zone_controller_holds_all_that_the_manager_is_granted() {
     let held: Vec<Value> = zone()
         .iter()
         .filter(|m| m["kind"] == "ClusterRole")
+        .filter(|m| m["metadata"]["name"] == "site-recovery-protectionzone-controller")
         .flat_map(|m| m["rules"].as_array().unwrap().clone())
         .collect();
     let names = |rule: &Value, field: &str| -> Vec<String> {
@@ -300,7 +301,10 @@ fn same<T: serde::de::DeserializeOwned + serde::Serialize>(manifest: &Value) {
 
 #[test]
 fn every_manifest_has_only_fields_that_its_kind_knows() {
-    use k8s_openapi::api::{apps::v1 as apps, core::v1 as core, rbac::v1 as rbac};
+    use k8s_openapi::api::{
+        admissionregistration::v1 as admission, apps::v1 as apps, core::v1 as core,
+        rbac::v1 as rbac,
+    };
     for manifest in [zone(), manager(), workload(true)].iter().flatten() {
         match manifest["kind"].as_str().unwrap() {
             "ServiceAccount" => same::<core::ServiceAccount>(manifest),
@@ -309,6 +313,10 @@ fn every_manifest_has_only_fields_that_its_kind_knows() {
             "Role" => same::<rbac::Role>(manifest),
             "RoleBinding" => same::<rbac::RoleBinding>(manifest),
             "Deployment" => same::<apps::Deployment>(manifest),
+            "ValidatingAdmissionPolicy" => same::<admission::ValidatingAdmissionPolicy>(manifest),
+            "ValidatingAdmissionPolicyBinding" => {
+                same::<admission::ValidatingAdmissionPolicyBinding>(manifest)
+            }
             "DaemonSet" => same::<apps::DaemonSet>(manifest),
             other => panic!("{other}"),
         }

@@ -75,6 +75,11 @@ pub fn commands_of_the_readme() -> Vec<String> {
 impl Terminal {
     /// Starts a lab; `None` where there is no kubectl.
     pub fn open() -> Option<Self> {
+        Self::open_with(&[])
+    }
+
+    /// As [`Self::open`], with more arguments for `farshore up`.
+    pub fn open_with(arguments: &[&str]) -> Option<Self> {
         if Command::new(kubectl())
             .arg("version")
             .arg("--client")
@@ -85,12 +90,13 @@ impl Terminal {
             return None;
         }
         let place = tempfile::tempdir().unwrap();
-        for folder in ["examples", "charts"] {
+        for folder in ["examples", "charts", "deploy"] {
             std::os::unix::fs::symlink(root().join(folder), place.path().join(folder)).unwrap();
         }
         let engine = std::env::var("FARSHORE_ENGINE").unwrap_or_else(|_| "embedded".into());
         let mut up = Command::new(farshore())
             .args(["up", "--engine", &engine])
+            .args(arguments)
             .current_dir(place.path())
             .stdout(Stdio::piped())
             .spawn()

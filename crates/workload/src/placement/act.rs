@@ -152,7 +152,8 @@ fn claim(resource: &DRBDResource, new: &NewClaim) -> Value {
 }
 
 /// The pod that keeps the volumes attached to the node. It tolerates everything: where the disks
-/// are, it must be. It asks for nothing else, so that the strictest pod security admits it.
+/// are, it must be. It asks for nothing else, so that the strictest pod security admits it:
+/// not even for a user, which OpenShift chooses itself.
 fn anchor(resource: &DRBDResource, new: &NewAnchor, image: &str) -> Value {
     let mut labels = inherited_labels(resource);
     labels.insert(labels::COMPONENT.into(), components::DRBD_ANCHOR.into());
@@ -174,7 +175,7 @@ fn anchor(resource: &DRBDResource, new: &NewAnchor, image: &str) -> Value {
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,
             "terminationGracePeriodSeconds": 1,
-            "securityContext": {"runAsNonRoot": true, "runAsUser": 65532, "seccompProfile": {"type": "RuntimeDefault"}},
+            "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
             "containers": [{
                 "name": "anchor",
                 "image": image,

@@ -23,7 +23,7 @@ async fn install_chart(world: &World) {
     };
     for manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)
         .unwrap()
-        .render(&release, &json!({}))
+        .render(&release, &json!({"restrictForce": false}))
         .unwrap()
     {
         world.make("hub", manifest).await;

@@ -1,6 +1,7 @@
 //! What must work on both engines: with `FARSHORE_ENGINE=kube` the API servers are real ones.
 
 mod gather;
+mod install;
 mod pgctl;
 mod tsrctl;
 mod wrong_input;

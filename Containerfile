@@ -1,0 +1,76 @@
+# Every image of Site Recovery, a target each:
+#
+#   podman build --target tsr-manager -t registry.example/farshore/tsr-manager:0.1.0 .
+#
+# The builder's C library must not be newer than that of the base.
+ARG BUILDER=rust:1.95-bookworm
+ARG BASE=debian:bookworm-slim
+
+FROM ${BUILDER} AS build
+WORKDIR /src
+COPY . .
+RUN cargo build --release --locked -p farshore-operator -p farshore-cli
+
+# `--build-context programs=target/release` takes programs that are built already.
+FROM scratch AS programs
+COPY --from=build /src/target/release/farshore-operator /src/target/release/gather /
+
+FROM ${BASE} AS base
+# For kubeconfigs that name no authority.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
+COPY LICENSE /licenses/LICENSE
+LABEL org.opencontainers.image.licenses=Apache-2.0
+
+# One program, in one layer that four images share. It is the process whose name it is called by.
+FROM base AS operator
+COPY --from=programs /farshore-operator /usr/bin/farshore-operator
+RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent; do ln -s /usr/bin/farshore-operator "/$name"; done
+
+# Users are numbers, so that a kubelet can check runAsNonRoot. Any other user works too, as OpenShift needs.
+FROM operator AS protectionzone
+USER 65532:65532
+ENTRYPOINT ["/protectionzone"]
+
+FROM operator AS tsr-manager
+USER 65532:65532
+ENTRYPOINT ["/tsr-manager"]
+
+FROM operator AS workload-manager
+USER 65532:65532
+ENTRYPOINT ["/workload-manager"]
+
+# The tools only: the kernel module is the node's.
+FROM operator AS drbd-node-agent
+RUN apt-get update && apt-get install -y --no-install-recommends drbd-utils kmod nftables util-linux && rm -rf /var/lib/apt/lists/*
+USER 0:0
+ENTRYPOINT ["/drbd-node-agent"]
+
+# Its pod keeps a VM's volumes attached to a node, and does nothing else.
+FROM base AS anchor
+USER 65532:65532
+ENTRYPOINT ["sleep", "infinity"]
+
+# `oc adm must-gather` starts /usr/bin/gather from bash, guards the disk with ps and pkill, and fetches /must-gather with
+# rsync or tar. It waits ten minutes, in which both the hub and the workload clusters must be read.
+FROM base AS must-gather
+RUN apt-get update && apt-get install -y --no-install-recommends procps rsync && rm -rf /var/lib/apt/lists/* \
+    && install -d -o 65532 -g 0 -m 0770 /must-gather
+COPY --from=programs /gather /usr/bin/gather
+ENV GATHER_DEST_DIR=/must-gather GATHER_TIMEOUT=4m
+USER 65532:65532
+ENTRYPOINT ["/usr/bin/gather"]
+
+FROM ${BASE} AS olm-files
+ARG REGISTRY
+COPY deploy/olm/ /bundle/
+COPY charts/site-recovery-protectionzone-controller/crds/ /bundle/manifests/
+RUN sed -i "s#registry.example/farshore#${REGISTRY:?name the registry of the images with --build-arg}#" /bundle/manifests/*
+
+FROM scratch AS olm-bundle
+COPY --from=olm-files /bundle/ /
+LABEL operators.operatorframework.io.bundle.mediatype.v1=registry+v1
+LABEL operators.operatorframework.io.bundle.manifests.v1=manifests/
+LABEL operators.operatorframework.io.bundle.metadata.v1=metadata/
+LABEL operators.operatorframework.io.bundle.package.v1=farshore-site-recovery
+LABEL operators.operatorframework.io.bundle.channels.v1=alpha
+LABEL operators.operatorframework.io.bundle.channel.default.v1=alpha

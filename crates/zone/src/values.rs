@@ -1,0 +1,68 @@
+//! What the controller's own chart passes on to the charts that the controller installs.
+
+use farshore_api::meta::images;
+use farshore_chart::merged;
+use farshore_runtime::{Process, ProcessError};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+/// Holds [`StackValues`] as YAML.
+const VARIABLE: &str = "STACK_VALUES";
+
+/// The values of these names of the controller's chart.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct StackValues {
+    image: Option<Images>,
+    image_pull_secrets: Vec<Value>,
+    manager: Map<String, Value>,
+    workload: Map<String, Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct Images {
+    registry: String,
+    tag: String,
+    pull_policy: String,
+}
+
+impl StackValues {
+    /// Reads the environment. Without the variable, the charts' defaults hold.
+    pub fn read(process: &Process) -> Result<Self, ProcessError> {
+        serde_saphyr::from_str(process.optional(VARIABLE).unwrap_or("{}")).map_err(|error| {
+            ProcessError::new(format!(
+                "{} does not start: {VARIABLE} cannot be read; correct the values image, imagePullSecrets, manager and workload of its chart: {error}",
+                process.name
+            ))
+        })
+    }
+
+    /// Values of the manager's chart. `own` are those that the controller decides, and go over all others.
+    pub fn of_manager(&self, own: &Value) -> Value {
+        let images = json!({ "image": self.image(images::TSR_MANAGER) });
+        self.layered(images, &self.manager, own)
+    }
+
+    /// As [`Self::of_manager`], of the workload chart.
+    pub fn of_workload(&self, own: &Value) -> Value {
+        let images = json!({
+            "image": self.image(images::WORKLOAD_MANAGER),
+            "agent": { "image": self.image(images::DRBD_NODE_AGENT) },
+            "anchor": { "image": self.image(images::ANCHOR) },
+        });
+        self.layered(images, &self.workload, own)
+    }
+
+    fn layered(&self, mut images: Value, given: &Map<String, Value>, own: &Value) -> Value {
+        images["imagePullSecrets"] = json!(self.image_pull_secrets);
+        merged(&merged(&images, &json!(given)), own)
+    }
+
+    fn image(&self, default: &str) -> Value {
+        let name = default.rsplit('/').next().unwrap_or(default);
+        self.image.as_ref().map_or(json!({}), |all| {
+            json!({ "repository": format!("{}/{name}", all.registry), "tag": all.tag, "pullPolicy": all.pull_policy })
+        })
+    }
+}

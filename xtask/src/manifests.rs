@@ -1,0 +1,224 @@
+//! The generated files of an installation: the chart's CRDs from the API types, plain manifests and the OLM bundle from
+//! the chart.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use anyhow::{Context, bail};
+use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release};
+use serde_json::{Value, json};
+
+use crate::crd_docs::root;
+
+/// The folders that hold generated files and nothing else.
+pub const FOLDERS: [&str; 2] = [CRDS, "deploy"];
+/// Stands for the user's registry. The domain is reserved, so nothing is ever pulled from a stranger.
+pub const REGISTRY: &str = "registry.example/farshore";
+/// The targets of the Containerfile that run in a cluster.
+pub const IMAGES: [&str; 6] = [
+    "protectionzone",
+    "tsr-manager",
+    "workload-manager",
+    "drbd-node-agent",
+    "anchor",
+    "must-gather",
+];
+
+const CRDS: &str = "charts/site-recovery-protectionzone-controller/crds";
+const NAMESPACE: &str = "site-recovery-system";
+const PACKAGE: &str = "farshore-site-recovery";
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Writes [`FOLDERS`] anew.
+pub fn write() -> anyhow::Result<()> {
+    let files = render()?;
+    for folder in FOLDERS
+        .map(|f| root().join(f))
+        .iter()
+        .filter(|f| f.exists())
+    {
+        fs::remove_dir_all(folder)?;
+    }
+    for (path, text) in files {
+        let path = root().join(path);
+        fs::create_dir_all(path.parent().context("a file has a folder")?)?;
+        fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// Texts by their path in the repository.
+pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
+    let crds = Vec::from_iter(farshore_api::crds::all().iter().map(|crd| json!(crd)));
+    let mut files = BTreeMap::new();
+    for crd in &crds {
+        files.insert(format!("{CRDS}/{}.yaml", name(crd)), yaml([crd])?);
+    }
+    let namespace =
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
+    let objects = without_helm()?;
+    files.insert(
+        "deploy/site-recovery.yaml".into(),
+        yaml([&namespace].into_iter().chain(&objects))?,
+    );
+
+    let (mut install, mut policy) = (json!({}), Vec::new());
+    for object in &objects {
+        match object["kind"].as_str().unwrap_or_default() {
+            "Deployment" => {
+                install["deployments"] = json!([{"name": name(object), "label": object["metadata"]["labels"], "spec": object["spec"]}]);
+            }
+            "ClusterRole" => match objects
+                .iter()
+                .find(|b| b["roleRef"]["name"] == name(object))
+            {
+                Some(binding) => {
+                    install["clusterPermissions"] = json!([{"serviceAccountName": binding["subjects"][0]["name"], "rules": object["rules"]}]);
+                }
+                None => {
+                    files.insert(
+                        format!("deploy/olm/manifests/{}.clusterrole.yaml", name(object)),
+                        yaml([object])?,
+                    );
+                }
+            },
+            // OLM makes these itself.
+            "ServiceAccount" | "ClusterRoleBinding" => {}
+            // A bundle cannot hold these.
+            "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding" => policy.push(object),
+            other => bail!(
+                "the chart has a {other}: give it a place in the OLM bundle, in xtask/src/manifests.rs"
+            ),
+        }
+    }
+    files.insert("deploy/force-policy.yaml".into(), yaml(policy)?);
+    files.insert(
+        format!("deploy/olm/manifests/{PACKAGE}.clusterserviceversion.yaml"),
+        yaml([&service_version(&install, &crds)?])?,
+    );
+    files.insert(
+        "deploy/olm/metadata/annotations.yaml".into(),
+        yaml([&json!({"annotations": bundle_labels()})])?,
+    );
+    Ok(files)
+}
+
+/// What OLM wants both in the bundle's metadata and as labels of its image.
+pub fn bundle_labels() -> BTreeMap<String, &'static str> {
+    let all = [
+        ("mediatype", "registry+v1"),
+        ("manifests", "manifests/"),
+        ("metadata", "metadata/"),
+        ("package", PACKAGE),
+        ("channels", "alpha"),
+        ("channel.default", "alpha"),
+    ];
+    all.map(|(key, value)| {
+        (
+            format!("operators.operatorframework.io.bundle.{key}.v1"),
+            value,
+        )
+    })
+    .into()
+}
+
+/// The objects of the chart, without the marks by which Helm would take them for its own.
+fn without_helm() -> anyhow::Result<Vec<Value>> {
+    let release = Release {
+        name: "site-recovery".into(),
+        namespace: NAMESPACE.into(),
+    };
+    let values = json!({"image": {"registry": REGISTRY}});
+    let mut objects = Chart::embedded(PROTECTIONZONE_CONTROLLER)?.render(&release, &values)?;
+    for object in &mut objects {
+        for place in [
+            "/metadata/labels",
+            "/metadata/annotations",
+            "/spec/template/metadata/labels",
+            "/metadata",
+        ] {
+            if let Some(Value::Object(marks)) = object.pointer_mut(place) {
+                marks.retain(|key, value| {
+                    !key.contains("helm.sh/") && value != "Helm" && *value != json!({})
+                });
+            }
+        }
+    }
+    Ok(objects)
+}
+
+fn service_version(install: &Value, crds: &[Value]) -> anyhow::Result<Value> {
+    let image = |name: &str| format!("{REGISTRY}/{name}:{VERSION}");
+    let owned = crds.iter().map(|crd| {
+        let (kind, version) = (&crd["spec"]["names"]["kind"], &crd["spec"]["versions"][0]);
+        json!({
+            "name": name(crd), "kind": kind, "displayName": kind, "version": version["name"],
+            "description": version["schema"]["openAPIV3Schema"]["properties"]["spec"]["description"],
+        })
+    });
+    let mut examples: Vec<Value> = Vec::new();
+    for file in [
+        "1-zone",
+        "3-protection",
+        "4-group",
+        "5-failover",
+        "8-rehearsal",
+    ] {
+        let text = fs::read_to_string(root().join(format!("examples/site-recovery/{file}.yaml")))?;
+        examples.extend(
+            serde_saphyr::from_multiple::<Value>(&text)?
+                .into_iter()
+                .take(1),
+        );
+    }
+    let modes = [
+        "OwnNamespace",
+        "SingleNamespace",
+        "MultiNamespace",
+        "AllNamespaces",
+    ];
+    let modes = modes.map(|mode| json!({"type": mode, "supported": mode == "AllNamespaces"}));
+    Ok(json!({
+        "apiVersion": "operators.coreos.com/v1alpha1",
+        "kind": "ClusterServiceVersion",
+        "metadata": {
+            "name": format!("{PACKAGE}.v{VERSION}"),
+            "annotations": {
+                "alm-examples": serde_json::to_string_pretty(&examples)?,
+                "capabilities": "Basic Install",
+                "categories": "Storage",
+                "containerImage": image("protectionzone"),
+                "description": "Disaster recovery for KubeVirt virtual machines",
+                "operatorframework.io/suggested-namespace": NAMESPACE,
+                "operators.openshift.io/must-gather-image": image("must-gather"),
+            },
+        },
+        "spec": {
+            "displayName": "Farshore Site Recovery",
+            "description": "Replicates the disks of KubeVirt virtual machines between two clusters with DRBD, and fails them over on request. \
+                Install it on a third cluster, the hub. For each ProtectionZone it installs the rest.",
+            "version": VERSION,
+            "maturity": "alpha",
+            "minKubeVersion": "1.30.0",
+            "provider": {"name": "Farshore"},
+            "keywords": ["disaster recovery", "kubevirt", "drbd"],
+            "installModes": modes,
+            "install": {"strategy": "deployment", "spec": install},
+            "customresourcedefinitions": {"owned": Value::from_iter(owned)},
+            "relatedImages": IMAGES.map(|name| json!({"name": name, "image": image(name)})),
+        },
+    }))
+}
+
+fn name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+fn yaml<'a>(objects: impl IntoIterator<Item = &'a Value>) -> anyhow::Result<String> {
+    let documents: Result<Vec<String>, _> =
+        objects.into_iter().map(serde_saphyr::to_string).collect();
+    Ok(format!(
+        "# Generated by `cargo xtask manifests`. Do not edit.\n{}",
+        documents?.join("---\n")
+    ))
+}

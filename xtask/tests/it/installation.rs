@@ -1,0 +1,105 @@
+//! Charts, generated manifests, the Containerfile and the page about them agree.
+
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
+use std::collections::BTreeSet;
+
+use farshore_chart::{Chart, Release};
+use serde_json::json;
+use xtask::crd_docs::root;
+use xtask::manifests::{self, IMAGES};
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(root().join(path)).unwrap()
+}
+
+fn files_below(path: &str) -> BTreeSet<String> {
+    let Ok(entries) = std::fs::read_dir(root().join(path)) else {
+        return [path.into()].into();
+    };
+    entries
+        .flat_map(|e| files_below(&format!("{path}/{}", e.unwrap().file_name().display())))
+        .collect()
+}
+
+/// The instructions of a target of the Containerfile.
+fn target(name: &str) -> String {
+    let file = read("Containerfile");
+    let (_, rest) = file.split_once(&format!(" AS {name}\n")).expect(name);
+    rest.split("\nFROM ").next().unwrap().into()
+}
+
+#[test]
+fn the_generated_manifests_are_in_step_with_the_types_and_the_chart() {
+    let wanted = manifests::render().unwrap();
+    let there = manifests::FOLDERS.into_iter().flat_map(files_below);
+    assert_eq!(
+        Vec::from_iter(there),
+        Vec::from_iter(wanted.keys().cloned()),
+        "run `cargo xtask manifests`"
+    );
+    for (path, text) in wanted {
+        assert!(read(&path) == text, "{path}: run `cargo xtask manifests`");
+    }
+}
+
+#[test]
+fn each_container_of_the_charts_has_an_image_that_starts_its_process_as_the_right_user() {
+    let release = Release {
+        name: "r".into(),
+        namespace: "n".into(),
+    };
+    let values = json!({"zone": {"name": "z"}, "cluster": {"name": "c"}});
+    let mut rest = BTreeSet::from(IMAGES);
+    for chart in Chart::names() {
+        let objects = Chart::embedded(&chart)
+            .unwrap()
+            .render(&release, &values)
+            .unwrap();
+        let pods = objects
+            .iter()
+            .filter_map(|o| o.pointer("/spec/template/spec/containers")?.as_array());
+        for container in pods.flatten() {
+            let name = container["image"]
+                .as_str()
+                .unwrap()
+                .split(['/', ':'])
+                .nth(1)
+                .unwrap();
+            assert!(rest.remove(name), "{name}");
+            assert!(container["command"].is_null(), "{name}");
+            let user = if container["securityContext"]["privileged"] == true {
+                0
+            } else {
+                65532
+            };
+            assert!(
+                target(name).contains(&format!("USER {user}:{user}\nENTRYPOINT [\"/{name}\"]")),
+                "{name}"
+            );
+            assert!(target("operator").contains(&format!(" {name}")), "{name}");
+        }
+    }
+    assert_eq!(rest, ["anchor", "must-gather"].into());
+    assert!(rest.iter().all(|name| target(name).contains("USER 65532")));
+}
+
+#[test]
+fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
+    assert!(read("Containerfile").contains(concat!("rust:", env!("CARGO_PKG_RUST_VERSION"), "-")));
+    assert!(target("olm-files").contains(manifests::REGISTRY));
+    for (key, value) in manifests::bundle_labels() {
+        assert!(
+            target("olm-bundle").contains(&format!("LABEL {key}={value}\n")),
+            "{key}"
+        );
+    }
+    let pages = read("docs/install.md") + &read("docs/site-recovery/gather.md");
+    assert!(pages.contains(&IMAGES.join(" ")));
+    for image in pages
+        .split_whitespace()
+        .filter(|word| word.contains("$REGISTRY/"))
+    {
+        assert!(image.ends_with(env!("CARGO_PKG_VERSION")), "{image}");
+    }
+}
