@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use kube::client::ClientBuilder;
+use http::{Request, StatusCode};
+use http_body_util::BodyExt;
+use kube::client::Body;
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::{Client, Config};
 
@@ -45,7 +47,9 @@ impl Access {
         };
         Ok(Cluster {
             name: name.into(),
-            client: client(config.clone())?,
+            client: farshore_runtime::client(config.clone(), "farshore-cli")
+                .map(obliging)
+                .map_err(|why| Exit::Usage.because(format!("{name}: {why}")))?,
             config,
         })
     }
@@ -65,11 +69,32 @@ impl Access {
     }
 }
 
-fn client(mut config: Config) -> kube::Result<Client> {
-    config.connect_timeout = Some(Duration::from_secs(5));
-    config.default_retry = false;
-    let builder = ClientBuilder::try_from(config)?;
-    Ok(builder.with_layer(&farshore_runtime::PatienceLayer).build())
+/// Asks again when the server says "too many requests", as it does while it fills the cache of a kind. Such a request
+/// was not carried out, so a write is safe to repeat too.
+fn obliging(client: Client) -> Client {
+    let namespace = client.default_namespace().to_owned();
+    let service = tower::service_fn(move |request: Request<Body>| {
+        let client = client.clone();
+        async move {
+            let (head, body) = request.into_parts();
+            let body = body.collect().await?.to_bytes();
+            let mut pauses = [250, 750, 1000, 2000, 4000]
+                .into_iter()
+                .map(Duration::from_millis);
+            loop {
+                let answer = client
+                    .send(Request::from_parts(head.clone(), body.clone().into()))
+                    .await?;
+                match pauses.next() {
+                    Some(pause) if answer.status() == StatusCode::TOO_MANY_REQUESTS => {
+                        tokio::time::sleep(pause).await
+                    }
+                    _ => return kube::Result::<_>::Ok(answer),
+                }
+            }
+        }
+    });
+    Client::new(service, namespace)
 }
 
 fn unusable(name: &str, error: &KubeconfigError) -> anyhow::Error {
@@ -166,4 +191,30 @@ pub fn name(text: &str) -> Result<String, String> {
     fits.then(|| text.into()).ok_or_else(|| {
         "a name has lower-case letters and digits, with '-' or '.' between them".into()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_request_that_was_not_carried_out_is_repeated() {
+        for (first, last) in [(429, 201), (504, 504)] {
+            let mut codes = [first, 201].into_iter();
+            let echo = tower::service_fn(move |request: Request<Body>| {
+                std::future::ready(
+                    http::Response::builder()
+                        .status(codes.next().unwrap())
+                        .body(request.into_body()),
+                )
+            });
+            let write = Request::post("/").body(b"spec".to_vec().into()).unwrap();
+            let answer = obliging(Client::new(echo, "default"))
+                .send(write)
+                .await
+                .unwrap();
+            assert_eq!(answer.status(), last);
+            assert_eq!(answer.collect().await.unwrap().to_bytes(), "spec");
+        }
+    }
 }

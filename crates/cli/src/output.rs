@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal, Write};
 
+use console::{Term, measure_text_width};
 use serde::Serialize;
 
 use crate::exit::Exit;
@@ -19,7 +20,36 @@ pub fn print(text: &str) -> anyhow::Result<()> {
 /// Tells the person something that is not the result.
 pub fn note(text: &str) {
     // There is nowhere left to report that this failed.
-    let _ = writeln!(std::io::stderr(), "{text}");
+    let _ = writeln!(std::io::stderr(), "{}", fitted(text, &Term::stderr()));
+}
+
+/// Text with its lines broken between words, if this is a terminal.
+pub fn fitted(text: &str, term: &Term) -> String {
+    let Some((_, width)) = term.size_checked() else {
+        return text.into();
+    };
+    Vec::from_iter(text.lines().map(|line| wrapped(line, width.into()))).join("\n")
+}
+
+/// From a command on, nothing is broken: half of one, when pasted, does something else.
+fn wrapped(line: &str, width: usize) -> String {
+    let commands = ["kubectl ", "virtctl ", "pgctl ", "tsrctl "];
+    let at = commands
+        .iter()
+        .filter_map(|command| line.find(command))
+        .min();
+    let (prose, command) = line.split_at(at.unwrap_or(line.len()));
+    let (mut done, mut row) = (String::new(), String::new());
+    for word in prose.split_inclusive(' ').chain([command]) {
+        let needs = measure_text_width(word.trim_end());
+        if needs > 0 && !row.trim().is_empty() && measure_text_width(&row) + needs > width {
+            done += row.trim_end();
+            done.push('\n');
+            row = "  ".into();
+        }
+        row += word;
+    }
+    done + &row
 }
 
 /// The form of a result.
@@ -36,7 +66,7 @@ impl Format {
     pub fn render(self, value: &impl Serialize, text: &str) -> anyhow::Result<String> {
         let value = serde_json::to_value(value)?;
         Ok(match self {
-            Self::Table | Self::Wide => text.into(),
+            Self::Table | Self::Wide => fitted(text, &Term::stdout()),
             Self::Json => format!("{value:#}"),
             Self::Yaml => serde_saphyr::to_string(&value)?.trim_end().into(),
         })
@@ -100,12 +130,27 @@ impl Consent {
         if !std::io::stdin().is_terminal() {
             return Err(Exit::Usage.because(format!("there is no terminal to ask on: \"{question}\" Nothing was changed. Confirm with --yes")));
         }
-        write!(std::io::stderr(), "{question} [y/N] ")?;
+        write!(
+            std::io::stderr(),
+            "{} ",
+            fitted(&format!("{question} [y/N]"), &Term::stderr())
+        )?;
         let mut answer = String::new();
         std::io::stdin().read_line(&mut answer)?;
         match answer.trim().to_lowercase().as_str() {
             "y" | "yes" => Ok(()),
             _ => Err(Exit::Refused.because("not confirmed; nothing was changed")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn lines_break_between_words_and_never_in_a_command() {
+        assert_eq!(
+            super::wrapped("It has stopped. Try: pgctl failover shop --to west", 14),
+            "It has\n  stopped.\n  Try:\n  pgctl failover shop --to west"
+        );
     }
 }

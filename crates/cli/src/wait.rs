@@ -3,7 +3,7 @@
 //! It asks again and again instead of watching: a watch on a hub that has gone silent looks like one on which nothing
 //! happens, and that difference is what the person needs to know.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use console::{Term, measure_text_width};
@@ -19,10 +19,76 @@ const PACE: Duration = Duration::from_millis(500);
 /// After so long without an answer the hub counts as unreachable.
 const LOOK_LIMIT: Duration = Duration::from_secs(10);
 
+/// So long a state stands before its reason is shown: while things move, reasons only bury the states.
+const QUIET: Duration = Duration::from_secs(5);
+/// The reasons on a screen, and the states that leave room for them.
+const REASONS_SHOWN: usize = 3;
+const STATES_SHOWN: usize = 12;
+
+/// Where one thing stands, and what it waits for.
+#[derive(Clone)]
+pub struct Line {
+    state: String,
+    pub why: Option<String>,
+}
+
+/// A line of progress.
+pub fn line(who: &str, state: &str, why: Option<String>) -> Line {
+    Line {
+        state: format!("{who}  {state}"),
+        why: why.filter(|why| !why.is_empty()),
+    }
+}
+
+impl From<String> for Line {
+    fn from(state: String) -> Self {
+        Self { state, why: None }
+    }
+}
+
+impl std::fmt::Display for Line {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.state)?;
+        self.why.iter().try_for_each(|why| write!(f, ": {why}"))
+    }
+}
+
+/// Lines with all their reasons.
+pub fn text(lines: impl IntoIterator<Item = Line>) -> String {
+    Vec::from_iter(lines.into_iter().map(|line| line.to_string())).join("\n")
+}
+
+/// The states together, and the first reasons below them.
+fn overview(lines: &[Line]) -> String {
+    let reasons = lines
+        .iter()
+        .filter(|line| line.why.is_some())
+        .take(REASONS_SHOWN);
+    let reasons: String = reasons
+        .map(|line| format!("\n\n{}", line.to_string().trim_start()))
+        .collect();
+    let mut states: Vec<_> = lines.iter().map(|line| line.state.clone()).collect();
+    if !reasons.is_empty() && lines.len() > STATES_SHOWN {
+        states.truncate(STATES_SHOWN);
+        states.push(format!("({} more)", lines.len() - STATES_SHOWN));
+    }
+    states.join("\n") + &reasons
+}
+
+/// Takes the reasons off states that are new. `since` remembers when each was first seen.
+fn hush(lines: &mut [Line], since: &mut BTreeMap<String, Instant>, now: Instant) {
+    let before = std::mem::take(since);
+    for line in lines {
+        let first = before.get(&line.state).copied().unwrap_or(now);
+        line.why.take_if(|_| now - first < QUIET);
+        since.insert(line.state.clone(), first);
+    }
+}
+
 /// One look at an operation.
 pub struct Progress<T> {
     /// Where it stands, the most important first.
-    pub lines: Vec<String>,
+    pub lines: Vec<Line>,
     /// Its result, once it has ended.
     pub end: Option<T>,
 }
@@ -52,24 +118,30 @@ pub async fn until<T>(
     let follow = async {
         let began = Instant::now();
         let mut screen = Screen::on(Term::stderr());
-        let mut told = Vec::new();
+        let (mut told, mut since) = (Vec::new(), BTreeMap::new());
         loop {
             let seen = bounded(hub, look()).await;
             let over = began.elapsed() >= limit;
-            let Progress { lines, end } = match seen {
+            let Progress { mut lines, end } = match seen {
                 Ok(progress) => progress,
                 Err(error) if Exit::of(&error) != Exit::Unreachable => return Err(error),
                 Err(error) if over => {
                     return Err(advise(&error, &format!("The outcome is not known. {next}")));
                 }
                 Err(_) => Progress {
-                    lines: vec![format!(
-                        "The hub ({}) does not answer; trying again until the timeout.",
-                        hub.server()
-                    )],
+                    lines: vec![
+                        format!(
+                            "The hub ({}) does not answer; trying again until the timeout.",
+                            hub.server()
+                        )
+                        .into(),
+                    ],
                     end: None,
                 },
             };
+            if !over {
+                hush(&mut lines, &mut since, Instant::now());
+            }
             match &mut screen {
                 // The result says all that the progress did.
                 Some(screen) if end.is_some() => screen.draw(""),
@@ -77,7 +149,7 @@ pub async fn until<T>(
                     "Waiting: {} of {}\n{}",
                     time::short(began.elapsed().as_secs()),
                     time::short(limit.as_secs()),
-                    lines.join("\n")
+                    overview(&lines)
                 )),
                 None => log(&told, &lines),
             }
@@ -101,9 +173,13 @@ pub async fn until<T>(
     }
 }
 
-fn log(before: &[String], lines: &[String]) {
-    let before = BTreeSet::from_iter(before);
-    for line in lines.iter().filter(|line| !before.contains(line)) {
+fn log(before: &[Line], lines: &[Line]) {
+    let before = BTreeSet::from_iter(before.iter().map(Line::to_string));
+    for line in lines
+        .iter()
+        .map(Line::to_string)
+        .filter(|line| !before.contains(line))
+    {
         output::note(&format!("{} {line}", words::moment(Clock::system().now())));
     }
 }
@@ -127,7 +203,11 @@ impl Screen {
     /// Replaces what was drawn before.
     pub fn draw(&mut self, text: &str) {
         let (height, width) = self.term.size();
-        let lines = visible(text, height.into(), width.into());
+        let lines = visible(
+            &output::fitted(text, &self.term),
+            height.into(),
+            width.into(),
+        );
         if lines == self.shown {
             return;
         }
@@ -142,7 +222,7 @@ impl Screen {
     }
 }
 
-/// The terminal wraps long lines itself, so that a command in one can be copied.
+/// Rows that a line takes: the terminal itself wraps a long command.
 fn rows(line: &str, width: usize) -> usize {
     measure_text_width(line).div_ceil(width.max(1)).max(1)
 }
@@ -165,6 +245,19 @@ fn visible(text: &str, height: usize, width: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reason_is_shown_when_its_state_has_stood_for_a_while() {
+        let (began, mut since) = (Instant::now(), BTreeMap::new());
+        let mut at = |seconds, state| {
+            let mut lines = [line("db01", state, Some("why".into()))];
+            hush(&mut lines, &mut since, began + Duration::from_secs(seconds));
+            text(lines)
+        };
+        assert_eq!(at(0, "Stopping"), "db01  Stopping");
+        assert_eq!(at(5, "Stopping"), "db01  Stopping: why");
+        assert_eq!(at(6, "Starting"), "db01  Starting");
+    }
 
     #[test]
     fn a_thousand_vms_are_drawn_within_a_small_terminal() {

@@ -97,7 +97,7 @@ pub async fn own_cluster(user_agent: &str) -> Result<Client, ConnectError> {
 }
 
 /// A client from a configuration, with the product's timeouts and without random retries.
-pub(crate) fn client(mut config: Config, user_agent: &str) -> Result<Client, ConnectError> {
+pub fn client(mut config: Config, user_agent: &str) -> Result<Client, ConnectError> {
     config.connect_timeout = Some(CONNECT_TIMEOUT);
     config.write_timeout = Some(ANSWER_LIMIT);
     config.default_retry = false;

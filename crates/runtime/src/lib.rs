@@ -22,7 +22,7 @@ pub mod triggers;
 pub mod webhook;
 
 pub use clock::Clock;
-pub use connect::{ConnectError, Connector, Factory, Wrap, own_cluster};
+pub use connect::{ConnectError, Connector, Factory, Wrap, client, own_cluster};
 pub use door::{Door, Given, Told};
 pub use listening::beside;
 pub use patience::{Patience, PatienceLayer};

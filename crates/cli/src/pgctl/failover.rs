@@ -249,6 +249,16 @@ impl Start {
                 },
             )?;
             output::note(&hub.in_context(&text));
+            if lines.iter().any(|line| line.starts_with(WAITS)) {
+                let lost = if spec.failover_type == FailoverType::Planned {
+                    " A site that is lost is left with --type unplanned."
+                } else {
+                    ""
+                };
+                output::note(&format!(
+                    "warning: this failover would not complete now.{lost}"
+                ));
+            }
             if lines.iter().any(|line| line.starts_with(ENDS)) {
                 return Err(Exit::Refused.because("the failover would not complete, so it was not requested; the plan says what is in its way"));
             }

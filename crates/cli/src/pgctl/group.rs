@@ -10,12 +10,13 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::protect;
-use super::session::{Session, Waiting, age, line, title, unmet};
+use super::session::{Session, Waiting, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::Consent;
 use crate::table::{cell, table};
 use crate::time;
+use crate::wait::line;
 
 #[derive(clap::Subcommand)]
 pub enum Verb {

@@ -8,10 +8,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::session::{Session, Waiting, age, line, title, unmet};
+use super::session::{Session, Waiting, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::table::{cell, table};
+use crate::wait::{self, Line, line};
 
 #[derive(clap::Subcommand)]
 pub enum Verb {
@@ -100,9 +101,11 @@ async fn find(session: &Session<'_>, name: Option<&str>) -> anyhow::Result<Failo
     }
 }
 
-/// A line for each VM. Those that run come last: a small terminal shows the first.
-pub fn vm_lines(mut vms: Vec<FailoverVmStatus>) -> Vec<String> {
-    vms.sort_by_key(|vm| vm.phase == VmFailoverPhase::Running);
+/// A line for each VM. Of many, those that run come last: a terminal shows only the first.
+pub fn vm_lines(mut vms: Vec<FailoverVmStatus>) -> Vec<Line> {
+    if vms.len() > 10 {
+        vms.sort_by_key(|vm| vm.phase == VmFailoverPhase::Running);
+    }
     let name = |vm: &FailoverVmStatus| format!("{}/{}", vm.vm_namespace, vm.vm_name);
     let width = vms.iter().map(|vm| name(vm).len()).max().unwrap_or(0);
     vms.into_iter()
@@ -116,7 +119,7 @@ pub fn vm_lines(mut vms: Vec<FailoverVmStatus>) -> Vec<String> {
         .collect()
 }
 
-fn look(request: &FailoverRequest) -> (Vec<String>, bool) {
+fn look(request: &FailoverRequest) -> (Vec<Line>, bool) {
     let status = request.status.clone().unwrap_or_default();
     let unseen = request
         .status
@@ -150,7 +153,7 @@ fn describe(request: &FailoverRequest) -> String {
     });
     let mut parts =
         Vec::from_iter((!status.steps.is_empty()).then(|| table("STEP STATE TOOK", steps)));
-    parts.push(look(request).0.join("\n"));
+    parts.push(wait::text(look(request).0));
     let said = |type_| conditions::get(&status.conditions, type_);
     parts.extend(
         said(DATA_AT_RISK)

@@ -11,12 +11,12 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::group;
-use super::session::{Globals, Session, Waiting, age, line, met, title, unmet};
+use super::session::{Globals, Session, Waiting, age, met, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::{self, Consent};
 use crate::table::cell;
-use crate::wait::Progress;
+use crate::wait::{self, Line, Progress, line};
 
 #[derive(clap::Args)]
 pub struct Protect {
@@ -116,7 +116,7 @@ fn synced(request: &ProtectionRequest) -> Option<String> {
     Some(format!("{}%", request.status.as_ref()?.sync_percent?))
 }
 
-pub fn progress(request: &ProtectionRequest) -> String {
+pub fn progress(request: &ProtectionRequest) -> Line {
     let state = format!("{} {}", phase(request), synced(request).unwrap_or_default());
     line(
         &request.vm().to_string(),
@@ -199,10 +199,7 @@ impl Protect {
             };
             requests = session.until(self.waiting, "vm list", look).await?;
         }
-        hub.print_all(
-            &requests,
-            &requests.iter().map(progress).collect::<Vec<_>>().join("\n"),
-        )?;
+        hub.print_all(&requests, &wait::text(requests.iter().map(progress)))?;
         let failed: Vec<_> = requests
             .iter()
             .filter(|r| phase(r) == ProtectionPhase::Failed)

@@ -96,7 +96,11 @@ impl Resolve {
             )))
         };
         let request = split().await?;
-        output::note(&session.hub.in_context(&protect::progress(&request)));
+        output::note(
+            &session
+                .hub
+                .in_context(&protect::progress(&request).to_string()),
+        );
         if loser == request.spec.source_cluster {
             output::note(&format!(
                 "Cluster {loser} runs the VM, and gives up its data only when that is stopped: {}",

@@ -20,7 +20,7 @@ use crate::exit::Exit;
 use crate::output::{self, Format};
 use crate::table::{cell, table};
 use crate::time;
-use crate::wait::{self, Progress};
+use crate::wait::{self, Line, Progress, line};
 
 #[derive(clap::Args)]
 pub struct Globals {
@@ -339,7 +339,7 @@ impl<'a> Session<'a> {
         object: K,
         waiting: Waiting,
         again: &str,
-        look: impl Fn(&K) -> (Vec<String>, bool),
+        look: impl Fn(&K) -> (Vec<Line>, bool),
     ) -> anyhow::Result<K> {
         if !waiting.wait {
             return Ok(object);
@@ -374,11 +374,11 @@ impl<'a> Session<'a> {
             self.hub.command(again)
         );
         wait::until(&self.hub.cluster, waiting.timeout, &next, async || {
-            let Progress { lines, end } = look().await?;
-            Ok(Progress {
-                lines: lines.iter().map(|line| self.hub.in_context(line)).collect(),
-                end,
-            })
+            let mut progress = look().await?;
+            for why in progress.lines.iter_mut().flat_map(|line| &mut line.why) {
+                *why = self.hub.in_context(why);
+            }
+            Ok(progress)
         })
         .await
     }
@@ -456,14 +456,6 @@ pub fn age<K: Kind>(object: &K) -> String {
             .creation_timestamp()
             .map(|at| time::short(time::since(at.0))),
     )
-}
-
-/// A line of progress.
-pub fn line(who: &str, state: &str, why: Option<String>) -> String {
-    let why = why
-        .filter(|why| !why.is_empty())
-        .map(|why| format!(": {why}"));
-    format!("{who}  {state}{}", why.unwrap_or_default())
 }
 
 /// The message of a condition that is there and not true.

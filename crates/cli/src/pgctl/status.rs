@@ -177,7 +177,15 @@ impl Status {
                     )
                 });
                 Ok(Progress {
-                    lines: groups.chain(report.problems.clone()).collect(),
+                    lines: groups
+                        .chain(
+                            report
+                                .problems
+                                .iter()
+                                .map(|why| session.hub.in_context(why)),
+                        )
+                        .map(Into::into)
+                        .collect(),
                     end: report.healthy.then_some(report),
                 })
             };

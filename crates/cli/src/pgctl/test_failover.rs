@@ -10,11 +10,12 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::progress::vm_lines;
-use super::session::{Session, Waiting, age, line, met, title, unmet};
+use super::session::{Session, Waiting, age, met, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::table::cell;
 use crate::time;
+use crate::wait::{self, Line, line};
 
 #[derive(clap::Subcommand)]
 pub enum Verb {
@@ -69,7 +70,7 @@ fn failure(test: &TestFailover) -> Option<String> {
         .map(|c| c.message.clone()))
 }
 
-fn lines(test: &TestFailover) -> Vec<String> {
+fn lines(test: &TestFailover) -> Vec<Line> {
     let status = test.status.clone().unwrap_or_default();
     let all = &status.conditions;
     let why = failure(test)
@@ -81,12 +82,15 @@ fn lines(test: &TestFailover) -> Vec<String> {
         lines.extend(vm_lines(status.vm_statuses));
     }
     if phase(test) == TestPhase::Running {
-        lines.push(format!(
-            "The copies are in namespace {} of cluster {} until {}.",
-            cell(status.test_namespace),
-            cell(status.target_cluster),
-            cell(status.expiry_time.map(|at| words::moment(at.0)))
-        ));
+        lines.push(
+            format!(
+                "The copies are in namespace {} of cluster {} until {}.",
+                cell(status.test_namespace),
+                cell(status.target_cluster),
+                cell(status.expiry_time.map(|at| words::moment(at.0)))
+            )
+            .into(),
+        );
     }
     lines
 }
@@ -101,7 +105,7 @@ async fn report(session: &Session<'_>, test: TestFailover, waiting: Waiting) -> 
             )
         })
         .await?;
-    session.hub.print(&test, &lines(&test).join("\n"))?;
+    session.hub.print(&test, &wait::text(lines(&test)))?;
     failure(&test)
         .filter(|_| waiting.wait)
         .map_or(Ok(()), |why| {

@@ -7,11 +7,12 @@ use farshore_core::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::session::{Hub, Session, Waiting, age, line, title, unmet};
+use super::session::{Hub, Session, Waiting, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::Consent;
 use crate::table::cell;
+use crate::wait::line;
 
 #[derive(clap::Subcommand)]
 pub enum Verb {

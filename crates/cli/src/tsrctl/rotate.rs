@@ -187,10 +187,15 @@ impl Rotate {
                 .clusters
                 .iter()
                 .any(|c| c.name == self.cluster && c.reachable);
-            let mut lines =
-                vec!["The new token is tested and stored; the zone has to accept it.".into()];
+            let mut lines = vec![
+                "The new token is tested and stored; the zone has to accept it."
+                    .to_owned()
+                    .into(),
+            ];
             lines.extend(zone.spec.paused.then(|| {
-                "The zone is paused, and accepts nothing until spec.paused is false.".into()
+                "The zone is paused, and accepts nothing until spec.paused is false."
+                    .to_owned()
+                    .into()
             }));
             Ok(Progress {
                 lines,
@@ -204,10 +209,13 @@ impl Rotate {
     async fn grace(&self, hub: &Cluster, if_interrupted: &str) -> anyhow::Result<()> {
         let began = Instant::now();
         let waited = wait::until(hub, self.grace, if_interrupted, async || {
-            let lines = vec![format!(
-                "Both tokens stay valid for {}.",
-                time::short(self.grace.as_secs())
-            )];
+            let lines = vec![
+                format!(
+                    "Both tokens stay valid for {}.",
+                    time::short(self.grace.as_secs())
+                )
+                .into(),
+            ];
             Ok(Progress {
                 lines,
                 end: (began.elapsed() >= self.grace).then_some(()),

@@ -117,7 +117,7 @@ fn a_narrow_terminal_and_a_broken_pipe(t: &Terminal) {
     let out = t.does(&on_tty(
         40,
         "n",
-        "pgctl status shop; pgctl vm list; pgctl group list",
+        "pgctl plan shop --to west; pgctl status shop; pgctl vm list; pgctl group list",
     ));
     says(&out, &["shop/db01", "Compliant"]);
     assert!(out.lines().all(|line| line.len() <= 40), "{out}");
