@@ -23,7 +23,7 @@ const LAYERS: [&[&str]; 7] = [
         "farshore-agent",
         "farshore-cli",
     ],
-    &["farshore-lab", "farshore-operator"],
+    &["farshore-lab", "farshore-operator", "farshore-e2e-drbd"],
     &["farshore-sim"],
     &["xtask"],
 ];

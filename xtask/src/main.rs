@@ -12,6 +12,8 @@ usage: cargo xtask <task>
   layers  check that dependencies between the crates only point down
   bench   print the figures of the lab; `bench site-recovery` those of a zone with 1,000 VMs; `bench apiserver`
           compares its API server with the real one, which it takes from KUBEBUILDER_ASSETS (release build)
+  e2e-drbd
+          run the node agent on a real kernel, in two virtual machines under QEMU (release build)
   mutants check that the simulation notices deliberate faults: `mutants [name …]`, all of tests/mutations unless told
   fuzz    fuzz the API server: `fuzz [target …] [--seconds N]`, each target for 600 seconds unless told";
 
@@ -46,30 +48,40 @@ fn main() -> anyhow::Result<()> {
             let arguments: Vec<String> = std::env::args().skip(2).collect();
             xtask::fuzz::run(&arguments)?;
         }
-        Some("bench") => {
-            let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-            let build = ["build", "--release", "--quiet", "-p", "farshore-operator"];
-            let built = Command::new(&cargo).args(build).status()?;
-            if !built.success() {
-                bail!("the processes cannot be built: {built}");
-            }
-            let status = Command::new(cargo)
-                .args([
-                    "run",
-                    "--release",
-                    "--quiet",
-                    "-p",
-                    "farshore-lab",
-                    "--",
-                    "bench",
-                ])
-                .args(std::env::args().skip(2))
-                .status()?;
-            if !status.success() {
-                bail!("the bench ended with {status}");
-            }
-        }
+        Some("bench") => run_beside_operator("farshore", std::env::args().skip(1))?,
+        Some("e2e-drbd") => run_beside_operator("farshore-e2e-drbd", std::env::args().skip(2))?,
         _ => bail!("{USAGE}"),
+    }
+    Ok(())
+}
+
+/// Builds a program and `farshore-operator`, which it starts, and runs it.
+fn run_beside_operator(
+    program: &str,
+    arguments: impl Iterator<Item = String>,
+) -> anyhow::Result<()> {
+    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
+    // With the features of the whole workspace, no dependency is built once for each of the two.
+    let built = Command::new(cargo)
+        .args([
+            "build",
+            "--release",
+            "--workspace",
+            "--bin",
+            "farshore-operator",
+            "--bin",
+            program,
+        ])
+        .status()?;
+    if !built.success() {
+        bail!("{program} cannot be built: {built}");
+    }
+    let path = std::env::current_exe()?
+        .with_file_name("../release")
+        .join(program);
+    let ended = Command::new(path).args(arguments).status()?;
+    if !ended.success() {
+        bail!("{program} ended with {ended}");
     }
     Ok(())
 }

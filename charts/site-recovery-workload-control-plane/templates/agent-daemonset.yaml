@@ -58,8 +58,9 @@ spec:
           volumeMounts:
             - name: dev
               mountPath: /dev
-            - name: drbd-config
-              mountPath: /etc/drbd.d
+            # With the host's network, a container's own /sys may be read-only. The agent sets a parameter of the module.
+            - name: module-parameters
+              mountPath: /sys/module
             - name: drbd-state
               mountPath: /var/lib/drbd
             - name: modules
@@ -90,10 +91,9 @@ spec:
         - name: dev
           hostPath:
             path: /dev
-        - name: drbd-config
+        - name: module-parameters
           hostPath:
-            path: /etc/drbd.d
-            type: DirectoryOrCreate
+            path: /sys/module
         - name: drbd-state
           hostPath:
             path: /var/lib/drbd

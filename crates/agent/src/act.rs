@@ -24,6 +24,7 @@ impl From<KernelError> for Stopped {
     fn from(error: KernelError) -> Self {
         Self::Refused(Failure {
             held_open: matches!(error, KernelError::HeldOpen { .. }),
+            timed_out: matches!(error, KernelError::TimedOut { .. }),
             why: error.to_string(),
         })
     }
@@ -98,6 +99,7 @@ pub(crate) async fn act(
                     made.map_err(|error| {
                         Stopped::Refused(Failure {
                             held_open: false,
+                            timed_out: false,
                             why: error.to_string(),
                         })
                     })?;

@@ -1,10 +1,10 @@
-//! The one interface through which the agent drives DRBD on its node. The lab's simulated kernel
-//! implements it; the real tools (`drbdadm`, `drbdmeta`, `drbdsetup`) fit the same operations.
+//! The one interface through which the agent drives DRBD on its node. [`crate::host`] implements it with
+//! DRBD's tools, and the lab with a simulated kernel.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_core::drbd::model::{ResourceConfig, ResourceState};
+use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::future::BoxFuture;
 
 /// The DRBD of the node that this process runs on.
@@ -12,6 +12,9 @@ pub type SharedKernel = Arc<dyn Kernel>;
 
 /// Operations on one node's DRBD. All are idempotent: asking for what already is so succeeds.
 pub trait Kernel: Send + Sync {
+    /// Which DRBD the node runs.
+    fn series(&self) -> Series;
+
     /// Waits until something about any resource of this node may have changed since the last call
     /// (as `drbdsetup events2` tells); returns at once the first time.
     fn changed(&self) -> BoxFuture<'_, ()>;
@@ -31,7 +34,7 @@ pub trait Kernel: Send + Sync {
         pv_name: &str,
     ) -> BoxFuture<'_, Result<Option<String>, KernelError>>;
 
-    /// Whether the metadata device carries DRBD metadata already (`drbdmeta dump-md`).
+    /// Whether the metadata device carries DRBD metadata of this resource already.
     fn has_metadata(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<bool, KernelError>>;
 
     /// Writes fresh metadata (`drbdadm create-md`): the disk becomes Inconsistent, everything counts as different from the
@@ -108,6 +111,14 @@ pub enum KernelError {
     NotFound {
         /// DRBD's name of the resource.
         resource: String,
+    },
+    /// A command did not end within its deadline. What it was to do may happen all the same.
+    #[error(
+        "`{command}` did not end in time. Look at the node's kernel log and its storage; a command that is stuck in the kernel may need a restart of the node"
+    )]
+    TimedOut {
+        /// The command line.
+        command: String,
     },
     /// Anything else that the tools print.
     #[error("{0}")]

@@ -4,6 +4,7 @@
 
 mod act;
 mod frontend;
+pub mod host;
 pub mod kernel;
 mod memory;
 mod observe;
@@ -73,6 +74,24 @@ impl Config {
 /// The future is boxed so that the process is compiled here, once, and not in whatever starts it.
 pub fn run(process: Process, kernel: SharedKernel) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(body(process, kernel))
+}
+
+/// Runs the agent with the DRBD of this machine, as soon as no other agent does.
+///
+/// # Errors
+/// A sentence, when the environment is not complete or the agent's folder cannot be used.
+pub fn run_on_host(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
+    Box::pin(async move {
+        let opening = host::Host::open(host::Options::default());
+        match process.shutdown.run_until_cancelled(opening).await {
+            None => Ok(()),
+            Some(Ok(host)) => run(process, Arc::new(host)).await,
+            Some(Err(error)) => Err(ProcessError::new(format!(
+                "{} does not start: {error}",
+                process.name
+            ))),
+        }
+    })
 }
 
 async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError> {

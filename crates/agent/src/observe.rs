@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use farshore_api::{DRBDResource, names};
 use farshore_core::drbd::model::ResourceState;
-use farshore_core::drbd::node::{Anchor, Left, Observed, VolumeSeen, config, kernel_name};
+use farshore_core::drbd::node::{
+    Anchor, Left, Observed, VolumeSeen, config, kernel_name, leftovers,
+};
 use farshore_runtime::controller::{During, ReconcileError};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
+use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
 use crate::frontend;
@@ -36,9 +39,19 @@ pub(crate) async fn observe(
         Ok(states) => (states, None),
         Err(error) => (Vec::new(), Some(error.to_string())),
     };
+    let in_the_way = states
+        .iter()
+        .filter(|s| leftovers::is_in_the_way(s, &resource));
+    let leftovers = unwanted(client, in_the_way.cloned().collect()).await?;
+    let own = states
+        .into_iter()
+        .filter(|s| !leftovers::is_anothers(s, &resource));
+    let states: Vec<ResourceState> = own.collect();
     let left = left(client, &resource, &states).await?;
     let mut seen = Observed {
         left,
+        leftovers,
+        series: kernel.series(),
         anchor: None,
         secret: None,
         volumes: Vec::new(),
@@ -94,8 +107,7 @@ pub(crate) async fn observe(
             let data = volume_of(client, &namespace, &volume.pvc_name, holds).await?;
             let meta = names::metadata_pvc(&name, volume.index);
             let meta = volume_of(client, &namespace, &meta, None).await?;
-            known.data = device(kernel, &pod_uid, data.as_deref()).await;
-            known.meta = device(kernel, &pod_uid, meta.as_deref()).await;
+            devices(kernel, &pod_uid, [&data, &meta], &mut known).await;
             if known.data.is_none() {
                 // A disk that was added later has a pod of its own, until the first is made anew.
                 let own = names::added_anchor_pod(&name, volume.index);
@@ -103,8 +115,7 @@ pub(crate) async fn observe(
                 let pod = pod.during(format!("reading pod {namespace}/{own}"))?;
                 let running = pod.filter(|p| anchor_of(p, node).running);
                 let uid = running.and_then(|p| p.uid()).unwrap_or_default();
-                known.data = device(kernel, &uid, data.as_deref()).await;
-                known.meta = device(kernel, &uid, meta.as_deref()).await;
+                devices(kernel, &uid, [&data, &meta], &mut known).await;
             }
         }
         seen.volumes.push(known);
@@ -115,11 +126,30 @@ pub(crate) async fn observe(
             continue;
         };
         // The metadata of an attached device cannot be read, and need not be.
-        if !seen.kernel.contains_key(&config.name) {
-            seen.volumes[at].has_metadata = kernel.has_metadata(&config).await.ok();
+        if !seen.kernel.contains_key(&config.name) && seen.kernel_error.is_none() {
+            match kernel.has_metadata(&config).await {
+                Ok(has) => seen.volumes[at].has_metadata = Some(has),
+                Err(error) => seen.volumes[at].error = Some(error.to_string()),
+            }
         }
     }
     Ok(seen)
+}
+
+/// Those of the kernel's resources that no DRBDResource asks for.
+async fn unwanted(
+    client: &Client,
+    states: Vec<ResourceState>,
+) -> Result<Vec<String>, ReconcileError> {
+    if states.is_empty() {
+        return Ok(Vec::new());
+    }
+    let all = Api::<DRBDResource>::all(client.clone());
+    let all = all
+        .list(&ListParams::default())
+        .await
+        .during("listing DRBDResources")?;
+    Ok(leftovers::among(&states, &all.items))
 }
 
 /// What is here of a disk that the resource does not have any more: in the kernel, and of what the VM used.
@@ -162,10 +192,20 @@ fn anchor_of(pod: &Pod, node: &str) -> Anchor {
     }
 }
 
-/// The device of a volume in a pod.
-async fn device(kernel: &SharedKernel, pod_uid: &str, pv: Option<&str>) -> Option<String> {
-    let device = kernel.volume_device(pod_uid, pv?).await;
-    device.unwrap_or_default()
+/// Looks for the devices of data and metadata in a pod.
+async fn devices(
+    kernel: &SharedKernel,
+    pod_uid: &str,
+    pvs: [&Option<String>; 2],
+    known: &mut VolumeSeen,
+) {
+    for (pv, device) in pvs.into_iter().zip([&mut known.data, &mut known.meta]) {
+        let Some(pv) = pv else { continue };
+        match kernel.volume_device(pod_uid, pv).await {
+            Ok(found) => *device = found,
+            Err(error) => known.error = Some(error.to_string()),
+        }
+    }
 }
 
 /// The volume of a PVC; none while the PVC is not the one of this UID, where that is known.

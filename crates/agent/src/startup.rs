@@ -7,6 +7,7 @@ use farshore_api::DRBDResource;
 use farshore_api::meta::{managers, taints};
 use farshore_core::Note;
 use farshore_core::drbd::node::taint::converged;
+use farshore_core::drbd::node::{kernel_name, leftovers};
 use farshore_core::words;
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{Process, apply};
@@ -80,13 +81,15 @@ async fn guard(process: &Process, config: &Config, kernel: &SharedKernel, memory
     }
 }
 
-/// Resources of this node that have not converged.
+/// Resources of this node that have not converged. Takes down what was given up while no agent ran.
 async fn look(
     process: &Process,
     config: &Config,
     kernel: &SharedKernel,
     memory: &Memory,
 ) -> kube::Result<Vec<String>> {
+    // What the kernel does not tell has not converged.
+    let states = kernel.status().await.unwrap_or_default();
     let all = Api::<DRBDResource>::all(process.client.clone())
         .list(&ListParams::default())
         .await?;
@@ -95,8 +98,21 @@ async fn look(
         .iter()
         .filter(|r| r.spec.node_name.as_deref() == Some(config.node.as_str()))
         .collect();
-    // What the kernel does not tell has not converged.
-    let states = kernel.status().await.unwrap_or_default();
+    for resource in leftovers::among(&states, &all.items) {
+        // A new DRBDResource of its name sees to it, and may have taken its place by now.
+        if bound
+            .iter()
+            .any(|r| r.spec.all_volumes().any(|v| kernel_name(r, v) == resource))
+        {
+            continue;
+        }
+        match kernel.down(&resource).await {
+            Ok(()) => tracing::info!(resource, "took down what no DRBDResource asks for any more"),
+            Err(error) => {
+                tracing::warn!(resource, %error, "cannot take down what no DRBDResource asks for any more; it is tried again when its port is needed")
+            }
+        }
+    }
     let mut waiting = Vec::new();
     for resource in bound {
         memory.knows(resource);

@@ -216,6 +216,10 @@ pub mod resource {
     pub const CONNECTED: &str = "Connected";
     pub const UP_TO_DATE: &str = "UpToDate";
     pub const FRONTEND_READY: &str = "FrontendReady";
+    /// Only while it is so: a DRBD command did not end within its deadline.
+    pub const COMMAND_TIMED_OUT: &str = "CommandTimedOut";
+    /// Only while it is so: the node runs DRBD 8.4.
+    pub const LEGACY_MODULE: &str = "LegacyModule";
 
     /// The devices are up, and nobody has asked for them to be apart.
     pub const PEER_NOT_CONNECTED: &str = "PeerNotConnected";

@@ -216,7 +216,7 @@ pub struct DRBDResourceStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Conditions: NodeBound, BackingReady, MetadataReady (placement); ConfigWritten, Up, Connected,
-    /// UpToDate, FrontendReady (agent).
+    /// UpToDate, FrontendReady, and while they are true CommandTimedOut and LegacyModule (agent).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

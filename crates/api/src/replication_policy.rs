@@ -133,8 +133,9 @@ pub struct NetOptions {
     /// Checksum of online verification.
     #[serde(default = "crc32c")]
     pub verify_algorithm: String,
-    /// Checksum of checksum-based resynchronisation.
-    #[serde(default = "crc32c")]
+    /// Checksum of checksum-based resynchronisation. A block whose checksum is the same on both sides is not copied, so
+    /// it has to be a strong one: with crc32c, one of sixteen copies of 1 TiB would miss a block.
+    #[serde(default = "sha256")]
     pub csums_algorithm: String,
     /// Secret with the shared secret of the peers; generated for each DRBDResource when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,6 +151,9 @@ fn five() -> i32 {
 fn sixty() -> i32 {
     60
 }
+fn sha256() -> String {
+    "sha256".into()
+}
 fn crc32c() -> String {
     "crc32c".into()
 }
@@ -162,7 +166,7 @@ impl Default for NetOptions {
             connect_interval_seconds: ten(),
             timeout_tenths: sixty(),
             verify_algorithm: crc32c(),
-            csums_algorithm: crc32c(),
+            csums_algorithm: sha256(),
             shared_secret_ref: None,
         }
     }

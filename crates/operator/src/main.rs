@@ -13,10 +13,11 @@ use tokio::signal::unix::{SignalKind, signal};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The images whose process is in here.
-const IMAGES: [&str; 3] = [
+const IMAGES: [&str; 4] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
+    images::DRBD_NODE_AGENT,
 ];
 
 fn main() -> ExitCode {
@@ -88,6 +89,7 @@ async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
     match image {
         images::PROTECTIONZONE => farshore_zone::run(process).await,
         images::TSR_MANAGER => farshore_manager::run(process).await,
+        images::DRBD_NODE_AGENT => farshore_agent::run_on_host(process).await,
         _ => farshore_workload::run(process).await,
     }
 }

@@ -6,6 +6,16 @@ use farshore_api::drbd::{ConnectionState, DiskState, Protocol, ReplicationState,
 use farshore_api::replication_policy::{NetOptions, ResyncRate};
 use serde::{Deserialize, Serialize};
 
+/// The release series of a DRBD kernel module. They differ in configuration syntax, metadata and commands.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Series {
+    /// 8.4, which comes with Linux.
+    V84,
+    /// 9, which Farshore is made for.
+    #[default]
+    V9,
+}
+
 /// A secret: neither `Debug` nor serialisation shows it.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
@@ -42,6 +52,8 @@ impl Serialize for Secret {
 pub struct ResourceConfig {
     /// DRBD's name of the resource.
     pub name: String,
+    /// UID of the DRBDResource: what an earlier one of the same name has left is not this one's.
+    pub owner: String,
     /// Minor number of the device, the same on both nodes.
     pub minor: i32,
     /// Replication protocol.
@@ -68,9 +80,9 @@ pub struct ResourceConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Host {
-    /// Cluster of the node; with it the node's name is unique in the zone. Not part of the file.
+    /// Cluster of the node; the file calls the host by it, as nodes of two clusters may have one name.
     pub cluster: String,
-    /// Host name as `uname -n` prints it.
+    /// Name of the node in its cluster.
     pub node: String,
     /// DRBD node id: 0 or 1.
     pub node_id: i32,
@@ -86,6 +98,9 @@ pub struct Host {
 pub struct ResourceState {
     /// DRBD's name of the resource.
     pub name: String,
+    /// UID of the DRBDResource that it was configured for, where that is known.
+    #[serde(default)]
+    pub owner: Option<String>,
     /// Minor number.
     pub minor: i32,
     /// Role on this node.
@@ -94,7 +109,11 @@ pub struct ResourceState {
     pub disk_state: DiskState,
     /// Size of the device in bytes; DRBD clips it silently when the metadata is too small.
     pub size_bytes: i64,
-    /// Whether the device is open (a VM uses it).
+    /// Size in bytes of the disk below the device, where that is known.
+    #[serde(default)]
+    pub backing_bytes: Option<i64>,
+    /// Whether the device is known to be open (a VM uses it). drbd-utils tells it from 9.29 on; DRBD refuses to give up an
+    /// open device either way.
     pub open: bool,
     /// Connection to the peer.
     pub connection_state: ConnectionState,

@@ -1,96 +1,94 @@
-//! The `.res` file of DRBD resources, as drbdadm 9 reads it.
+//! The `.res` file of a DRBD resource, as drbdadm reads it (drbd.conf(5)).
 
-use std::fmt::Write;
+use super::model::{Host, ResourceConfig, Series};
 
-use super::model::{Host, ResourceConfig};
+/// The rates of a resync that drbdadm takes, in KiB/s.
+const LEAST_MAX_RATE: i64 = 250;
+const GREATEST_RATE: i64 = 4_194_304;
 
-/// Prints resources as one file. It brings its `global` section along, so that it can also be used
-/// alone (`drbdadm -c FILE`); `usage-count no` keeps drbdadm from asking the network.
+/// Prints a resource as a file that stands alone (`drbdadm -c FILE`): one bad file among several that are read together
+/// fails every command for all of them. `usage-count no` keeps drbdadm from asking the network, and its own 5 s for a
+/// command are less than DRBD takes to find that a peer is gone.
 ///
-/// drbdadm takes an index inside the quotes of a meta device for a part of its name, so none is
-/// written: the metadata is flexible, one device for each volume. Fencing is on so that a side that
-/// has lost its peer does not call its data UpToDate; nothing promotes but an order to do so.
-pub fn render(resources: &[ResourceConfig]) -> String {
-    let mut file = String::from("global { usage-count no; }\n");
-    for resource in resources {
-        // Writing into a String cannot fail.
-        let _ = section(&mut file, resource);
-    }
-    file
+/// Nothing promotes but an order to do so, and no split brain resolves itself. There is no `fencing`: it needs a handler
+/// on the host, outside of the agent's container, and [`super::history`] does its work.
+pub fn render(r: &ResourceConfig, series: Series) -> String {
+    let hosts = ordered(r);
+    let (auto_promote, rr_conflict, mesh) = match series {
+        Series::V84 => ("", "disconnect", String::new()),
+        Series::V9 => {
+            let [first, second] = hosts.map(|h| quoted(&h.cluster));
+            let mesh = format!("    connection-mesh {{ hosts {first} {second}; }}\n");
+            ("auto-promote no; ", "retry-connect", mesh)
+        }
+    };
+    format!(
+        "\
+global {{ usage-count no; cmd-timeout-short 30; }}
+
+resource {name} {{
+    options {{ {auto_promote}on-no-data-accessible suspend-io; }}
+    disk {{ on-io-error detach; c-fill-target 1M; c-min-rate {min_rate}k; c-max-rate {max_rate}k; }}
+    net {{
+        protocol {protocol};
+        cram-hmac-alg sha256;
+        shared-secret {secret};
+        after-sb-0pri disconnect;
+        after-sb-1pri disconnect;
+        after-sb-2pri disconnect;
+        rr-conflict {rr_conflict};
+        ping-int {ping_int};
+        ping-timeout {ping_timeout};
+        connect-int {connect_int};
+        timeout {timeout};
+        verify-alg {verify};
+        csums-alg {csums};
+    }}
+{sides}{mesh}}}
+",
+        name = quoted(&r.name),
+        min_rate = r.resync_rate.min_kibps.clamp(0, GREATEST_RATE),
+        max_rate = match r.resync_rate.max_kibps {
+            // Unlimited: DRBD's own default of 100 MiB/s would be a limit.
+            0 => GREATEST_RATE,
+            rate => rate.clamp(LEAST_MAX_RATE, GREATEST_RATE),
+        },
+        protocol = r.protocol,
+        secret = quoted(r.shared_secret.reveal()),
+        ping_int = r.net.ping_interval_seconds,
+        ping_timeout = r.net.ping_timeout_tenths,
+        connect_int = r.net.connect_interval_seconds,
+        timeout = r.net.timeout_tenths,
+        verify = quoted(&r.net.verify_algorithm),
+        csums = quoted(&r.net.csums_algorithm),
+        sides = hosts.map(|host| side(r, host, series)).concat(),
+    )
 }
 
-fn section(file: &mut String, r: &ResourceConfig) -> std::fmt::Result {
-    writeln!(file, "\nresource {} {{", quoted(&r.name))?;
-    writeln!(
-        file,
-        "    options {{ auto-promote no; on-no-data-accessible suspend-io; }}"
-    )?;
-    writeln!(
-        file,
-        "    disk {{ on-io-error detach; c-min-rate {}k;{} }}",
-        r.resync_rate.min_kibps,
-        most(r.resync_rate.max_kibps)
-    )?;
-    writeln!(file, "    net {{")?;
-    writeln!(file, "        protocol {};", r.protocol)?;
-    writeln!(file, "        cram-hmac-alg sha256;")?;
-    writeln!(
-        file,
-        "        shared-secret {};",
-        quoted(r.shared_secret.reveal())
-    )?;
-    writeln!(file, "        fencing resource-only;")?;
-    writeln!(file, "        after-sb-0pri disconnect;")?;
-    writeln!(file, "        after-sb-1pri disconnect;")?;
-    writeln!(file, "        after-sb-2pri disconnect;")?;
-    writeln!(file, "        rr-conflict retry-connect;")?;
-    writeln!(file, "        ping-int {};", r.net.ping_interval_seconds)?;
-    writeln!(file, "        ping-timeout {};", r.net.ping_timeout_tenths)?;
-    writeln!(
-        file,
-        "        connect-int {};",
-        r.net.connect_interval_seconds
-    )?;
-    writeln!(file, "        timeout {};", r.net.timeout_tenths)?;
-    writeln!(
-        file,
-        "        verify-alg {};",
-        quoted(&r.net.verify_algorithm)
-    )?;
-    writeln!(
-        file,
-        "        csums-alg {};",
-        quoted(&r.net.csums_algorithm)
-    )?;
-    writeln!(file, "    }}")?;
-    // The parser wants devices in the peer's section too; each node uses those of its own alone.
-    for host in ordered(r) {
-        writeln!(file, "    on {} {{", quoted(&host.node))?;
-        writeln!(file, "        node-id {};", host.node_id)?;
-        writeln!(
-            file,
-            "        address {} {}:{};",
-            family(&host.address),
-            literal(&host.address),
-            host.port
-        )?;
-        writeln!(
-            file,
-            "        volume 0 {{ device minor {}; disk {}; meta-disk {}; }}",
-            r.minor,
-            quoted(&r.disk),
-            quoted(&r.meta_disk)
-        )?;
-        writeln!(file, "    }}")?;
-    }
-    let [first, second] = ordered(r);
-    writeln!(
-        file,
-        "    connection-mesh {{ hosts {} {}; }}",
-        quoted(&first.node),
-        quoted(&second.node)
-    )?;
-    writeln!(file, "}}")
+/// The parser wants devices in the peer's section too; each node uses those of its own alone. The metadata is flexible,
+/// a device for each volume: an index would take 128 MiB, and inside the quotes be a part of the device's name.
+fn side(r: &ResourceConfig, host: &Host, series: Series) -> String {
+    let node_id = match series {
+        Series::V84 => String::new(),
+        Series::V9 => format!("        node-id {};\n", host.node_id),
+    };
+    let address = match host.address.parse::<std::net::Ipv6Addr>() {
+        // As drbdsetup prints it, or `adjust` would take it for another.
+        Ok(address) => format!("ipv6 [{address}]"),
+        Err(_) => format!("ipv4 {}", host.address),
+    };
+    format!(
+        "    on {} {{
+{node_id}        address {address}:{};
+        volume 0 {{ device minor {}; disk {}; meta-disk {}; }}
+    }}
+",
+        quoted(&host.cluster),
+        host.port,
+        r.minor,
+        quoted(&r.disk),
+        quoted(&r.meta_disk)
+    )
 }
 
 /// By node id, so that both nodes write the same order.
@@ -99,36 +97,6 @@ fn ordered(r: &ResourceConfig) -> [&Host; 2] {
         [&r.local, &r.peer]
     } else {
         [&r.peer, &r.local]
-    }
-}
-
-/// 0 is unlimited: DRBD's own default of 100 MiB/s would be a limit.
-fn most(kibps: i64) -> String {
-    // The greatest that drbdadm takes: 4 GiB/s.
-    const GREATEST: i64 = 4_194_304;
-    format!(
-        " c-max-rate {}k;",
-        if kibps == 0 {
-            GREATEST
-        } else {
-            kibps.min(GREATEST)
-        }
-    )
-}
-
-fn family(address: &str) -> &'static str {
-    if address.contains(':') {
-        "ipv6"
-    } else {
-        "ipv4"
-    }
-}
-
-fn literal(address: &str) -> String {
-    if address.contains(':') {
-        format!("[{address}]")
-    } else {
-        address.into()
     }
 }
 
@@ -153,6 +121,7 @@ mod tests {
         };
         ResourceConfig {
             name: "drbd-shop-db01-1a2b3c4d".into(),
+            owner: "u1".into(),
             minor: 1003,
             protocol: Protocol::C,
             shared_secret: Secret::from("a \"quoted\" \\ one"),
@@ -168,19 +137,10 @@ mod tests {
 
     #[test]
     fn a_file_is_printed_as_drbdadm_reads_it() {
-        let mut second = config();
-        second.name.push_str("-v1");
-        second.minor = 1004;
-        second.disk.push('1');
-        second.meta_disk.push('1');
-        for (host, address) in [
-            (&mut second.local, "10.2.0.1"),
-            (&mut second.peer, "10.1.0.1"),
-        ] {
-            host.address = address.into();
-            host.port = 7004;
-        }
-        insta::assert_snapshot!(render(&[config(), second]));
+        insta::assert_snapshot!("drbd-9", render(&config(), Series::V9));
+        let mut config = config();
+        (config.local.address, config.peer.address) = ("10.2.0.1".into(), "10.1.0.1".into());
+        insta::assert_snapshot!("drbd-84", render(&config, Series::V84));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use farshore_agent::kernel::{Kernel, KernelError};
-use farshore_core::drbd::model::{ResourceConfig, ResourceState};
+use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::future::BoxFuture;
 use serde_json::json;
 use tokio::sync::watch;
@@ -80,6 +80,10 @@ impl NodeKernel {
 }
 
 impl Kernel for NodeKernel {
+    fn series(&self) -> Series {
+        Series::V9
+    }
+
     fn changed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             let mut version = self.version.clone();

@@ -445,6 +445,8 @@ impl State {
         };
         ResourceState {
             name: key.1.clone(),
+            owner: None,
+            backing_bytes: None,
             minor: own.config.minor,
             role: own.role,
             disk_state: own.disk(),

@@ -105,6 +105,7 @@ impl Pair {
                 .unwrap()
         };
         ResourceConfig {
+            owner: "u1".into(),
             name: RESOURCE.into(),
             minor: MINOR,
             protocol: Protocol::C,

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::super::model::{Host, ResourceConfig, Secret};
 use super::{Observed, VolumeSeen, kernel_name};
 
-/// Greatest minor number that the kernel takes.
-const LAST_MINOR: i32 = 1_048_575;
+/// Longest name of a host that the kernel takes.
+const LONGEST_HOST: usize = 63;
 /// Longest shared secret that the kernel takes.
 const LONGEST_SECRET: usize = 63;
 /// Longest name that we give a resource; drbdadm's own limit lies higher.
@@ -56,6 +56,7 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
     seen.anchor.as_ref().filter(|a| a.running)?;
     Some(ResourceConfig {
         name: kernel_name(&seen.resource, volume),
+        owner: seen.resource.metadata.uid.clone().unwrap_or_default(),
         minor: names::minor(volume.port),
         protocol: spec.protocol,
         shared_secret: seen.secret.clone()?,
@@ -87,7 +88,7 @@ pub(super) fn known<'a>(seen: &'a Observed, volume: &DRBDVolumeSpec) -> Option<&
     seen.volumes.get(all.position(|v| v.index == volume.index)?)
 }
 
-/// What is wrong with a resource, as clauses. drbdadm accepts every one of these; the kernel would
+/// What is wrong with a resource, as clauses. drbdadm accepts many of these; the kernel would
 /// refuse, clamp or mix up data.
 pub fn problems(
     resource: &DRBDResource,
@@ -101,6 +102,13 @@ pub fn problems(
             "spec.cluster and spec.peerCluster are both {}",
             spec.cluster
         ));
+    }
+    for cluster in [&spec.cluster, &spec.peer_cluster] {
+        if !is_name(cluster, LONGEST_HOST) {
+            found.push(format!(
+                "DRBD does not take {cluster:?} as the name of a side"
+            ));
+        }
     }
     if let Some(length) = secret
         .map(|s| s.reveal().len())
@@ -122,10 +130,10 @@ pub fn problems(
         if local.address == peer.address {
             found.push(format!("both sides have the address {}", local.address));
         }
-        if local.node_name == peer.node_name {
+        if local.address.contains(':') != peer.address.contains(':') {
             found.push(format!(
-                "the nodes of both clusters are named {}; DRBD tells hosts apart by their names",
-                local.node_name
+                "the addresses {} and {} are not both IPv4 or both IPv6",
+                local.address, peer.address
             ));
         }
         if spec
@@ -147,6 +155,23 @@ pub fn problems(
             ));
         }
     }
+    // The ranges of drbd.conf(5).
+    for (field, value, most) in [
+        ("pingIntervalSeconds", spec.net.ping_interval_seconds, 120),
+        ("pingTimeoutTenths", spec.net.ping_timeout_tenths, 300),
+        (
+            "connectIntervalSeconds",
+            spec.net.connect_interval_seconds,
+            120,
+        ),
+        ("timeoutTenths", spec.net.timeout_tenths, 600),
+    ] {
+        if !(1..=most).contains(&value) {
+            found.push(format!(
+                "spec.net.{field} is {value}, DRBD takes 1 to {most}"
+            ));
+        }
+    }
     volumes(resource, &mut found);
     taken(resource, others, &mut found);
     // Two volumes that share a port both find it taken.
@@ -155,17 +180,28 @@ pub fn problems(
     found
 }
 
+/// What DRBD 9.2 takes with `strict_names`, and no command takes for an option.
+fn is_name(name: &str, longest: usize) -> bool {
+    let legal = |c: char| c.is_ascii_alphanumeric() || "+._-".contains(c);
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.len() <= longest
+        && name.chars().all(legal)
+}
+
 fn volumes(resource: &DRBDResource, found: &mut Vec<String>) {
     let mut seen: BTreeMap<(&str, String), i32> = BTreeMap::new();
     for volume in resource.spec.all_volumes() {
         let name = kernel_name(resource, volume);
-        let legal = |c: char| c.is_ascii_alphanumeric() || "+._-".contains(c);
-        if name.is_empty() || name.len() > LONGEST_NAME || !name.chars().all(legal) {
+        // On a command line these mean every resource, or a device.
+        let means_another = name == "all"
+            || name.starts_with("minor-")
+            || name.starts_with(|c: char| c.is_ascii_digit());
+        if !is_name(&name, LONGEST_NAME) || means_another {
             found.push(format!("DRBD does not take the name {name:?}"));
         }
-        if !(0..=LAST_MINOR).contains(&names::minor(volume.port)) {
+        if u16::try_from(volume.port).is_err() || names::minor(volume.port) < 0 {
             found.push(format!(
-                "port {} of volume {} gives no legal minor number",
+                "port {} of volume {} is no TCP port, or gives no minor number",
                 volume.port, volume.index
             ));
         }
@@ -193,6 +229,12 @@ fn volumes(resource: &DRBDResource, found: &mut Vec<String>) {
 fn taken(resource: &DRBDResource, others: &[Claimed], found: &mut Vec<String>) {
     let own = Claimed::by(resource);
     for other in others.iter().filter(|o| o.owner != own.owner) {
+        if other.owner.rsplit('/').next() == resource.metadata.name.as_deref() {
+            found.push(format!(
+                "its name is taken by DRBDResource {} on this node",
+                other.owner
+            ));
+        }
         for port in own.ports.iter().filter(|p| other.ports.contains(p)) {
             found.push(format!(
                 "port {port} is taken by DRBDResource {} on this node",

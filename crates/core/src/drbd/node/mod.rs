@@ -5,6 +5,7 @@
 //! epoch is never carried out, and force is used in two cases alone (see [`roles`]).
 
 mod config;
+pub mod leftovers;
 mod report;
 pub mod roles;
 mod standstill;
@@ -23,7 +24,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
-use super::model::{ResourceConfig, ResourceState, Secret};
+use super::model::{ResourceConfig, ResourceState, Secret, Series};
 use crate::Note;
 
 pub use config::{Claimed, config, problems};
@@ -36,6 +37,9 @@ const SETTLED: Duration = Duration::from_secs(300);
 /// How often a connection that the kernel has given up is tried again, and how often the bytes out
 /// of sync are read while the peer is away.
 const SLOW: Duration = Duration::from_secs(10);
+
+/// Reason of a device that is not attached to its disk.
+const DISK_DETACHED: &str = "DiskDetached";
 
 /// What the agent looks at.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -58,6 +62,12 @@ pub struct Observed {
     /// What is on this node of a disk that has left it.
     #[serde(default)]
     pub left: Option<Left>,
+    /// The kernel's resources that are in the way of these and that nobody asks for any more: see [`leftovers`].
+    #[serde(default)]
+    pub leftovers: Vec<String>,
+    /// Which DRBD the node runs.
+    #[serde(default)]
+    pub series: Series,
     /// Why the kernel's state could not be read.
     #[serde(default)]
     pub kernel_error: Option<String>,
@@ -126,6 +136,8 @@ pub struct VolumeSeen {
     pub meta: Option<String>,
     /// Whether the metadata device carries DRBD metadata; `None` while it cannot be read.
     pub has_metadata: Option<bool>,
+    /// Why its devices or its metadata could not be read.
+    pub error: Option<String>,
     /// Whether the frontend PVC and PV are there and as they shall be.
     pub frontend: bool,
 }
@@ -148,6 +160,9 @@ pub struct Failure {
     /// Whether somebody has the device open.
     #[serde(default)]
     pub held_open: bool,
+    /// Whether a command did not end within its deadline.
+    #[serde(default)]
+    pub timed_out: bool,
 }
 
 /// One thing to do. Volumes are named by index.
@@ -208,7 +223,7 @@ pub enum Step {
 pub struct Decision {
     /// What to do, in order.
     pub steps: Vec<Step>,
-    /// The agent's part of the status: its own fields and its own five conditions.
+    /// The agent's part of the status: its own fields and its own conditions.
     pub status: DRBDResourceStatus,
     /// What a person should hear.
     pub notes: Vec<Note>,
@@ -321,6 +336,11 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             format!("DRBD is not configured for DRBDResource {}: {}. It goes on as soon as the spec is right", label(resource), found.join("; ")),
         );
     }
+    if !seen.leftovers.is_empty() {
+        return plan
+            .steps
+            .extend(seen.leftovers.iter().cloned().map(Step::Down));
+    }
     match standstill::of(seen, now) {
         Standstill::None => {}
         Standstill::Begin(until) => {
@@ -416,6 +436,12 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
     let state = seen.kernel.get(&name);
     let wanted = config(seen, volume);
     let Some(state) = state else {
+        if let Some(error) = config::known(seen, volume).and_then(|v| v.error.as_ref()) {
+            return plan.hold(
+                "DeviceUnreadable",
+                format!("DRBD volume {} of DRBDResource {} is not configured: {error}. It is tried again every 5 s", volume.index, label(resource)),
+            );
+        }
         let Some(wanted) = wanted else {
             let waits = waits_for(seen, volume);
             return plan.hold(
@@ -444,14 +470,20 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
         plan.steps.push(Step::Adjust(wanted));
         return;
     };
+    let is_detached = state.disk_state == DiskState::Diskless;
+    if is_detached {
+        plan.hold(DISK_DETACHED, detached(resource, volume, state));
+    }
+    let is_below = |bytes| !is_detached && (1..bytes).contains(&state.size_bytes);
     // A disk that was grown keeps its old size until both sides have room for the new one.
-    let is_short = state.size_bytes < volume.size_bytes;
-    if is_short && !was_up_to_date(resource) {
+    let is_short = is_below(volume.size_bytes);
+    let needed = needed_bytes(resource, volume, state);
+    if is_below(needed) && !was_up_to_date(resource) {
         return plan.fail(
             "DeviceClipped",
             format!(
-                "Device /dev/drbd{} of volume {} has {} bytes, the VM's disk needs {}: the metadata PVC or a data PVC of either side is too small. Enlarge it and delete the agent pod on this node",
-                state.minor, volume.index, state.size_bytes, volume.size_bytes
+                "Device /dev/drbd{} of volume {} has {} bytes, the VM's disk needs {needed}: the metadata PVC or a data PVC of either side is too small. Let PVC {} ask for that much, and protect the VM anew",
+                state.minor, volume.index, state.size_bytes, volume.pvc_name
             ),
         );
     }
@@ -473,7 +505,7 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
     // After a hold, the connection was not given up but taken back.
     if changed || given_up && seen.held.is_some() {
         plan.steps.push(Step::Adjust(wanted));
-    } else if given_up || is_short {
+    } else if given_up || is_short || is_detached && state.role != Role::Primary {
         // A wrong secret or unrelated data ends here too: trying at once again would never rest.
         let wait =
             SLOW.as_secs() as i64 - applied.map_or(0, |a| now.as_second() - a.at.as_second());
@@ -484,6 +516,31 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
             u64::try_from(wait).unwrap_or(0).clamp(1, SLOW.as_secs()),
         ));
     }
+}
+
+/// The size that a device must have before its first copy. A disk may be larger than its PVC says, and the VM has had all
+/// of it, while DRBD silently takes what the smaller side and the metadata have room for.
+fn needed_bytes(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceState) -> i64 {
+    let own = state.backing_bytes.filter(|_| resource.spec.initial_source);
+    // DRBD counts in blocks of 4 KiB.
+    volume.size_bytes.max(own.unwrap_or(0) / 4096 * 4096)
+}
+
+/// A device without its disk: attaching it failed, or DRBD gave it up after an I/O error. Attaching to a Primary can
+/// hang, and the VM with it, so that is left to a person.
+fn detached(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceState) -> String {
+    let next = match state.role {
+        Role::Primary => {
+            "The VM has the other side's copy alone, and stands still without it. Mend the storage, then delete the agent's pod on this node: the next one attaches the disk"
+        }
+        _ => "It is attached again every 10 s; the node's kernel log says why it was given up",
+    };
+    format!(
+        "Volume {} of DRBDResource {} is not attached to its disk (PVC {}). {next}",
+        volume.index,
+        label(resource),
+        volume.pvc_name
+    )
 }
 
 /// Name of the request that the resource was made for.

@@ -11,10 +11,11 @@ use farshore_api::names;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::super::model::{ResourceConfig, ResourceState};
+use super::super::model::{ResourceConfig, ResourceState, Series};
 use super::config::known;
 use super::{
-    Decision, Observed, Plan, SETTLED, SLOW, Step, WAITING, kernel_name, label, roles, syncing,
+    DISK_DETACHED, Decision, Observed, Plan, SETTLED, SLOW, Step, WAITING, kernel_name, label,
+    roles, syncing,
 };
 use crate::Note;
 use crate::conditions::{self, Truth, whole_second};
@@ -28,6 +29,8 @@ const OWN: [&str; 5] = [
     condition::UP_TO_DATE,
     condition::FRONTEND_READY,
 ];
+/// Those that it writes only while they are true.
+const WHILE_TRUE: [&str; 2] = [condition::COMMAND_TIMED_OUT, condition::LEGACY_MODULE];
 /// Reason of condition UpToDate until the first time that it holds.
 const NEVER_YET: &str = "AwaitingFirstSync";
 /// Numbers of a running sync are written at most this often.
@@ -76,7 +79,8 @@ fn own_part(status: Option<&DRBDResourceStatus>) -> DRBDResourceStatus {
     let mut own = status.cloned().unwrap_or_default();
     own.anchor_pod = None;
     own.backing_uids.clear();
-    own.conditions.retain(|c| OWN.contains(&c.type_.as_str()));
+    own.conditions
+        .retain(|c| OWN.iter().chain(&WHILE_TRUE).any(|t| *t == c.type_));
     own
 }
 
@@ -230,8 +234,8 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
             told.clone(),
         );
     } else {
-        let clipped = hold.is_some_and(|h| h.reason == "DeviceClipped");
-        let all_up = up == total && !clipped;
+        let unfit = hold.is_some_and(|h| ["DeviceClipped", DISK_DETACHED].contains(&h.reason));
+        let all_up = up == total && !unfit;
         let unwritten =
             |c: &ResourceConfig| seen.applied.get(&c.name).is_none_or(|a| a.config != *c);
         let waiting = plan
@@ -265,7 +269,8 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
                 told.clone()
             },
         );
-        let connected = all_up && status.connection_state == Some(ConnectionState::Connected);
+        let connected = (all_up || reason == DISK_DETACHED && up == total)
+            && status.connection_state == Some(ConnectionState::Connected);
         set(
             condition::CONNECTED,
             Truth::from(connected),
@@ -304,6 +309,31 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
                 "The PVCs that the VM uses follow when the DRBD devices are up".into()
             },
         );
+    }
+    let timed_out = seen.failure.as_ref().is_some_and(|f| f.timed_out);
+    let legacy = (seen.series == Series::V84).then(|| format!(
+        "Node {} runs DRBD 8.4. It replicates and fails over, but may report a split brain after an unplanned failover although the lost site wrote nothing more. DRBD 9 is recommended", node(seen)
+    ));
+    for (type_, reason, message) in [
+        (
+            condition::COMMAND_TIMED_OUT,
+            "DeadlineExceeded",
+            timed_out.then_some(told),
+        ),
+        (condition::LEGACY_MODULE, "DRBD84", legacy),
+    ] {
+        match message {
+            Some(message) => conditions::set(
+                &mut conditions,
+                type_,
+                Truth::True,
+                reason,
+                message,
+                generation,
+                now,
+            ),
+            None => conditions::remove(&mut conditions, type_),
+        }
     }
     status.conditions = conditions;
     status.phase = Some(phase(seen, plan, status, up == total && known));

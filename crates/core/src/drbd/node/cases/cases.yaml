@@ -39,6 +39,7 @@ base:
       at: 2026-01-01T00:30:00Z
       config:
         name: drbd-shop-db01-1a2b3c4d
+        owner: u1
         minor: 1003
         protocol: C
         sharedSecret: s3cret
@@ -47,7 +48,7 @@ base:
         disk: /dev/x/data
         metaDisk: /dev/x/meta
         sizeBytes: 1048576
-        net: {pingIntervalSeconds: 10, pingTimeoutTenths: 5, connectIntervalSeconds: 10, timeoutTenths: 60, verifyAlgorithm: crc32c, csumsAlgorithm: crc32c}
+        net: {pingIntervalSeconds: 10, pingTimeoutTenths: 5, connectIntervalSeconds: 10, timeoutTenths: 60, verifyAlgorithm: crc32c, csumsAlgorithm: sha256}
         resyncRate: {minKiBps: 4096, maxKiBps: 0}
 cases:
   all-well: {}
@@ -221,3 +222,23 @@ cases:
     anchor: null
     volumes: null
     failure: {why: "DRBD device of drbd-shop-db01-1a2b3c4d is held open by qemu; stop what uses it", heldOpen: true}
+  a-leftover-goes-before-anything-is-configured:
+    kernel: null
+    applied: null
+    leftovers: [drbd-shop-old-99999999]
+  a-disk-that-was-not-attached-is-tried-again:
+    kernel: {drbd-shop-db01-1a2b3c4d: {role: Secondary, diskState: Diskless, sizeBytes: 0}}
+  a-disk-is-not-attached-below-a-running-vm:
+    kernel: {drbd-shop-db01-1a2b3c4d: {diskState: Diskless}}
+  the-end-of-a-disk-that-is-larger-than-its-claim-is-not-cut-off:
+    kernel: {drbd-shop-db01-1a2b3c4d: {role: Secondary, diskState: Inconsistent, peerDiskState: Inconsistent, backingBytes: 4194304}}
+  why-metadata-cannot-be-read-is-said:
+    kernel: null
+    volumes: [{data: /dev/x/data, meta: /dev/x/meta, error: "/dev/x/meta has the metadata of DRBD 9"}]
+  a-command-that-hangs-is-a-condition:
+    resource: {spec: {role: Secondary, roleEpoch: 2}, status: {role: Primary, roleEpoch: 1}}
+    failure: {why: "`drbdsetup secondary` did not end within 45 s", timedOut: true}
+  the-old-module-is-a-condition:
+    series: V84
+  nodes-of-two-clusters-may-have-one-name:
+    resource: {spec: {peer: {nodeName: east-1}}}

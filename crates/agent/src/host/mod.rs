@@ -1,0 +1,215 @@
+//! The DRBD of the machine that this process runs on, driven through drbd-utils.
+//!
+//! What the tools leave to their caller is done here, so that a [`Host`] behaves as [`Kernel`] says, with DRBD 9 and 8.4.
+
+mod barrier;
+mod command;
+mod devices;
+pub mod events;
+mod metadata;
+mod module;
+mod operations;
+mod report;
+pub mod status;
+mod store;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use farshore_api::drbd::ReplicationState;
+use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+
+use crate::kernel::{Kernel, KernelError};
+use command::Runner;
+use module::Module;
+use store::Store;
+
+/// Events come in bursts, and each look starts a process.
+const BURST: Duration = Duration::from_millis(100);
+/// Between two looks at a sync: 8.4 has no events for its progress.
+const WHILE_SYNCING: Duration = Duration::from_secs(1);
+/// Between two looks without any event: netlink drops events when their reader is slow.
+const WHILE_QUIET: Duration = Duration::from_secs(15);
+
+/// Where things are on the machine.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The folder that has `proc`, `sys` and `var`.
+    pub root: PathBuf,
+    /// Where programs are looked for, as in `PATH`.
+    pub path: OsString,
+    /// Time for one command.
+    pub deadline: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            root: "/".into(),
+            path: "/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin".into(),
+            deadline: Duration::from_secs(45),
+        }
+    }
+}
+
+/// The DRBD of this machine. There is one at a time, whatever process has it.
+pub struct Host {
+    drbd: Arc<Drbd>,
+    /// Ends with the host.
+    _listener: JoinSet<()>,
+}
+
+/// What the parts of a [`Host`] share.
+struct Drbd {
+    options: Options,
+    runner: Runner,
+    store: Store,
+    module: Module,
+    changed: Notify,
+    syncing: AtomicBool,
+    /// Held while the state is read and learned from, so that an older state never follows a newer one.
+    reading: tokio::sync::Mutex<()>,
+}
+
+impl Host {
+    /// Waits until no other agent drives this machine's DRBD. The module need not be loaded.
+    ///
+    /// # Errors
+    /// When the agent's folder cannot be made, locked or read.
+    pub async fn open(options: Options) -> Result<Self, KernelError> {
+        let drbd = Arc::new(Drbd {
+            store: Store::open(options.root.join("var/lib/drbd/farshore")).await?,
+            runner: Runner::new(options.path.clone(), options.deadline),
+            module: Module::new(options.root.clone()),
+            changed: Notify::new(),
+            syncing: AtomicBool::new(false),
+            reading: tokio::sync::Mutex::default(),
+            options,
+        });
+        drbd.changed.notify_one();
+        let mut listener = JoinSet::new();
+        listener.spawn(events::listen(Arc::clone(&drbd)));
+        Ok(Self {
+            drbd,
+            _listener: listener,
+        })
+    }
+}
+
+impl Drbd {
+    /// Which DRBD is loaded; loads it where none is.
+    async fn series(&self) -> Result<Series, KernelError> {
+        self.module.ready(&self.runner).await
+    }
+
+    async fn status(&self) -> Result<Vec<ResourceState>, KernelError> {
+        let series = self.series().await?;
+        let _reading = self.reading.lock().await;
+        let text = self.runner.run("status", status::command(series)).await?;
+        let states = status::parse(&text, series).map_err(|why| {
+            KernelError::Other(format!("what drbdsetup prints is not understood ({why}); use the drbd-utils of the agent's image"))
+        })?;
+        let rests = |s: &ResourceState| {
+            matches!(
+                s.replication_state,
+                ReplicationState::Off | ReplicationState::Established
+            )
+        };
+        self.syncing
+            .store(!states.iter().all(rests), Ordering::Relaxed);
+        Ok(states.into_iter().map(|s| self.interpret(s)).collect())
+    }
+
+    /// Adds what the kernel does not know, or no longer tells.
+    fn interpret(&self, state: ResourceState) -> ResourceState {
+        let mut state = self
+            .store
+            .history(&state.name.clone(), |h| h.interpret(state));
+        if let Some(record) = self.store.record(&state.name) {
+            state.backing_bytes = devices::size(&self.options.root, &record.disk);
+            state.owner = Some(record.owner);
+        }
+        state
+    }
+}
+
+type Done<'a> = BoxFuture<'a, Result<(), KernelError>>;
+
+impl Kernel for Host {
+    fn changed(&self) -> BoxFuture<'_, ()> {
+        let syncing = self.drbd.syncing.load(Ordering::Relaxed);
+        let most = if syncing { WHILE_SYNCING } else { WHILE_QUIET };
+        tokio::time::timeout(most, self.drbd.changed.notified())
+            .then(|_| tokio::time::sleep(BURST))
+            .boxed()
+    }
+
+    fn status(&self) -> BoxFuture<'_, Result<Vec<ResourceState>, KernelError>> {
+        self.drbd.status().boxed()
+    }
+
+    fn series(&self) -> Series {
+        self.drbd.module.series()
+    }
+
+    fn volume_device(
+        &self,
+        pod_uid: &str,
+        pv_name: &str,
+    ) -> BoxFuture<'_, Result<Option<String>, KernelError>> {
+        std::future::ready(devices::of_volume(
+            &self.drbd.options.root,
+            pod_uid,
+            pv_name,
+        ))
+        .boxed()
+    }
+
+    fn has_metadata(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<bool, KernelError>> {
+        self.drbd.has_metadata(config.clone()).boxed()
+    }
+
+    fn create_metadata(&self, config: &ResourceConfig, first: bool) -> Done<'_> {
+        self.drbd.create_metadata(config.clone(), first).boxed()
+    }
+
+    fn adjust(&self, config: &ResourceConfig) -> Done<'_> {
+        self.drbd.adjust(config.clone()).boxed()
+    }
+
+    fn primary(&self, resource: &str, force: bool) -> Done<'_> {
+        self.drbd.primary(resource.into(), force).boxed()
+    }
+
+    fn secondary(&self, resource: &str) -> Done<'_> {
+        self.drbd.secondary(resource.into()).boxed()
+    }
+
+    fn disconnect(&self, resource: &str) -> Done<'_> {
+        self.drbd.disconnect(resource.into()).boxed()
+    }
+
+    fn disconnect_together(&self, resources: &[String]) -> Done<'_> {
+        self.drbd.disconnect_together(resources.to_vec()).boxed()
+    }
+
+    fn connect(&self, resource: &str, discard_my_data: bool) -> Done<'_> {
+        self.drbd.connect(resource.into(), discard_my_data).boxed()
+    }
+
+    fn down(&self, resource: &str) -> Done<'_> {
+        self.drbd.down(resource.into()).boxed()
+    }
+
+    fn report(&self) -> BoxFuture<'_, BTreeMap<String, String>> {
+        self.drbd.report().boxed()
+    }
+}

@@ -1,0 +1,216 @@
+//! Configuration, roles and connections: which commands do what the agent asks for, however often it asks.
+
+use std::path::Path;
+
+use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use farshore_core::drbd::res_file;
+
+use super::Drbd;
+use super::store::{Draft, Record};
+use crate::kernel::KernelError;
+
+impl Drbd {
+    pub(super) async fn adjust(&self, config: ResourceConfig) -> Result<(), KernelError> {
+        let name = &config.name;
+        self.install(&config).await?;
+        // It does all that `up` does, which fails where a part of it is done already.
+        self.drbdadm(name, &["adjust"]).await?;
+        let grows = |state: ResourceState| {
+            state.role == Role::Primary
+                && state.replication_state == ReplicationState::Established
+                && state.size_bytes < config.size_bytes
+        };
+        if self.find(name).await?.is_some_and(grows) {
+            // The drbdadm of 8.4 takes the option in this form alone.
+            self.drbdadm(name, &["--", "--assume-clean", "resize"])
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Puts the `.res` file in place, when drbdadm has accepted it.
+    pub(super) async fn install(&self, config: &ResourceConfig) -> Result<(), KernelError> {
+        self.refuse_what_is_taken(config).await?;
+        let text = res_file::render(config, self.series().await?);
+        let file = self.store.res_file(&config.name);
+        if !std::fs::read_to_string(&file).is_ok_and(|before| before == text) {
+            let draft = Draft::write(file, &text)?;
+            // Unlike `dump`, it does not ask that the address be up already.
+            self.drbdadm_with(
+                &draft.path,
+                &config.local.cluster,
+                &config.name,
+                &["sh-nop"],
+            )
+            .await?;
+            draft.commit()?;
+        }
+        self.store.enter(config)
+    }
+
+    /// drbdadm reads one file and finds no conflict with another, and `--force` writes over a device that is in use.
+    async fn refuse_what_is_taken(&self, config: &ResourceConfig) -> Result<(), KernelError> {
+        let refuse = |why: String| Err(KernelError::Other(why));
+        if config.disk == config.meta_disk {
+            return refuse(format!(
+                "data and metadata are both on {}; give each a volume of its own",
+                config.disk
+            ));
+        }
+        for other in self.status().await? {
+            let name = &other.name;
+            let disk = self
+                .store
+                .record(name)
+                .map(|r| r.disk)
+                .filter(|_| other.disk_state != DiskState::Diskless);
+            let taken = if *name == config.name {
+                other
+                    .owner
+                    .filter(|o| *o != config.owner)
+                    .map(|_| "its name".to_owned())
+            } else if other.minor == config.minor {
+                Some(format!("/dev/drbd{}", config.minor))
+            } else {
+                disk.filter(|disk| [&config.disk, &config.meta_disk].contains(&disk))
+            };
+            if let Some(taken) = taken {
+                return refuse(format!(
+                    "{taken} is taken by another DRBD resource of this node. Look there with: drbdsetup status {name}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn primary(&self, name: String, force: bool) -> Result<(), KernelError> {
+        let words: &[&str] = if force {
+            &["primary", "--force"]
+        } else {
+            &["primary"]
+        };
+        self.drbdadm(&name, words).await
+    }
+
+    /// Giving way needs no file, and so does not fail for one.
+    pub(super) async fn secondary(&self, name: String) -> Result<(), KernelError> {
+        let state = self.state(&name).await?;
+        if state.role == Role::Secondary {
+            return Ok(());
+        }
+        let object = match self.series().await? {
+            Series::V84 => state.minor.to_string(),
+            Series::V9 => name.clone(),
+        };
+        self.drbdsetup(&name, "secondary", &object).await
+    }
+
+    pub(super) async fn down(&self, name: String) -> Result<(), KernelError> {
+        if self.find(&name).await?.is_some() {
+            self.drbdsetup(&name, "down", &name).await?;
+        }
+        self.store.forget(&name)
+    }
+
+    pub(super) async fn disconnect(&self, name: String) -> Result<(), KernelError> {
+        let state = self.state(&name).await?;
+        self.part(&state, &["disconnect"]).await?;
+        self.outdate(&state).await
+    }
+
+    /// 8.4 refuses to disconnect what is StandAlone.
+    pub(super) async fn part(
+        &self,
+        state: &ResourceState,
+        words: &[&str],
+    ) -> Result<(), KernelError> {
+        match state.connection_state {
+            ConnectionState::StandAlone => Ok(()),
+            _ => self.drbdadm(&state.name, words).await,
+        }
+    }
+
+    /// Marks the data of a side that has left a Primary as old. DRBD 9 does so unless it is forced apart, and 8.4 never.
+    pub(super) async fn outdate(&self, before: &ResourceState) -> Result<(), KernelError> {
+        if before.peer_role != Role::Primary || before.disk_state != DiskState::UpToDate {
+            return Ok(());
+        }
+        // `drbdadm outdate` of 9.22 names the device wrongly.
+        self.drbdsetup(&before.name, "outdate", &before.minor.to_string())
+            .await
+    }
+
+    pub(super) async fn connect(
+        &self,
+        name: String,
+        discard_my_data: bool,
+    ) -> Result<(), KernelError> {
+        let state = self.state(&name).await?;
+        if state.connection_state == ConnectionState::Connected {
+            return Ok(());
+        }
+        // One that looks for its peer already takes no new order.
+        self.part(&state, &["disconnect"]).await?;
+        // Before, not after: the next split brain may be found before the command has ended.
+        self.store.history(&name, |h| h.split_brain = false);
+        let words: &[&str] = if discard_my_data {
+            &["connect", "--discard-my-data"]
+        } else {
+            &["connect"]
+        };
+        let done = self.drbdadm(&name, words).await;
+        done.inspect_err(|_| {
+            self.store
+                .history(&name, |h| h.split_brain |= state.split_brain)
+        })
+    }
+
+    async fn find(&self, name: &str) -> Result<Option<ResourceState>, KernelError> {
+        Ok(self.status().await?.into_iter().find(|s| s.name == name))
+    }
+
+    async fn state(&self, name: &str) -> Result<ResourceState, KernelError> {
+        self.find(name).await?.ok_or_else(|| KernelError::NotFound {
+            resource: name.into(),
+        })
+    }
+
+    pub(super) fn record(&self, name: &str) -> Result<Record, KernelError> {
+        self.store.record(name).ok_or_else(|| {
+            KernelError::Other(format!("the agent has lost its files of {name}. Delete its pod while replication is not paused: the next one writes them anew"))
+        })
+    }
+
+    async fn drbdsetup(&self, name: &str, verb: &str, object: &str) -> Result<(), KernelError> {
+        tracing::info!(resource = name, "drbdsetup {verb}");
+        self.runner
+            .run(name, &["drbdsetup", verb, object])
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn drbdadm(&self, name: &str, words: &[&str]) -> Result<(), KernelError> {
+        tracing::info!(resource = name, "drbdadm {}", words.join(" "));
+        let (file, side) = (self.store.res_file(name), self.record(name)?.local.cluster);
+        self.drbdadm_with(&file, &side, name, &[words, &[name]].concat())
+            .await
+    }
+
+    async fn drbdadm_with(
+        &self,
+        file: &Path,
+        side: &str,
+        name: &str,
+        words: &[&str],
+    ) -> Result<(), KernelError> {
+        let file = file.to_string_lossy();
+        let words = [&["drbdadm", "-c", &file], words].concat();
+        // The file calls the hosts after their clusters.
+        let ended = self
+            .runner
+            .attempt(name, &words, &[("__DRBD_NODE__", side)])
+            .await?;
+        ended.success(name).map(drop)
+    }
+}

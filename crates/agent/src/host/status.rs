@@ -1,0 +1,194 @@
+//! Reads the state of all resources as drbdsetup prints it: JSON with DRBD 9, a dump of events with 8.4, which has no JSON.
+//!
+//! Ours have one volume and one peer; of others, volume 0 and one peer are read. A resource whose making was
+//! interrupted may have neither. Unknown keys are passed over; an unknown state is an error, not a guess.
+
+use std::collections::BTreeMap;
+
+use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_core::drbd::model::{ResourceState, Series};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde::de::value::{Error, StrDeserializer};
+
+use super::events::Event;
+
+/// The command whose output [`parse`] reads.
+pub(super) fn command(series: Series) -> &'static [&'static str] {
+    match series {
+        Series::V84 => &["drbdsetup", "events2", "--now", "--statistics", "all"],
+        Series::V9 => &["drbdsetup", "status", "--json", "--verbose", "--statistics"],
+    }
+}
+
+/// The resources in an output, as the kernel sees them.
+///
+/// # Errors
+/// A clause, when the output is not whole or not understood.
+pub fn parse(text: &str, series: Series) -> Result<Vec<ResourceState>, String> {
+    let all = match series {
+        Series::V84 => from_events(text)?,
+        Series::V9 => from_json(text)?,
+    };
+    Ok(all.into_iter().map(Resource::state).collect())
+}
+
+#[derive(Deserialize)]
+struct Resource {
+    name: String,
+    role: Role,
+    #[serde(default)]
+    devices: Vec<Device>,
+    #[serde(default)]
+    connections: Vec<Connection>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Device {
+    volume: i32,
+    minor: i32,
+    disk_state: DiskState,
+    /// KiB.
+    #[serde(default)]
+    size: u64,
+    #[serde(default)]
+    open: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Connection {
+    connection_state: ConnectionState,
+    peer_role: Role,
+    #[serde(default, rename = "peer_devices")]
+    peer_devices: Vec<PeerDevice>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct PeerDevice {
+    volume: i32,
+    replication_state: ReplicationState,
+    peer_disk_state: DiskState,
+    /// KiB.
+    #[serde(default)]
+    out_of_sync: u64,
+    percent_resync_done: Option<f64>,
+}
+
+impl Resource {
+    fn state(self) -> ResourceState {
+        let device = self.devices.iter().find(|d| d.volume == 0);
+        let connection = self.connections.first();
+        let peer = connection.and_then(|c| c.peer_devices.iter().find(|d| d.volume == 0));
+        let (size, differs) = (
+            device.map_or(0, |d| d.size),
+            peer.map_or(0, |p| p.out_of_sync),
+        );
+        let bytes = |kib: u64| i64::try_from(kib.saturating_mul(1024)).unwrap_or(i64::MAX);
+        let same = 100.0 - 100.0 * differs as f64 / size.max(1) as f64;
+        let done = peer.and_then(|p| p.percent_resync_done).unwrap_or(same);
+        ResourceState {
+            name: self.name,
+            owner: None,
+            minor: device.map_or(0, |d| d.minor),
+            role: self.role,
+            disk_state: device.map_or(DiskState::Diskless, |d| d.disk_state),
+            size_bytes: bytes(size),
+            backing_bytes: None,
+            open: device.is_some_and(|d| d.open),
+            connection_state: connection
+                .map_or(ConnectionState::StandAlone, |c| c.connection_state),
+            peer_role: connection.map_or(Role::Unknown, |c| c.peer_role),
+            replication_state: peer.map_or(ReplicationState::Off, |p| p.replication_state),
+            peer_disk_state: peer.map_or(DiskState::DUnknown, |p| p.peer_disk_state),
+            out_of_sync_bytes: bytes(differs),
+            sync_percent: if differs == 0 {
+                100
+            } else {
+                (done as i32).clamp(0, 99)
+            },
+            split_brain: false,
+        }
+    }
+}
+
+fn from_json(text: &str) -> Result<Vec<Resource>, String> {
+    // Rates are printed by printf, also where no time has passed.
+    let no_numbers = [": nan", ": -nan", ": inf", ": -inf"];
+    let text = no_numbers
+        .iter()
+        .fold(text.to_owned(), |text, word| text.replace(word, ": null"));
+    serde_json::from_str(&text).map_err(|e| e.to_string())
+}
+
+fn from_events(text: &str) -> Result<Vec<Resource>, String> {
+    let mut all: BTreeMap<&str, Resource> = BTreeMap::new();
+    for event in text
+        .lines()
+        .filter_map(Event::parse)
+        .filter(|e| e.verb == "exists")
+    {
+        if event.object == "-" {
+            return Ok(all.into_values().collect());
+        }
+        let name = event.get("name").ok_or("an object has no name")?;
+        if event.object == "resource" {
+            let (devices, connections) = (Vec::new(), Vec::new());
+            all.insert(
+                name,
+                Resource {
+                    name: name.into(),
+                    role: word(&event, "role")?,
+                    devices,
+                    connections,
+                },
+            );
+        } else {
+            add(
+                all.get_mut(name)
+                    .ok_or("a part comes before its resource")?,
+                &event,
+            )?;
+        }
+    }
+    // What is missing would pass for a resource that is down.
+    Err("it ends before `exists -`".into())
+}
+
+fn add(resource: &mut Resource, event: &Event) -> Result<(), String> {
+    match (event.object, resource.connections.first_mut()) {
+        ("device", _) => resource.devices.push(Device {
+            volume: number(event, "volume")?,
+            minor: number(event, "minor")?,
+            disk_state: word(event, "disk")?,
+            size: number(event, "size")?,
+            open: false,
+        }),
+        ("connection", _) => resource.connections.push(Connection {
+            connection_state: word(event, "connection")?,
+            peer_role: word(event, "role")?,
+            peer_devices: Vec::new(),
+        }),
+        ("peer-device", Some(connection)) => connection.peer_devices.push(PeerDevice {
+            volume: number(event, "volume")?,
+            replication_state: word(event, "replication")?,
+            peer_disk_state: word(event, "peer-disk")?,
+            out_of_sync: number(event, "out-of-sync")?,
+            percent_resync_done: None,
+        }),
+        _ => {}
+    }
+    Ok(())
+}
+
+fn word<T: DeserializeOwned>(event: &Event, key: &str) -> Result<T, String> {
+    let value = event.get(key).unwrap_or_default();
+    T::deserialize(StrDeserializer::<Error>::new(value)).map_err(|_| format!("{key} is {value:?}"))
+}
+
+fn number<T: std::str::FromStr>(event: &Event, key: &str) -> Result<T, String> {
+    let value = event.get(key).unwrap_or("0");
+    value.parse().map_err(|_| format!("{key} is {value:?}"))
+}

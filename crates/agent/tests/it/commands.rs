@@ -1,0 +1,176 @@
+//! What the real drbdadm asks of the kernel when the agent asks something of it.
+
+use std::os::unix::fs::PermissionsExt;
+
+use farshore_agent::host::Host;
+use farshore_agent::kernel::Kernel;
+use farshore_api::drbd::DiskState;
+use farshore_core::drbd::model::{ResourceState, Series};
+use serde_json::Value;
+
+use crate::node::{Node, RES_FILE, assert_says};
+
+async fn state(host: &Host) -> ResourceState {
+    host.status().await.unwrap().remove(0)
+}
+
+#[tokio::test]
+async fn the_life_of_a_resource_is_these_commands() {
+    for node in Node::both() {
+        let (host, mut config) = (node.host().await, node.config(0));
+        host.create_metadata(&config, false).await.unwrap();
+        host.adjust(&config).await.unwrap();
+        assert_eq!(
+            node.path(RES_FILE).metadata().unwrap().permissions().mode() & 0o777,
+            0o600
+        );
+        host.primary("r0", true).await.unwrap();
+        node.is_in("05-connected-uptodate.a");
+        host.secondary("r0").await.unwrap();
+        node.is_in("05-connected-uptodate.b");
+        host.disconnect("r0").await.unwrap();
+        node.is_in("16-split-brain-standalone.a");
+        host.connect("r0", true).await.unwrap();
+        host.primary("r0", false).await.unwrap();
+        host.down("r0").await.unwrap();
+        assert!(!node.path(RES_FILE).exists());
+        insta::assert_snapshot!(format!("life-{:?}", node.series), node.calls().join("\n"));
+
+        config.size_bytes = 1 << 30;
+        for (situation, grows) in [
+            ("05-connected-uptodate.a", true),
+            ("05-connected-uptodate.b", false),
+            ("03-initial-sync-1.a", false),
+        ] {
+            node.is_in(situation);
+            host.adjust(&config).await.unwrap();
+            assert_eq!(
+                node.calls()
+                    .contains(&"drbdsetup resize 10 --assume-clean".into()),
+                grows,
+                "{situation}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn what_is_so_already_is_not_asked_of_the_kernel() {
+    for node in Node::both() {
+        let host = node.up("05-connected-uptodate.b").await;
+        host.secondary("r0").await.unwrap();
+        host.connect("r0", true).await.unwrap();
+        host.down("r1").await.unwrap();
+        node.is_in("16-split-brain-standalone.a");
+        host.disconnect("r0").await.unwrap();
+        assert_eq!(node.calls(), [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn a_split_brain_is_known_from_its_event_until_it_is_resolved_also_to_the_next_agent() {
+    for node in Node::both() {
+        let host = node.up("16-split-brain-standalone.a").await;
+        assert!(!state(&host).await.split_brain);
+        node.send(
+            "events",
+            "call helper name:r0 peer-node-id:1 conn-name:b volume:0 minor:10 helper:split-brain",
+        )
+        .await;
+        let heard = async {
+            while !state(&host).await.split_brain {
+                host.changed().await;
+            }
+        };
+        tokio::time::timeout(node.options().deadline, heard)
+            .await
+            .unwrap();
+        drop(host);
+        let host = node.host().await;
+        node.refuses(
+            "connect",
+            10,
+            "r0: Failure: (123) --discard-my-data not allowed when primary.",
+        );
+        assert_says(host.connect("r0", true).await, "(123)");
+        assert!(state(&host).await.split_brain);
+        node.write("on-connect", "");
+        host.connect("r0", false).await.unwrap();
+        assert!(!state(&host).await.split_brain);
+    }
+}
+
+#[tokio::test]
+async fn the_next_agent_knows_who_was_primary_last_or_doubts_the_data() {
+    let Some(node) = Node::with(Series::V9) else {
+        return;
+    };
+    state(&node.up("05-connected-uptodate.a").await).await;
+    node.is_in("13-peer-gone.a");
+    assert_eq!(
+        state(&node.host().await).await.disk_state,
+        DiskState::UpToDate
+    );
+    node.write("var/lib/drbd/farshore/r0.json", "{");
+    assert_eq!(
+        state(&node.host().await).await.disk_state,
+        DiskState::Consistent
+    );
+}
+
+#[tokio::test]
+async fn several_disks_are_disconnected_behind_a_barrier_that_is_always_lifted() {
+    let Some(node) = Node::with(Series::V9) else {
+        return;
+    };
+    let host = node.up("05-connected-uptodate.b").await;
+    host.create_metadata(&node.config(1), false).await.unwrap();
+    let both = ["r0".to_owned(), "r1".to_owned()];
+    assert_says(host.disconnect_together(&both).await, "r1 is not connected");
+    assert_eq!(node.calls(), [""; 0]);
+
+    let mut all: Vec<Value> = serde_json::from_str(&node.read("status")).unwrap();
+    all.push(all[0].clone());
+    all[1]["name"] = "r1".into();
+    node.write("status", &Value::from(all).to_string());
+    host.disconnect_together(&both).await.unwrap();
+    assert_eq!(
+        node.verbs(),
+        [
+            "add",
+            "disconnect",
+            "disconnect",
+            "delete",
+            "outdate",
+            "outdate"
+        ]
+    );
+
+    node.refuses(
+        "disconnect",
+        10,
+        "Failure: (162) Invalid configuration request",
+    );
+    assert_says(host.disconnect_together(&both).await, "(162)");
+    assert_eq!(node.verbs(), ["add", "disconnect", "disconnect", "delete"]);
+
+    node.refuses("nft", 1, "Error: Operation not supported");
+    assert_says(host.disconnect_together(&both).await, "not supported");
+    assert_eq!(node.verbs(), ["add"]);
+}
+
+#[tokio::test]
+async fn a_volume_has_no_device_until_the_kubelet_has_mounted_one() {
+    let Some(node) = Node::with(Series::V9) else {
+        return;
+    };
+    let host = node.host().await;
+    assert_says(host.volume_device("uid", "pv").await, "--root-dir");
+    node.write(
+        "var/lib/kubelet/pods/uid/volumeDevices/kubernetes.io~csi/pv",
+        "",
+    );
+    for (pod, pv) in [("uid", "pv"), ("uid", "other"), ("other", "pv")] {
+        assert_eq!(host.volume_device(pod, pv).await, Ok(None));
+    }
+}

@@ -1,0 +1,11 @@
+//! The agent's use of DRBD, against what real kernels printed and against the real tools. `cargo xtask e2e-drbd` adds the
+//! real kernel.
+
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
+mod commands;
+mod configuration;
+mod metadata;
+mod node;
+mod recorded;
+mod trouble;

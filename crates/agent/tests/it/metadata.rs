@@ -1,0 +1,105 @@
+//! Metadata, made and read by the real drbdmeta.
+
+use farshore_agent::kernel::Kernel;
+use farshore_core::drbd::model::Series;
+
+use crate::node::{Node, assert_says};
+
+/// The generation of metadata that was just made.
+const NO_GENERATION: &str = "0x0000000000000004;";
+
+#[tokio::test]
+async fn fresh_metadata_claims_no_data_unless_it_is_the_first_generation() {
+    for node in Node::both() {
+        let (host, config) = (node.host().await, node.config(0));
+        assert_eq!(host.has_metadata(&config).await, Ok(false));
+        for (first, state) in [
+            (false, "Inconsistent"),
+            (true, "Consistent"),
+            (false, "Inconsistent"),
+        ] {
+            host.create_metadata(&config, first).await.unwrap();
+            assert_eq!(host.has_metadata(&config).await, Ok(true));
+            assert_eq!(node.drbdmeta(&["dstate"]), state);
+            assert_eq!(node.drbdmeta(&["dump-md"]).contains(NO_GENERATION), !first);
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_stamp_on_disks_is_the_same_in_every_version() {
+    let Some(node) = Node::with(Series::V9) else {
+        return;
+    };
+    node.host()
+        .await
+        .create_metadata(&node.config(0), false)
+        .await
+        .unwrap();
+    // printf u1/r0 | sha256sum
+    assert_eq!(node.drbdmeta(&["read-dev-uuid"]), "45B9BDF9C50DFB39");
+}
+
+#[tokio::test]
+async fn metadata_that_a_crash_left_unclean_is_there() {
+    let Some(node) = Node::with(Series::V9) else {
+        return;
+    };
+    let host = node.up("00-module-loaded-no-resource.a").await;
+    node.drbdmeta(&["--node-id=1", "set-gi", "1235:0:0:0:1:1:1:0:0"]);
+    assert_eq!(host.has_metadata(&node.config(0)).await, Ok(true));
+}
+
+#[tokio::test]
+async fn metadata_of_an_earlier_life_is_none_in_whatever_format() {
+    for mut node in Node::both() {
+        let (host, mut config) = (node.host().await, node.config(0));
+        host.create_metadata(&config, true).await.unwrap();
+        node.load(Series::V9);
+        config.owner = "a later one".into();
+        assert_eq!(host.has_metadata(&config).await, Ok(false));
+        host.create_metadata(&config, false).await.unwrap();
+        assert_eq!(node.drbdmeta(&["dstate"]), "Inconsistent");
+    }
+}
+
+#[tokio::test]
+async fn metadata_that_cannot_be_read_is_not_absent() {
+    let Some(mut node) = Node::with(Series::V9) else {
+        return;
+    };
+    let (host, config) = (node.host().await, node.config(0));
+    host.create_metadata(&config, true).await.unwrap();
+    node.load(Series::V84);
+    assert_says(
+        host.has_metadata(&config).await,
+        "has the metadata of DRBD 9, and the node runs DRBD 8.4",
+    );
+    node.write("meta0", &"x".repeat(4096));
+    assert_says(host.has_metadata(&config).await, "not enough");
+    std::fs::remove_file(&config.meta_disk).unwrap();
+    assert_says(host.has_metadata(&config).await, "No such file");
+}
+
+#[tokio::test]
+async fn metadata_is_never_written_over_a_disk_with_data() {
+    let Some(node) = Node::with(Series::V9) else {
+        return;
+    };
+    let host = node.up("05-connected-uptodate.a").await;
+    let mut config = node.config(1);
+    for (disk, words) in [
+        (config.disk.clone(), "are both on"),
+        (node.config(0).disk, "taken by another"),
+    ] {
+        std::fs::write(&disk, vec![0; 1 << 20]).unwrap();
+        config.meta_disk = disk;
+        assert_says(host.create_metadata(&config, false).await, words);
+        assert!(
+            std::fs::read(&config.meta_disk)
+                .unwrap()
+                .iter()
+                .all(|byte| *byte == 0)
+        );
+    }
+}

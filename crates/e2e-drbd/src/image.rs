@@ -1,0 +1,161 @@
+//! What a node boots from: Debian's kernel, and an initramfs with busybox, DRBD's tools, nftables and the agent.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, ensure};
+
+const PACKAGES: &str = "qemu-system-x86 busybox-static cpio kmod drbd-utils nftables binutils";
+const KERNEL_PACKAGE: &str = "linux-image-cloud-amd64";
+/// Programs of this machine that a node gets, at the same place.
+const TOOLS: [&str; 7] = [
+    "/bin/busybox",
+    "/sbin/drbdadm",
+    "/sbin/drbdsetup",
+    "/sbin/drbdmeta",
+    "/lib/drbd/drbdadm-84",
+    "/lib/drbd/drbdsetup-84",
+    "/usr/sbin/nft",
+];
+const MODULES: &str = "virtio_pci virtio_blk virtio_net virtio_console drbd nf_tables";
+
+pub struct Image {
+    /// Has this and everything else of the run.
+    pub folder: PathBuf,
+    pub kernel: PathBuf,
+    pub initramfs: PathBuf,
+}
+
+impl Image {
+    pub fn build(folder: &Path, agent: &Path) -> anyhow::Result<Self> {
+        for program in ["qemu-system-x86_64", "cpio", "depmod", "strip"]
+            .iter()
+            .chain(&TOOLS)
+        {
+            let found = shell(folder, &format!("command -v {program}")).is_ok();
+            ensure!(
+                found,
+                "{program} is missing. On Debian for x86_64: apt-get install --no-install-recommends {PACKAGES}"
+            );
+        }
+        let kernel = kernel()?;
+        let version = shell(&kernel, "ls lib/modules")?;
+        let root = folder.join("root");
+        for empty in [
+            "proc",
+            "sys",
+            "dev",
+            "tmp",
+            "etc",
+            "var/lock",
+            "var/run/drbd",
+            "var/lib/drbd",
+        ] {
+            fs::create_dir_all(root.join(empty))?;
+        }
+        add_programs(&root, agent)?;
+        add_modules(&root, &kernel, &version)?;
+        fs::write(root.join("init"), include_str!("init.sh"))?;
+        fs::set_permissions(root.join("init"), fs::Permissions::from_mode(0o755))?;
+        shell(
+            &root,
+            "find . | cpio --quiet -o -H newc -R 0:0 >../initramfs",
+        )?;
+        Ok(Self {
+            folder: folder.into(),
+            kernel: kernel.join(format!("boot/vmlinuz-{version}")),
+            initramfs: folder.join("initramfs"),
+        })
+    }
+}
+
+fn add_programs(root: &Path, agent: &Path) -> anyhow::Result<()> {
+    copy(agent, root, "drbd-node-agent")?;
+    shell(root, "strip drbd-node-agent")?;
+    // ldd fails for a static program.
+    let needed = shell(
+        root,
+        &format!("ldd ./drbd-node-agent {} || true", TOOLS.join(" ")),
+    )?;
+    let libraries = needed
+        .split_whitespace()
+        .filter(|w| w.starts_with('/') && !w.ends_with(':'));
+    for file in libraries.chain(TOOLS) {
+        copy(Path::new(file), root, file)?;
+    }
+    for applet in shell(root, "/bin/busybox --list")?
+        .lines()
+        .filter(|a| *a != "busybox")
+    {
+        symlink("busybox", root.join("bin").join(applet))?;
+    }
+    // Where the kernel looks for it.
+    Ok(symlink("/bin/busybox", root.join("sbin/modprobe"))?)
+}
+
+fn add_modules(root: &Path, kernel: &Path, version: &str) -> anyhow::Result<()> {
+    let needed = shell(
+        kernel,
+        &format!("modprobe -d . -S {version} --show-depends -a {MODULES}"),
+    )?;
+    let modules = needed
+        .split_whitespace()
+        .filter_map(|word| Some(&word[word.rfind("lib/modules/")?..]));
+    let lists = ["builtin", "order"].map(|list| format!("lib/modules/{version}/modules.{list}"));
+    for file in modules.chain(lists.iter().map(String::as_str)) {
+        copy(&kernel.join(file), root, file)?;
+    }
+    shell(root, &format!("depmod -b . {version}")).map(drop)
+}
+
+/// The folder of the unpacked kernel package, fetched once. Nothing is installed.
+fn kernel() -> anyhow::Result<PathBuf> {
+    let home = std::env::home_dir().map(|home| home.join(".cache"));
+    let cache = std::env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .or(home);
+    let cache = cache
+        .context("there is no folder for caches; set XDG_CACHE_HOME")?
+        .join("farshore");
+    let kernel = cache.join("drbd-kernel");
+    if !kernel.exists() {
+        println!("Fetching {KERNEL_PACKAGE} into {}, once", kernel.display());
+        fs::create_dir_all(&cache)?;
+        let work = tempfile::tempdir_in(&cache)?;
+        // The name of the package with the files changes with each update.
+        let fetch = format!(
+            "apt-get download $(apt-cache depends {KERNEL_PACKAGE} | awk '/Depends/ {{ print $2; exit }}')"
+        );
+        shell(work.path(), &fetch).with_context(|| format!("the kernel package {KERNEL_PACKAGE} is missing. It takes Debian 12, after `apt-get update`"))?;
+        shell(
+            work.path(),
+            "dpkg-deb -x *.deb k && depmod -b k $(ls k/lib/modules)",
+        )?;
+        fs::rename(work.path().join("k"), &kernel)?;
+    }
+    Ok(kernel)
+}
+
+fn copy(file: &Path, root: &Path, place: &str) -> anyhow::Result<()> {
+    let place = root.join(place.trim_start_matches('/'));
+    fs::create_dir_all(place.parent().unwrap_or(root))?;
+    fs::copy(file, place)
+        .map(drop)
+        .with_context(|| format!("copying {}", file.display()))
+}
+
+fn shell(folder: &Path, line: &str) -> anyhow::Result<String> {
+    let script = format!("PATH=$PATH:/usr/sbin:/sbin; {line}");
+    let ran = Command::new("sh")
+        .args(["-c", &script])
+        .current_dir(folder)
+        .output()?;
+    ensure!(
+        ran.status.success(),
+        "`{line}` failed: {}",
+        String::from_utf8_lossy(&ran.stderr)
+    );
+    Ok(String::from_utf8_lossy(&ran.stdout).trim().into())
+}

@@ -1,0 +1,31 @@
+//! The node agent on a real kernel: two virtual machines under QEMU, each the node of an API server in this process.
+//! It needs Debian's packages and no root, and stands in for manager, placement and kubelet. `cargo xtask e2e-drbd` runs it.
+
+mod cluster;
+mod image;
+mod machine;
+mod site;
+mod story;
+
+use image::Image;
+use site::Site;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    let agent = std::env::current_exe()?.with_file_name("farshore-operator");
+    anyhow::ensure!(
+        agent.exists(),
+        "{} is missing; `cargo xtask e2e-drbd` builds it",
+        agent.display()
+    );
+    let folder = tempfile::tempdir()?;
+    let image = Image::build(folder.path(), &agent)?;
+    let (east, west) = tokio::try_join!(Site::start(&image, 0), Site::start(&image, 1))?;
+    let told = story::run(&east, &west).await;
+    if told.is_err() {
+        for site in [&east, &west] {
+            eprintln!("{}", site.evidence().await);
+        }
+    }
+    told
+}

@@ -1,0 +1,372 @@
+//! What happens to the pair. Each chapter begins and ends with both sides in sync, east Primary unless it says otherwise.
+
+use anyhow::{Result, ensure};
+use farshore_api::conditions::resource as condition;
+use farshore_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
+use farshore_api::meta::annotations::{FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+use crate::site::{DISK_BYTES, SECRET, Site, device, volume};
+
+pub async fn run(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    let begun = Instant::now();
+    let kept = |what: &str| println!("{:>4} s  kept  {what}", begun.elapsed().as_secs());
+    first_sync(east, west).await?;
+    kept("the agents load the module, and two disks are copied");
+    planned_failover(east, west).await?;
+    kept("a planned failover waits for the open device and loses nothing, there and back");
+    standstill(east, west).await?;
+    kept("the standby's disks stop at one moment of a writer that goes on");
+    lost_link(east, west).await?;
+    kept("without the link, the standby is not promoted unforced; with it, it catches up");
+    split_brain(east, west).await?;
+    kept("a split brain is told, outlives an agent, and ends with the chosen side's data");
+    growth(east, west).await?;
+    kept("a disk grows, and another joins");
+    crash(east, west).await?;
+    kept("the Primary loses power: nothing acknowledged is lost, and it returns as the standby");
+    let memory = west
+        .run("grep -E 'VmHWM|RssAnon' /proc/$(head -1 /agents)/status | xargs")
+        .await?;
+    leftovers(east, west).await?;
+    kept("what an earlier DRBDResource left in kernel and metadata passes for no copy");
+    farewell(east, west).await?;
+    kept("nothing is left but the data, and no log has the shared secret");
+    println!(
+        "DRBD {}; memory of an agent: {memory}",
+        east.run("head -1 /proc/drbd").await?
+    );
+    Ok(())
+}
+
+async fn first_sync(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    let before = [checksum(&east.disk(0)?), checksum(&east.disk(1)?)];
+    east.protect(true, 2).await?;
+    west.protect(false, 2).await?;
+    for (index, before) in (0..).zip(before) {
+        both_hold(east, west, index, &before).await?;
+    }
+    let has = |s: &DRBDResourceStatus, type_| {
+        s.conditions
+            .iter()
+            .any(|c| c.type_ == type_ && c.status == "True")
+    };
+    east.until("names its module and offers its devices", |s| {
+        has(s, condition::LEGACY_MODULE) && has(s, condition::FRONTEND_READY)
+    })
+    .await
+}
+
+async fn planned_failover(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    let written = write(east, 0, 1).await?;
+    east.run(&format!("exec 4<>{}; sleep 9999 & echo $! >/vm", device(0)))
+        .await?;
+    ask(east, Role::Secondary, 2).await?;
+    east.until("says that its device is open", |s| says(s, "held open"))
+        .await?;
+    east.run("kill $(cat /vm)").await?;
+    give(east, Role::Secondary, 2).await?;
+    give(west, Role::Primary, 2).await?;
+    ensure!(read(west, 0).await? == written, "west reads other data");
+    let written = write(west, 0, 2).await?;
+    give(west, Role::Secondary, 3).await?;
+    give(east, Role::Primary, 3).await?;
+    ensure!(read(east, 0).await? == written, "east reads other data");
+    both_hold(east, west, 0, &written).await
+}
+
+async fn standstill(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    count(east).await?;
+    west.patch(json!({"spec": {"heldUntil": "2999-01-01T00:00:00Z"}}))
+        .await?;
+    west.until("stands still", |s| {
+        s.held_until.is_some() && s.disk_state == Some(DiskState::Outdated)
+    })
+    .await?;
+    let held = numbers(west)?;
+    ensure!(
+        (0..=1).contains(&(held[0] - held[1])),
+        "the disks show two moments: {held:?}"
+    );
+    acknowledged(east, held[0] + 3).await?;
+    ensure!(numbers(west)? == held, "a disk was written during the hold");
+    ensure!(
+        west.run("nft list tables").await?.is_empty(),
+        "the barrier stays"
+    );
+    east.run("rm /counting; until [ -e /counted ]; do sleep 0.1; done")
+        .await?;
+    west.patch(json!({"spec": {"heldUntil": null}})).await?;
+    both_hold(east, west, 1, &read(east, 1).await?).await
+}
+
+async fn lost_link(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    cut_link(east, west).await?;
+    let written = write(east, 0, 3).await?;
+    give(east, Role::Secondary, 4).await?;
+    east.until("counts what west lacks", |s| {
+        s.out_of_sync_bytes == Some(256 << 10)
+    })
+    .await?;
+    // DRBD itself would promote it.
+    ask(west, Role::Primary, 4).await?;
+    west.until("refuses the role", |s| {
+        says(s, "is Consistent") && s.role == Some(Role::Secondary)
+    })
+    .await?;
+    give(west, Role::Secondary, 5).await?;
+    give(east, Role::Primary, 5).await?;
+    set_link(east, true).await?;
+    both_hold(east, west, 0, &written).await
+}
+
+async fn split_brain(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    cut_link(east, west).await?;
+    west.annotate(FORCE_PRIMARY, Some("6")).await?;
+    give(west, Role::Primary, 6).await?;
+    let (given_up, chosen) = (write(east, 0, 4).await?, write(west, 0, 5).await?);
+    give(east, Role::Secondary, 6).await?;
+    set_link(east, true).await?;
+    // With 8.4, the side that finds it first may hang up before the other has.
+    let tells = async |site: &Site<'_>| {
+        site.until("tells a split brain", |s| s.split_brain == Some(true))
+            .await
+    };
+    let witness = tokio::select! {
+        told = tells(east) => told.map(|()| east)?,
+        told = tells(west) => told.map(|()| west)?,
+    };
+    witness.start_agent().await?;
+    witness
+        .run("until grep -q 'another agent' /agent.log; do sleep 0.2; done")
+        .await?;
+    witness.kill_agent().await?;
+    // A new generation, which the second agent alone can speak of.
+    witness.patch(json!({"spec": {"nodeHint": "any"}})).await?;
+    tells(witness).await?;
+    ensure!(
+        checksum(&east.disk(0)?) == given_up,
+        "data was given up before anybody chose"
+    );
+    for site in [east, west] {
+        site.annotate(RESOLVE_SPLIT_BRAIN, Some("west")).await?;
+    }
+    both_hold(east, west, 0, &chosen).await?;
+    for site in [east, west] {
+        site.annotate(RESOLVE_SPLIT_BRAIN, None).await?;
+    }
+    give(west, Role::Secondary, 7).await?;
+    give(east, Role::Primary, 7).await
+}
+
+async fn growth(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    let (bytes, third) = (2 * DISK_BYTES, checksum(&east.disk(2)?));
+    for site in [west, east] {
+        let disk = json!({"device": format!("{}-data0", site.name), "size": bytes});
+        site.machine
+            .lock()
+            .await
+            .control("block_resize", disk)
+            .await?;
+        site.patch(json!({"spec": {"volumes": [volume(0, bytes), volume(1, DISK_BYTES)], "joining": volume(2, DISK_BYTES)}})).await?;
+    }
+    for site in [east, west] {
+        site.until("has grown", |s| {
+            s.volumes[0].size_bytes == Some(bytes as i64)
+        })
+        .await?;
+        let joined = |s: &DRBDResourceStatus| {
+            s.joining
+                .as_ref()
+                .is_some_and(|v| [v.disk_state, v.peer_disk_state] == [DiskState::UpToDate; 2])
+        };
+        site.until("has a third disk", joined).await?;
+    }
+    both_hold(east, west, 2, &third).await?;
+    both_hold(east, west, 0, &write(east, 0, 15).await?).await?;
+    for site in [east, west] {
+        site.patch(json!({"spec": {"volumes": [volume(0, bytes), volume(1, DISK_BYTES), volume(2, DISK_BYTES)], "joining": null}})).await?;
+    }
+    give(east, Role::Primary, 7).await
+}
+
+/// Ends with west Primary.
+async fn crash(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    count(east).await?;
+    let last = acknowledged(east, 10).await?;
+    east.machine.lock().await.cut_power().await?;
+    west.until("is alone", is_alone).await?;
+    west.annotate(FORCE_PRIMARY, Some("8")).await?;
+    give(west, Role::Primary, 8).await?;
+    let found = numbers(west)?;
+    ensure!(
+        found.iter().all(|n| *n >= last),
+        "write {last} was acknowledged, and west has {found:?}"
+    );
+    let written = write(west, 0, 6).await?;
+    // Its DRBDResource still says Primary.
+    east.restart().await?;
+    east.until("leaves the role to west", |s| {
+        says(s, "its peer in cluster west still is")
+    })
+    .await?;
+    give(east, Role::Secondary, 8).await?;
+    both_hold(east, west, 0, &written).await?;
+    both_hold(east, west, 1, &read(west, 1).await?).await
+}
+
+/// Begins and ends with west Primary.
+async fn leftovers(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    east.kill_agent().await?;
+    east.patch(json!({"metadata": {"finalizers": null}}))
+        .await?;
+    east.unprotect().await?;
+    west.unprotect().await?;
+    // The VM runs on without protection, so DRBD has no note of what it writes.
+    west.run("dd if=/dev/urandom of=/published/west-data0 bs=256k count=1 seek=7 conv=fsync")
+        .await?;
+    let written = checksum(&west.disk(0)?);
+    west.protect(true, 1).await?;
+    east.protect(false, 1).await?;
+    east.start_agent().await?;
+    both_hold(east, west, 0, &written).await
+}
+
+async fn farewell(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    let data = read(west, 0).await?;
+    for site in [east, west] {
+        site.unprotect().await?;
+        let left = site
+            .run("drbdsetup events2 --now all; ls /var/lib/drbd/farshore")
+            .await?;
+        ensure!(left == "exists -\nlock", "left on {}: {left}", site.name);
+        ensure!(
+            checksum(&site.disk(0)?) == data,
+            "the data on {} has changed",
+            site.name
+        );
+        let log = site.run("cat /agent.log").await?;
+        // Its beginning, which no quoting changes.
+        ensure!(
+            log.contains("drbdadm adjust") && !log.contains(&SECRET[..8]),
+            "the log on {}:\n{log}",
+            site.name
+        );
+    }
+    Ok(())
+}
+
+async fn ask(site: &Site<'_>, role: Role, epoch: i64) -> Result<()> {
+    site.patch(json!({"spec": {"role": role, "roleEpoch": epoch}}))
+        .await
+}
+
+/// Asks for a role, and waits until it is carried out.
+async fn give(site: &Site<'_>, role: Role, epoch: i64) -> Result<()> {
+    ask(site, role, epoch).await?;
+    site.until(&format!("is {role} in epoch {epoch}"), |s| {
+        s.role == Some(role) && s.role_epoch == Some(epoch)
+    })
+    .await
+}
+
+fn says(status: &DRBDResourceStatus, words: &str) -> bool {
+    status.message.as_ref().is_some_and(|m| m.contains(words))
+}
+
+fn is_alone(status: &DRBDResourceStatus) -> bool {
+    status
+        .volumes
+        .iter()
+        .all(|v| v.connection_state != ConnectionState::Connected)
+}
+
+async fn set_link(site: &Site<'_>, up: bool) -> Result<()> {
+    site.machine
+        .lock()
+        .await
+        .control("set_link", json!({"name": "link", "up": up}))
+        .await
+}
+
+async fn cut_link(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
+    set_link(east, false).await?;
+    east.until("is alone", is_alone).await?;
+    west.until("is alone", is_alone).await
+}
+
+/// As soon as both sides say Ready, this disk has this checksum on both.
+async fn both_hold(east: &Site<'_>, west: &Site<'_>, index: i32, wanted: &str) -> Result<()> {
+    for site in [east, west] {
+        site.until("is Ready", |s| s.phase == Some(DRBDResourcePhase::Ready))
+            .await?;
+    }
+    for site in [east, west] {
+        ensure!(
+            checksum(&site.disk(index)?) == wanted,
+            "disk {index} on {} has other data",
+            site.name
+        );
+    }
+    Ok(())
+}
+
+fn checksum(bytes: &[u8]) -> String {
+    format!("{:x}", Sha256::digest(bytes))
+}
+
+/// Checksum of a disk as a VM would read it.
+async fn read(site: &Site<'_>, index: i32) -> Result<String> {
+    site.run(&format!(
+        "sha256sum <{} >/sum; cut -c-64 /sum",
+        device(index)
+    ))
+    .await
+}
+
+/// Writes noise to a block of 256 KiB, by its number, and gives the disk's checksum.
+async fn write(site: &Site<'_>, index: i32, at: u64) -> Result<String> {
+    site.run(&format!(
+        "dd if=/dev/urandom of={} bs=256k count=1 seek={at} conv=fsync",
+        device(index)
+    ))
+    .await?;
+    read(site, index).await
+}
+
+/// Starts a writer that puts each number at the beginning of the first disk, then of the second. It goes on from where an
+/// earlier one stopped.
+async fn count(site: &Site<'_>) -> Result<()> {
+    let both = format!(
+        "for d in {} {}; do echo $n | dd of=$d bs=4k conv=sync,fsync; done",
+        device(0),
+        device(1)
+    );
+    site.run(&format!("touch /counting /acknowledged; n=$(wc -l </acknowledged); (while [ -e /counting ]; do n=$((n + 1)); {both}; echo >>/acknowledged; done; touch /counted) >/dev/null 2>&1 &")).await?;
+    acknowledged(site, acknowledged(site, 0).await? + 3)
+        .await
+        .map(drop)
+}
+
+/// Waits until the writer has got so far, and gives the last number that both disks have acknowledged.
+async fn acknowledged(site: &Site<'_>, least: i64) -> Result<i64> {
+    let last = site
+        .run(&format!(
+            "until n=$(wc -l </acknowledged); [ $n -ge {least} ]; do sleep 0.1; done; echo $n"
+        ))
+        .await?;
+    Ok(last.parse()?)
+}
+
+/// The writer's numbers on the two disks.
+fn numbers(site: &Site<'_>) -> Result<[i64; 2]> {
+    let number = |index| -> Result<i64> {
+        Ok(str::from_utf8(&site.disk(index)?[..16])?
+            .trim_end_matches(['\0', '\n'])
+            .parse()?)
+    };
+    Ok([number(0)?, number(1)?])
+}
