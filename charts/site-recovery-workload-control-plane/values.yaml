@@ -55,6 +55,8 @@ agent:
     requests:
       cpu: 20m
       memory: 32Mi
+  # Turn it off where another pod loads DRBD 9: the agent might be first, with the 8.4 that comes with Linux.
+  loadModule: true
   nodeSelector: {}
   # Added to those of the product's own taints.
   tolerations: []

@@ -47,6 +47,8 @@ spec:
               value: {{ .Values.zone.name | quote }}
             - name: CLUSTER_NAME
               value: {{ required "cluster.name: name this cluster as the ProtectionZone does" .Values.cluster.name | quote }}
+            - name: LOAD_MODULE
+              value: {{ .Values.agent.loadModule | quote }}
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
           securityContext:

@@ -82,7 +82,10 @@ pub fn run(process: Process, kernel: SharedKernel) -> BoxFuture<'static, Result<
 /// A sentence, when the environment is not complete or the agent's folder cannot be used.
 pub fn run_on_host(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(async move {
-        let opening = host::Host::open(host::Options::default());
+        let opening = host::Host::open(host::Options {
+            load_module: process.optional("LOAD_MODULE") != Some("false"),
+            ..host::Options::default()
+        });
         match process.shutdown.run_until_cancelled(opening).await {
             None => Ok(()),
             Some(Ok(host)) => run(process, Arc::new(host)).await,

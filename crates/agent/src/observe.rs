@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use farshore_api::drbd::DiskState;
 use farshore_api::{DRBDResource, names};
 use farshore_core::drbd::model::ResourceState;
 use farshore_core::drbd::node::{
@@ -126,7 +127,9 @@ pub(crate) async fn observe(
             continue;
         };
         // The metadata of an attached device cannot be read, and need not be.
-        if !seen.kernel.contains_key(&config.name) && seen.kernel_error.is_none() {
+        let state = seen.kernel.get(&config.name);
+        if state.is_none_or(|s| s.disk_state == DiskState::Diskless) && seen.kernel_error.is_none()
+        {
             match kernel.has_metadata(&config).await {
                 Ok(has) => seen.volumes[at].has_metadata = Some(has),
                 Err(error) => seen.volumes[at].error = Some(error.to_string()),

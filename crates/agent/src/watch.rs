@@ -28,17 +28,16 @@ pub(crate) fn changes(
     stream::unfold(start, |(kernel, memory, mut told)| async move {
         kernel.changed().await;
         let mut refs = Vec::new();
-        match kernel.status().await {
-            Ok(states) => {
-                for name in told.news(states, Instant::now()) {
-                    let Some((namespace, owner)) = memory.owner(&name) else { continue };
-                    let reference = ObjectRef::new(&owner).within(&namespace);
-                    if !refs.contains(&reference) {
-                        refs.push(reference);
-                    }
-                }
+        // What cannot be read is news of every resource: its status must not go on saying Ready.
+        let states = kernel.status().await.unwrap_or_default();
+        for name in told.news(states, Instant::now()) {
+            let Some((namespace, owner)) = memory.owner(&name) else {
+                continue;
+            };
+            let reference = ObjectRef::new(&owner).within(&namespace);
+            if !refs.contains(&reference) {
+                refs.push(reference);
             }
-            Err(error) => tracing::warn!(%error, "the kernel's state cannot be read; it is read again at its next change"),
         }
         memory.kernel.send_modify(|count| *count += 1);
         Some((stream::iter(refs), (kernel, memory, told)))

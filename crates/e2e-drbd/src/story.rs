@@ -33,6 +33,8 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         .await?;
     leftovers(east, west).await?;
     kept("what an earlier DRBDResource left in kernel and metadata passes for no copy");
+    silent_tools(east).await?;
+    kept("a node whose state cannot be read stops saying Ready");
     farewell(east, west).await?;
     kept("nothing is left but the data, and no log has the shared secret");
     println!(
@@ -233,6 +235,13 @@ async fn leftovers(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     east.protect(false, 1).await?;
     east.start_agent().await?;
     both_hold(east, west, 0, &written).await
+}
+
+async fn silent_tools(site: &Site<'_>) -> Result<()> {
+    site.run("mv /sbin/drbdsetup /").await?;
+    site.until("does not know its role", |s| s.role == Some(Role::Unknown))
+        .await?;
+    site.run("mv /drbdsetup /sbin").await.map(drop)
 }
 
 async fn farewell(east: &Site<'_>, west: &Site<'_>) -> Result<()> {

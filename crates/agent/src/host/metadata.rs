@@ -44,6 +44,17 @@ impl Drbd {
                 .await?
                 .success(name)?;
         }
+        // And it refuses, even with `--force`, a device that begins like a file system.
+        let device = format!("of={}", config.meta_disk);
+        let zero = [
+            "dd",
+            "if=/dev/zero",
+            &device,
+            "bs=128k",
+            "count=1",
+            "conv=notrunc,fsync",
+        ];
+        self.runner.run(name, &zero).await?;
         self.drbdadm(name, &["create-md", "--force"]).await?;
         if first {
             // Consistent, and was UpToDate.

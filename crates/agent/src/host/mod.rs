@@ -46,6 +46,8 @@ pub struct Options {
     pub root: PathBuf,
     /// Where programs are looked for, as in `PATH`.
     pub path: OsString,
+    /// Whether the module is loaded where it is not. Else it is waited for.
+    pub load_module: bool,
     /// Time for one command.
     pub deadline: Duration,
 }
@@ -55,6 +57,7 @@ impl Default for Options {
         Self {
             root: "/".into(),
             path: "/usr/local/sbin:/usr/sbin:/sbin:/usr/bin:/bin".into(),
+            load_module: true,
             deadline: Duration::from_secs(45),
         }
     }
@@ -88,7 +91,7 @@ impl Host {
         let drbd = Arc::new(Drbd {
             store: Store::open(options.root.join("var/lib/drbd/farshore")).await?,
             runner: Runner::new(options.path.clone(), options.deadline),
-            module: Module::new(options.root.clone()),
+            module: Module::new(options.root.clone(), options.load_module),
             changed: Notify::new(),
             syncing: AtomicBool::new(false),
             reading: tokio::sync::Mutex::default(),

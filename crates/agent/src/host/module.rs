@@ -17,14 +17,16 @@ const HELPER: &str = "/bin/true";
 /// The DRBD module of a machine.
 pub(super) struct Module {
     root: PathBuf,
+    loads: bool,
     /// The version for which everything was made ready.
     prepared: Mutex<Option<String>>,
 }
 
 impl Module {
-    pub(super) fn new(root: PathBuf) -> Self {
+    pub(super) fn new(root: PathBuf, loads: bool) -> Self {
         Self {
             root,
+            loads,
             prepared: Mutex::default(),
         }
     }
@@ -47,6 +49,9 @@ impl Module {
         let mut prepared = self.prepared.lock().await;
         if self.version().is_none() {
             *prepared = None;
+            if !self.loads {
+                return Err(KernelError::Other("the kernel module drbd is not loaded, and agent.loadModule leaves that to others. Look at what loads it on this node".into()));
+            }
             load(runner, "drbd").await?;
         }
         let version = self

@@ -14,6 +14,10 @@ impl Drbd {
     pub(super) async fn adjust(&self, config: ResourceConfig) -> Result<(), KernelError> {
         let name = &config.name;
         self.install(&config).await?;
+        if self.find(name).await?.is_none() {
+            // After a boot the VM may start again; the split brain is found anew when the two meet.
+            self.store.history(name, |h| h.split_brain = false);
+        }
         // It does all that `up` does, which fails where a part of it is done already.
         self.drbdadm(name, &["adjust"]).await?;
         let grows = |state: ResourceState| {
@@ -133,7 +137,10 @@ impl Drbd {
 
     /// Marks the data of a side that has left a Primary as old. DRBD 9 does so unless it is forced apart, and 8.4 never.
     pub(super) async fn outdate(&self, before: &ResourceState) -> Result<(), KernelError> {
-        if before.peer_role != Role::Primary || before.disk_state != DiskState::UpToDate {
+        let followed =
+            before.peer_role == Role::Primary && before.disk_state == DiskState::UpToDate;
+        // Consistent: the Primary has left first.
+        if !followed && before.disk_state != DiskState::Consistent {
             return Ok(());
         }
         // `drbdadm outdate` of 9.22 names the device wrongly.

@@ -174,3 +174,43 @@ async fn a_volume_has_no_device_until_the_kubelet_has_mounted_one() {
         assert_eq!(host.volume_device(pod, pv).await, Ok(None));
     }
 }
+
+#[tokio::test]
+async fn a_standby_that_is_paused_is_outdated_whichever_side_leaves_first() {
+    for (situation, verbs) in [
+        ("05-connected-uptodate.b", &["disconnect", "outdate"][..]),
+        ("13-peer-gone.b", &["disconnect", "outdate"]),
+        ("13-peer-gone.a", &["disconnect"]),
+    ] {
+        let Some(node) = Node::with(Series::V84) else {
+            return;
+        };
+        node.up(situation).await.disconnect("r0").await.unwrap();
+        assert_eq!(node.verbs(), verbs, "{situation}");
+    }
+}
+
+#[tokio::test]
+async fn a_split_brain_from_before_a_boot_does_not_keep_the_primary_down() {
+    let Some(mut node) = Node::with(Series::V9) else {
+        return;
+    };
+    state(&node.up("16-split-brain-standalone.a").await).await;
+    let record = "var/lib/drbd/farshore/r0.json";
+    node.write(
+        record,
+        &node
+            .read(record)
+            .replace("\"splitBrain\":false", "\"splitBrain\":true"),
+    );
+    let host = node.host().await;
+    assert!(state(&host).await.split_brain);
+    node.load(Series::V9);
+    host.adjust(&node.config(0)).await.unwrap();
+    node.is_in("13-peer-gone.a");
+    let after = state(&host).await;
+    assert_eq!(
+        (after.split_brain, after.disk_state),
+        (false, DiskState::UpToDate)
+    );
+}

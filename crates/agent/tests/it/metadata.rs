@@ -103,3 +103,19 @@ async fn metadata_is_never_written_over_a_disk_with_data() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_file_system_of_an_earlier_volume_does_not_stand_in_the_way() {
+    for node in Node::both() {
+        let config = node.config(0);
+        let made = std::process::Command::new("/sbin/mkfs.ext2")
+            .args(["-qF", &config.meta_disk])
+            .status();
+        assert!(made.unwrap().success());
+        node.host()
+            .await
+            .create_metadata(&config, false)
+            .await
+            .unwrap();
+    }
+}

@@ -159,6 +159,7 @@ impl Node {
         Options {
             root: self.folder.path().into(),
             path: format!("{}:/usr/bin:/bin", self.path("bin").display()).into(),
+            load_module: true,
             deadline: Duration::from_secs(120),
         }
     }

@@ -212,3 +212,14 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_primary_that_wrote_without_its_disk_is_not_up_to_date_alone() {
+    let mut history = History::default();
+    history.interpret(state(V9, "05-connected-uptodate.a"));
+    history.interpret(state(V9, "40-local-io-error-primary.a"));
+    assert_eq!(
+        history.interpret(state(V9, "13-peer-gone.a")).disk_state,
+        DiskState::Consistent
+    );
+}

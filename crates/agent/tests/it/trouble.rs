@@ -102,7 +102,7 @@ async fn a_command_that_hangs_is_killed_with_its_children_and_holds_up_its_own_r
     };
     drop(node.up("05-connected-uptodate.a").await);
     let host = Host::open(Options {
-        deadline: Duration::from_secs(8),
+        deadline: Duration::from_secs(15),
         ..node.options()
     })
     .await
@@ -154,6 +154,13 @@ async fn the_module_and_its_transport_are_loaded_before_anything_is_asked() {
     std::fs::remove_dir_all(node.path("sys/module/drbd_transport_tcp")).unwrap();
     node.write(HELPER, "/sbin/drbdadm\n");
     node.write("on-modprobe", "[ -e installed ] || { echo 'modprobe: FATAL: Module drbd not found' >&2; exit 1; }; [ -e proc/drbd ] || mv version proc/drbd");
+    let patient = Host::open(Options {
+        load_module: false,
+        ..node.options()
+    })
+    .await;
+    assert_says(patient.unwrap().status().await, "leaves that to others");
+    assert_eq!(node.calls(), [""; 0]);
     let host = node.host().await;
     assert_says(host.status().await, "Module drbd not found. Install DRBD 9");
     // drbdadm itself would call this a success.

@@ -40,7 +40,8 @@ impl History {
             DiskState::Inconsistent | DiskState::Outdated
         );
         if state.role == Role::Primary {
-            self.last_primary = true;
+            // One that has lost its disk writes to the peer alone, and cannot note that in its metadata.
+            self.last_primary = state.disk_state >= DiskState::Inconsistent;
         } else if state.peer_role == Role::Primary || is_behind {
             self.last_primary = false;
         }

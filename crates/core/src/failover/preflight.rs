@@ -506,7 +506,17 @@ fn whole(seen: &Scene) -> Option<Obstacle> {
             }
         };
         let status = resource.status.as_ref();
-        if status.is_some_and(|s| s.split_brain == Some(true)) {
+        // One side alone may have found it. What a lost node said last can be old, so `force` overrules the source.
+        let source = seen.source.resource(&member.vm);
+        let source = source
+            .present()
+            .filter(|_| !force)
+            .and_then(|r| r.status.as_ref());
+        if status
+            .into_iter()
+            .chain(source)
+            .any(|s| s.split_brain == Some(true))
+        {
             split.push(member);
         }
         let volumes = status.map(|s| s.volumes.as_slice()).unwrap_or_default();

@@ -166,12 +166,14 @@ impl<'a> Scene<'a> {
         };
         let told = self.chosen().is_some() && sides.into_iter().flatten().any(is_told);
         let status = sides[1].and_then(|r| r.status.as_ref());
+        // The side that finds it first may hang up before the other has.
+        let mut statuses = sides.into_iter().filter_map(|r| r?.status.as_ref());
         !told
+            && statuses.any(|s| s.split_brain == Some(true))
             && status.is_some_and(|s| {
-                let is = |state| move |v: &DRBDVolumeStatusEntry| v.connection_state == state;
-                s.split_brain == Some(true)
-                    && s.volumes.iter().any(is(ConnectionState::Connected))
-                    && s.volumes.iter().any(is(ConnectionState::StandAlone))
+                let follows =
+                    |v: &DRBDVolumeStatusEntry| v.connection_state == ConnectionState::Connected;
+                s.volumes.iter().any(follows) && !s.volumes.iter().all(follows)
             })
     }
 

@@ -376,6 +376,8 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         // It goes when the VM is started the next time. There is nothing to do until then but to report.
         (Some(left), _) if left.open || left.going => plan.again(WAITING),
         (Some(left), _) => {
+            // DRBD refuses this for an open device, also where its status does not tell that it is.
+            plan.steps.extend(left.kernel.clone().map(Step::Secondary));
             plan.steps.push(Step::DeleteFrontend(left.index));
             plan.steps.extend(left.kernel.clone().map(Step::Down));
         }
@@ -398,12 +400,15 @@ fn join(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut Pla
         let Some(wanted) = config(seen, volume) else {
             return;
         };
-        if !is_told {
-            plan.steps.push(Step::RenewMetadata {
-                config: wanted.clone(),
-                first: spec_is_primary(resource),
-            });
+        if is_told {
+            let mut own = Plan::default();
+            attach(seen, volume, &mut own);
+            return plan.steps.extend(own.steps);
         }
+        plan.steps.push(Step::RenewMetadata {
+            config: wanted.clone(),
+            first: spec_is_primary(resource),
+        });
         return plan.steps.push(Step::Adjust(wanted));
     };
     let mut own = Plan::default();
@@ -436,39 +441,7 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
     let state = seen.kernel.get(&name);
     let wanted = config(seen, volume);
     let Some(state) = state else {
-        if let Some(error) = config::known(seen, volume).and_then(|v| v.error.as_ref()) {
-            return plan.hold(
-                "DeviceUnreadable",
-                format!("DRBD volume {} of DRBDResource {} is not configured: {error}. It is tried again every 5 s", volume.index, label(resource)),
-            );
-        }
-        let Some(wanted) = wanted else {
-            let waits = waits_for(seen, volume);
-            return plan.hold(
-                "Waiting",
-                format!(
-                    "DRBD volume {} of DRBDResource {} is not configured: {waits}",
-                    volume.index,
-                    label(resource)
-                ),
-            );
-        };
-        match has_metadata(seen, volume) {
-            None => return plan.hold("Waiting", format!("The metadata device {} of volume {} cannot be read yet. It is tried again every 5 s", wanted.meta_disk, volume.index)),
-            Some(false) if was_up_to_date(resource) && spec_is_primary(resource) => {
-                return plan.fail(
-                    "MetadataLost",
-                    format!(
-                        "Volume {} of DRBDResource {} has lost its DRBD metadata (PVC {}), so this side can no longer prove that it holds the newest data. Fail the group over to cluster {}, or restore the PVC",
-                        volume.index, label(resource), names::metadata_pvc(resource.metadata.name.as_deref().unwrap_or_default(), volume.index), resource.spec.peer_cluster
-                    ),
-                );
-            }
-            Some(false) => plan.steps.push(Step::CreateMetadata(wanted.clone())),
-            Some(true) => {}
-        }
-        plan.steps.push(Step::Adjust(wanted));
-        return;
+        return attach(seen, volume, plan);
     };
     let is_detached = state.disk_state == DiskState::Diskless;
     if is_detached {
@@ -502,13 +475,16 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
     let applied = seen.applied.get(&name);
     let changed = applied.is_none_or(|a| a.config != wanted);
     let given_up = state.connection_state == ConnectionState::StandAlone;
-    // After a hold, the connection was not given up but taken back.
-    if changed || given_up && seen.held.is_some() {
+    let wait = SLOW.as_secs() as i64 - applied.map_or(0, |a| now.as_second() - a.at.as_second());
+    if is_detached {
+        if applied.is_none() || wait <= 0 && state.role != Role::Primary {
+            attach(seen, volume, plan);
+        }
+    } else if changed || given_up && seen.held.is_some() {
+        // After a hold, the connection was not given up but taken back.
         plan.steps.push(Step::Adjust(wanted));
-    } else if given_up || is_short || is_detached && state.role != Role::Primary {
+    } else if given_up || is_short {
         // A wrong secret or unrelated data ends here too: trying at once again would never rest.
-        let wait =
-            SLOW.as_secs() as i64 - applied.map_or(0, |a| now.as_second() - a.at.as_second());
         if wait <= 0 {
             plan.steps.push(Step::Adjust(wanted));
         }
@@ -516,6 +492,43 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
             u64::try_from(wait).unwrap_or(0).clamp(1, SLOW.as_secs()),
         ));
     }
+}
+
+/// Attaches a volume to its disk, when its metadata is known to be its own.
+fn attach(seen: &Observed, volume: &DRBDVolumeSpec, plan: &mut Plan) {
+    let resource = &seen.resource;
+    if let Some(error) = config::known(seen, volume).and_then(|v| v.error.as_ref()) {
+        return plan.hold(
+                "DeviceUnreadable",
+                format!("DRBD volume {} of DRBDResource {} is not configured: {error}. It is tried again every 5 s", volume.index, label(resource)),
+            );
+    }
+    let Some(wanted) = config(seen, volume) else {
+        let waits = waits_for(seen, volume);
+        return plan.hold(
+            "Waiting",
+            format!(
+                "DRBD volume {} of DRBDResource {} is not configured: {waits}",
+                volume.index,
+                label(resource)
+            ),
+        );
+    };
+    match has_metadata(seen, volume) {
+            None => return plan.hold("Waiting", format!("The metadata device {} of volume {} cannot be read yet. It is tried again every 5 s", wanted.meta_disk, volume.index)),
+            Some(false) if was_up_to_date(resource) && spec_is_primary(resource) => {
+                return plan.fail(
+                    "MetadataLost",
+                    format!(
+                        "Volume {} of DRBDResource {} has lost its DRBD metadata (PVC {}), so this side can no longer prove that it holds the newest data. Fail the group over to cluster {}, or restore the PVC",
+                        volume.index, label(resource), names::metadata_pvc(resource.metadata.name.as_deref().unwrap_or_default(), volume.index), resource.spec.peer_cluster
+                    ),
+                );
+            }
+            Some(false) => plan.steps.push(Step::CreateMetadata(wanted.clone())),
+            Some(true) => {}
+        }
+    plan.steps.push(Step::Adjust(wanted));
 }
 
 /// The size that a device must have before its first copy. A disk may be larger than its PVC says, and the VM has had all

@@ -436,6 +436,12 @@ fn connection_message(seen: &Observed, status: &DRBDResourceStatus, connected: b
             "Replication is held for snapshots of the disks, until spec.heldUntil at the latest"
                 .into()
         }
+        (Some(peer), Some(ConnectionState::StandAlone)) if status.split_brain != Some(true) => {
+            format!(
+                "The connection to node {} ({}) in cluster {} is StandAlone, and is tried again every 10 s. DRBD refuses a peer with a smaller disk (compare sizeBytes in status.volumes of both sides), another shared secret or unrelated data; the node's kernel log says which",
+                peer.node_name, peer.address, spec.peer_cluster
+            )
+        }
         (Some(peer), Some(state)) => format!(
             "The connection to node {} ({}) in cluster {} is {state}",
             peer.node_name, peer.address, spec.peer_cluster

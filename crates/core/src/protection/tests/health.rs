@@ -262,6 +262,12 @@ fn a_split_brain_is_told_with_the_command_that_ends_it() {
 /// seen.
 #[test]
 fn no_vm_gets_disks_of_two_histories() {
+    for witnesses in [&[EAST, WEST][..], &[EAST], &[WEST]] {
+        only_the_whole_side_can_be_kept(witnesses);
+    }
+}
+
+fn only_the_whole_side_can_be_kept(witnesses: &[&str]) {
     let mut world = World::new(observed());
     world.settle();
     for cluster in [EAST, WEST] {
@@ -269,8 +275,11 @@ fn no_vm_gets_disks_of_two_histories() {
             panic!()
         };
         let status = resource.status.as_mut().unwrap();
-        status.split_brain = Some(true);
-        status.volumes[0].connection_state = ConnectionState::StandAlone;
+        status.split_brain = Some(witnesses.contains(&cluster));
+        status.volumes[0].connection_state = match witnesses.contains(&cluster) {
+            true => ConnectionState::StandAlone,
+            false => ConnectionState::Connecting,
+        };
         assert_eq!(
             status.volumes[1].connection_state,
             ConnectionState::Connected

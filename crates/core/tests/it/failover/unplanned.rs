@@ -180,6 +180,19 @@ fn disks_that_hold_no_whole_state_are_taken_by_force_alone() {
 }
 
 #[test]
+fn a_split_brain_that_the_source_alone_has_found_is_in_the_way() {
+    for (force, end) in [(false, Failed), (true, Completed)] {
+        let mut world = unplanned();
+        alone(&mut world, DiskState::Consistent);
+        world.seen.request.spec.force = force;
+        for resource in World::resources(&mut world.seen.source).values_mut() {
+            resource.status.as_mut().unwrap().split_brain = Some(true);
+        }
+        assert_eq!(world.run(), end);
+    }
+}
+
+#[test]
 fn what_a_source_wrote_alone_is_told_before_it_is_left_behind() {
     let mut world = unplanned();
     alone(&mut world, DiskState::Consistent);

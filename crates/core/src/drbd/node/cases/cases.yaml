@@ -229,6 +229,7 @@ cases:
   a-disk-that-was-not-attached-is-tried-again:
     kernel: {drbd-shop-db01-1a2b3c4d: {role: Secondary, diskState: Diskless, sizeBytes: 0}}
   a-disk-is-not-attached-below-a-running-vm:
+    resource: {spec: {resyncRate: {maxKiBps: 1000}}}
     kernel: {drbd-shop-db01-1a2b3c4d: {diskState: Diskless}}
   the-end-of-a-disk-that-is-larger-than-its-claim-is-not-cut-off:
     kernel: {drbd-shop-db01-1a2b3c4d: {role: Secondary, diskState: Inconsistent, peerDiskState: Inconsistent, backingBytes: 4194304}}
@@ -242,3 +243,7 @@ cases:
     series: V84
   nodes-of-two-clusters-may-have-one-name:
     resource: {spec: {peer: {nodeName: east-1}}}
+  a-detached-standby-gets-the-metadata-that-it-lacks:
+    resource: {spec: {role: Secondary}}
+    kernel: {drbd-shop-db01-1a2b3c4d: {role: Secondary, diskState: Diskless}}
+    volumes: [{data: /dev/x/data, meta: /dev/x/meta, hasMetadata: false, frontend: true}]
