@@ -61,7 +61,6 @@ fn run_beside_operator(
     arguments: impl Iterator<Item = String>,
 ) -> anyhow::Result<()> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-    // With the features of the whole workspace, no dependency is built once for each of the two.
     let built = Command::new(cargo)
         .args([
             "build",

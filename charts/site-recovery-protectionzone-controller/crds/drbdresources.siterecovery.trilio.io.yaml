@@ -129,7 +129,7 @@ spec:
               net:
                 default:
                   connectIntervalSeconds: 10
-                  csumsAlgorithm: crc32c
+                  csumsAlgorithm: sha256
                   pingIntervalSeconds: 10
                   pingTimeoutTenths: 5
                   timeoutTenths: 60
@@ -144,8 +144,8 @@ spec:
                     minimum: 1.0
                     type: integer
                   csumsAlgorithm:
-                    default: crc32c
-                    description: Checksum of checksum-based resynchronisation.
+                    default: sha256
+                    description: "Checksum of checksum-based resynchronisation. A block whose checksum is the same on both sides is not copied, so it has to be a strong one: with crc32c, one of sixteen copies of 1 TiB would miss a block."
                     type: string
                   pingIntervalSeconds:
                     default: 10
@@ -357,7 +357,7 @@ spec:
                 description: "UIDs of the PVCs that hold the data, by name, since they were first bound: another volume of that name holds none of it (placement)."
                 type: object
               conditions:
-                description: "Conditions: NodeBound, BackingReady, MetadataReady (placement); ConfigWritten, Up, Connected, UpToDate, FrontendReady (agent)."
+                description: "Conditions: NodeBound, BackingReady, MetadataReady (placement); ConfigWritten, Up, Connected, UpToDate, FrontendReady, and while they are true CommandTimedOut and LegacyModule (agent)."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -122,7 +122,7 @@ spec:
                   net:
                     default:
                       connectIntervalSeconds: 10
-                      csumsAlgorithm: crc32c
+                      csumsAlgorithm: sha256
                       pingIntervalSeconds: 10
                       pingTimeoutTenths: 5
                       timeoutTenths: 60
@@ -137,8 +137,8 @@ spec:
                         minimum: 1.0
                         type: integer
                       csumsAlgorithm:
-                        default: crc32c
-                        description: Checksum of checksum-based resynchronisation.
+                        default: sha256
+                        description: "Checksum of checksum-based resynchronisation. A block whose checksum is the same on both sides is not copied, so it has to be a strong one: with crc32c, one of sixteen copies of 1 TiB would miss a block."
                         type: string
                       pingIntervalSeconds:
                         default: 10

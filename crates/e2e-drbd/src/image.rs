@@ -1,7 +1,7 @@
 //! What a node boots from: Debian's kernel, and an initramfs with busybox, DRBD's tools, nftables and the agent.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -20,6 +20,27 @@ const TOOLS: [&str; 7] = [
     "/usr/sbin/nft",
 ];
 const MODULES: &str = "virtio_pci virtio_blk virtio_net virtio_console drbd nf_tables";
+
+/// A folder that is removed when this is dropped. The crate `tempfile` turns on a feature of what kube uses, and so
+/// would have everything compiled once more.
+pub struct Scratch(pub PathBuf);
+
+impl Scratch {
+    pub fn within(parent: &Path) -> anyhow::Result<Self> {
+        let path = parent.join(format!("farshore-e2e-drbd-{}", std::process::id()));
+        fs::DirBuilder::new()
+            .mode(0o700)
+            .create(&path)
+            .with_context(|| format!("making {}", path.display()))?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
 
 pub struct Image {
     /// Has this and everything else of the run.
@@ -123,17 +144,17 @@ fn kernel() -> anyhow::Result<PathBuf> {
     if !kernel.exists() {
         println!("Fetching {KERNEL_PACKAGE} into {}, once", kernel.display());
         fs::create_dir_all(&cache)?;
-        let work = tempfile::tempdir_in(&cache)?;
+        let work = Scratch::within(&cache)?;
         // The name of the package with the files changes with each update.
         let fetch = format!(
             "apt-get download $(apt-cache depends {KERNEL_PACKAGE} | awk '/Depends/ {{ print $2; exit }}')"
         );
-        shell(work.path(), &fetch).with_context(|| format!("the kernel package {KERNEL_PACKAGE} is missing. It takes Debian 12, after `apt-get update`"))?;
+        shell(&work.0, &fetch).with_context(|| format!("the kernel package {KERNEL_PACKAGE} is missing. It takes Debian 12, after `apt-get update`"))?;
         shell(
-            work.path(),
+            &work.0,
             "dpkg-deb -x *.deb k && depmod -b k $(ls k/lib/modules)",
         )?;
-        fs::rename(work.path().join("k"), &kernel)?;
+        fs::rename(work.0.join("k"), &kernel)?;
     }
     Ok(kernel)
 }

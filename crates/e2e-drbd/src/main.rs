@@ -7,7 +7,7 @@ mod machine;
 mod site;
 mod story;
 
-use image::Image;
+use image::{Image, Scratch};
 use site::Site;
 
 #[tokio::main(flavor = "current_thread")]
@@ -18,8 +18,8 @@ async fn main() -> anyhow::Result<()> {
         "{} is missing; `cargo xtask e2e-drbd` builds it",
         agent.display()
     );
-    let folder = tempfile::tempdir()?;
-    let image = Image::build(folder.path(), &agent)?;
+    let folder = Scratch::within(&std::env::temp_dir())?;
+    let image = Image::build(&folder.0, &agent)?;
     let (east, west) = tokio::try_join!(Site::start(&image, 0), Site::start(&image, 1))?;
     let told = story::run(&east, &west).await;
     if told.is_err() {

@@ -203,6 +203,7 @@ fn a_vm_needs_every_disk_to_be_primary() {
     (second.index, second.port, second.pvc_name) = (1, 7004, "db01-data".into());
     seen.resource.spec.volumes.push(second);
     seen.volumes.push(VolumeSeen {
+        error: None,
         data: Some("/dev/x/data1".into()),
         meta: Some("/dev/x/meta1".into()),
         has_metadata: Some(true),
