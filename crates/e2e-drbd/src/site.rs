@@ -147,9 +147,7 @@ impl<'a> Site<'a> {
 
     /// Starts an agent; [`Self::kill_agent`] kills the oldest.
     pub async fn start_agent(&self) -> anyhow::Result<()> {
-        let env = format!(
-            "KUBECONFIG=/kubeconfig NODE_NAME={NODE} POD_NAME=agent RUST_LOG=info NO_COLOR=1"
-        );
+        let env = format!("KUBECONFIG=/kubeconfig NODE_NAME={NODE} POD_NAME=agent RUST_LOG=info");
         self.run(&format!(
             "{env} /drbd-node-agent >>/agent.log 2>&1 & echo $! >>/agents"
         ))

@@ -5,6 +5,7 @@ use farshore_api::conditions::resource as condition;
 use farshore_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
 use farshore_api::meta::annotations::{FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN};
+use farshore_runtime::node_report::NodeReport;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
@@ -36,7 +37,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     silent_tools(east).await?;
     kept("a node whose state cannot be read stops saying Ready");
     farewell(east, west).await?;
-    kept("nothing is left but the data, and no log has the shared secret");
+    kept("nothing is left but the data, and no log or report has the shared secret");
     println!(
         "DRBD {}; memory of an agent: {memory}",
         east.run("head -1 /proc/drbd").await?
@@ -257,7 +258,19 @@ async fn farewell(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
             "the data on {} has changed",
             site.name
         );
-        let log = site.run("cat /agent.log").await?;
+        let mut log = site.run("cat /agent.log").await?;
+        let reports = log.lines().filter_map(NodeReport::from_line);
+        log += &reports
+            .flat_map(|r| r.files.into_values())
+            .collect::<String>();
+        // Of the file, of `drbdsetup show` and of the kernel's log.
+        for part in [
+            "shared-secret \"***\"",
+            "_this_host",
+            "Handshake successful",
+        ] {
+            ensure!(log.contains(part), "no report of {} has {part}", site.name);
+        }
         // Its beginning, which no quoting changes.
         ensure!(
             log.contains("drbdadm adjust") && !log.contains(&SECRET[..8]),

@@ -24,6 +24,7 @@ fn main() -> ExitCode {
     tracing_subscriber::fmt()
         .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
         .with_writer(std::io::stderr)
+        .with_ansi(false)
         .init();
     let arguments: Vec<String> = std::env::args().collect();
     let own = arguments.first().map(Path::new).and_then(Path::file_name);
