@@ -131,7 +131,7 @@ pub struct Hook {
     pub on_failure: Option<OnFailure>,
 }
 
-fn sixty() -> i32 {
+pub(crate) fn sixty() -> i32 {
     60
 }
 

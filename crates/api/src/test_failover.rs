@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::LocalRef;
 use crate::failover_request::FailoverVmStatus;
-use crate::protection_group::Hook;
+use crate::protection_group::{OnFailure, sixty};
 
 /// Starts isolated copies of a group's VMs from snapshots on the standby side without touching
 /// production. It ends, and everything that it made goes, with spec.cleanup, with its time, or when it
@@ -86,9 +86,31 @@ string_enum! {
 /// Jobs that verify the copies.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TestHooks {
-    /// Run inside the test namespace, one after the other, when all copies run; `namespace` and `onFailure` have no effect.
+    /// Run inside the test namespace, one after the other, when all copies run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub verify: Vec<Hook>,
+    pub verify: Vec<VerifyHook>,
+}
+
+/// One Job that verifies the copies.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct VerifyHook {
+    /// Name of the hook in status and events.
+    #[schemars(length(min = 1, max = 63))]
+    pub name: String,
+    /// A batch/v1 JobTemplateSpec.
+    #[schemars(schema_with = "crate::crds::job_template")]
+    pub job_template: serde_json::Value,
+    /// Seconds until the hook counts as failed.
+    #[serde(default = "sixty")]
+    #[schemars(range(min = 1, max = 3600))]
+    pub timeout_seconds: i32,
+    /// No effect; accepted so that a failover's hook can be copied here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// No effect; accepted so that a failover's hook can be copied here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_failure: Option<OnFailure>,
 }
 
 string_enum! {

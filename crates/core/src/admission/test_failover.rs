@@ -46,17 +46,19 @@ pub fn judge(asked: &Asked<TestFailover>, facts: &Facts) -> Verdict {
     }
 }
 
-/// A hook is the same kind everywhere, and a test knows where its own run and what follows when they fail.
+/// A test knows where its hooks run and what follows when they fail.
 fn without_effect(new: &TestFailover) -> Vec<String> {
     let hooks = new.spec.hooks.iter().flat_map(|h| &h.verify);
     hooks
         .enumerate()
-        .map(|(i, hook)| {
-            let fields = match hook.on_failure {
-                None => "namespace has",
-                Some(_) => "namespace and onFailure have",
+        .filter_map(|(i, hook)| {
+            let fields = match (&hook.namespace, hook.on_failure) {
+                (None, None) => return None,
+                (Some(_), None) => "namespace has",
+                (None, Some(_)) => "onFailure has",
+                (Some(_), Some(_)) => "namespace and onFailure have",
             };
-            format!("spec.hooks.verify[{i}].{fields} no effect: the Job runs in the namespace of the test, and its failure is told in the condition Verified")
+            Some(format!("spec.hooks.verify[{i}].{fields} no effect: the Job runs in the namespace of the test, and its failure is told in the condition Verified"))
         })
         .collect()
 }

@@ -185,13 +185,18 @@ fn job(seen: &Observed, hook: &Hook, name: &str, until: Timestamp) -> Value {
         (labels::PROTECTION_GROUP, seen.group_name().to_owned()),
         (labels::FAILOVER_REQUEST, label_value(seen.name())),
     ];
-    manifest(hook, (&hook.namespace, name), marks, until)
+    manifest(
+        (&hook.job_template, hook.timeout_seconds),
+        (&hook.namespace, name),
+        marks,
+        until,
+    )
 }
 
 /// A Job from a hook's template, by namespace and name. It ends by itself when the hook's time is over, and stays
 /// long enough to be read by whoever follows it and by a person.
 pub(crate) fn manifest<'a>(
-    hook: &Hook,
+    (template, timeout_seconds): (&Value, i32),
     (namespace, name): (&str, &str),
     marks: impl IntoIterator<Item = (&'a str, String)>,
     until: Timestamp,
@@ -199,8 +204,8 @@ pub(crate) fn manifest<'a>(
     let mut job = json!({
         "apiVersion": "batch/v1",
         "kind": "Job",
-        "metadata": hook.job_template.get("metadata").cloned().unwrap_or_else(|| json!({})),
-        "spec": hook.job_template.get("spec").cloned().unwrap_or_else(|| json!({})),
+        "metadata": template.get("metadata").cloned().unwrap_or_else(|| json!({})),
+        "spec": template.get("spec").cloned().unwrap_or_else(|| json!({})),
     });
     let until = Timestamp::from_second(until.as_second()).unwrap_or(until);
     let metadata = &mut job["metadata"];
@@ -211,7 +216,7 @@ pub(crate) fn manifest<'a>(
     }
     metadata["annotations"][annotations::HOOK_DEADLINE] = until.to_string().into();
     let spec = &mut job["spec"];
-    let timeout = i64::from(hook.timeout_seconds);
+    let timeout = i64::from(timeout_seconds);
     let own = spec["activeDeadlineSeconds"].as_i64().unwrap_or(timeout);
     spec["activeDeadlineSeconds"] = own.min(timeout).into();
     let keep = spec["ttlSecondsAfterFinished"].as_i64().unwrap_or(86_400);

@@ -34,7 +34,12 @@ pub(super) fn follow(scene: &Scene, decision: &mut Decision) -> Next {
             let marks = marks
                 .iter()
                 .map(|(key, value)| (key.as_str(), value.clone()));
-            let job = hooks::manifest(hook, (&scene.namespace, &name), marks, scene.now + timeout);
+            let job = hooks::manifest(
+                (&hook.job_template, hook.timeout_seconds),
+                (&scene.namespace, &name),
+                marks,
+                scene.now + timeout,
+            );
             return running(
                 scene,
                 decision,

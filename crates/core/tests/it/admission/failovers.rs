@@ -305,3 +305,15 @@ fn a_group_has_one_test_and_its_namespace_is_the_managers() {
         "TestFailovers"
     ));
 }
+
+#[test]
+fn a_verify_hook_needs_no_namespace_and_is_warned_of_one() {
+    let mut test = test("t1");
+    test.spec.hooks = parsed(json!({"verify": [
+        {"name": "plain", "jobTemplate": {}},
+        {"name": "copied", "namespace": "shop", "jobTemplate": {}},
+    ]}));
+    let warnings = test_failover::judge(&create(&test), &test_facts()).warnings;
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+    assert!(warnings[0].starts_with("spec.hooks.verify[1].namespace has no effect"));
+}

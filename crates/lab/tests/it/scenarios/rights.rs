@@ -144,7 +144,7 @@ async fn rehearse(lab: &Lab) {
     .unwrap();
     let job = json!({ "spec": { "template": { "spec": {
         "restartPolicy": "Never", "containers": [{ "name": "look", "image": "example/look:1" }] } } } });
-    let spec = json!({ "hooks": { "verify": [{ "name": "look", "namespace": "shop", "jobTemplate": job }] } });
+    let spec = json!({ "hooks": { "verify": [{ "name": "look", "jobTemplate": job }] } });
     user(lab)
         .apply("hub", &test_failover::manifest("friday", spec))
         .await
