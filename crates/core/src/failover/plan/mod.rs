@@ -35,6 +35,9 @@ pub struct Plan {
     pub ends: FailoverState,
     /// What keeps it from `Completed`, in the words of its status.
     pub obstacle: Option<String>,
+    /// The plan for a silent source that turns out to be lost, while DRBD on the target still counts it as connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub if_lost: Option<Box<Plan>>,
     /// For how long the VMs will be down, as far as the group's last move tells: its name and the seconds.
     pub downtime: Option<(String, i64)>,
     /// Bytes by VM that the target did not hold when this was planned, where that is known.
@@ -46,7 +49,18 @@ pub struct Plan {
 }
 
 /// Plans a failover from a fresh look at the world, as it would begin now.
-pub fn plan(seen: &Observed, mut now: Timestamp) -> Plan {
+pub fn plan(seen: &Observed, now: Timestamp) -> Plan {
+    let mut plan = rehearse(seen, now);
+    if unplanned::silent(seen).is_some() && unplanned::alive(seen).is_some() {
+        let mut lost = seen.clone();
+        rehearsal::lose_peers(&mut lost.target);
+        let other = rehearse(&lost, now);
+        plan.if_lost = (other.ends != plan.ends).then(|| Box::new(other));
+    }
+    plan
+}
+
+fn rehearse(seen: &Observed, mut now: Timestamp) -> Plan {
     let mut world = seen.clone();
     let mut steps = Vec::new();
     for _ in 0..ROUNDS {
@@ -73,6 +87,7 @@ pub fn plan(seen: &Observed, mut now: Timestamp) -> Plan {
     Plan {
         steps,
         ends,
+        if_lost: None,
         obstacle: (ends != FailoverState::Completed)
             .then(|| status.message.unwrap_or_else(|| ends.to_string())),
         downtime: seen
@@ -98,6 +113,20 @@ fn is_renewal(step: &Step) -> bool {
 impl Plan {
     /// The plan for a person, a sentence a line: first what must not be missed.
     pub fn lines(&self, seen: &Observed) -> Vec<String> {
+        let mut lines = Vec::new();
+        if self.if_lost.is_some() {
+            lines.push(format!(
+"Whether cluster {} is lost is not known yet: it is silent, and DRBD on cluster {} is still connected to it, as it also is for some seconds after a loss. If that connection lasts {} s more, the failover ends {} and moves nothing. If it ends, this is the plan.",
+seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.ends));
+        }
+        lines.extend(self.if_lost.as_deref().unwrap_or(self).sentences(seen));
+        if lines.iter().map(|l| l.chars().count()).sum::<usize>() <= ROOM {
+            lines.push(WHOLE.into());
+        }
+        lines
+    }
+
+    fn sentences(&self, seen: &Observed) -> Vec<String> {
         let (source, target) = (&seen.source.cluster, &seen.target.cluster);
         let queues = seen.request.spec.queue;
         let how = if self.ends.is_terminal(queues) {
@@ -147,9 +176,6 @@ impl Plan {
         }
         let steps = self.steps.chunk_by(is_alike);
         lines.extend(steps.filter_map(|alike| sentence(alike, seen)));
-        if lines.iter().map(|l| l.chars().count()).sum::<usize>() <= ROOM {
-            lines.push(WHOLE.into());
-        }
         lines
     }
 }

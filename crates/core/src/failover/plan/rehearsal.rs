@@ -2,7 +2,7 @@
 //! its disks allow it, and Jobs succeed.
 
 use farshore_api::VmRef;
-use farshore_api::drbd::{DiskState, Role};
+use farshore_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_api::meta::{annotations, finalizers};
 use farshore_api::names;
 use farshore_api::protection_group::{
@@ -108,6 +108,19 @@ pub fn settle(seen: &mut Observed) {
         }
     }
     look_for_hooks(seen);
+}
+
+/// DRBD on this side notices that the other is gone.
+pub fn lose_peers(side: &mut Side) {
+    let Seen::Present(all) = &mut side.resources else {
+        return;
+    };
+    for status in all.values_mut().filter_map(|r| r.status.as_mut()) {
+        status.connection_state = Some(ConnectionState::Connecting);
+        for volume in &mut status.volumes {
+            volume.connection_state = ConnectionState::Connecting;
+        }
+    }
 }
 
 /// The mirror's VMs do what it says.

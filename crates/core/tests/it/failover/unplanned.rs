@@ -330,3 +330,23 @@ fn who_is_blocked_hears_that_force_takes_bad_disks_too() {
         "{message}"
     );
 }
+
+/// In the first seconds nothing tells a lost site from one whose API server alone is away.
+#[test]
+fn a_plan_tells_both_ends_while_drbd_has_not_noticed_a_loss() {
+    let mut world = unplanned();
+    world.seen.source = Side::unknown("east", "connection refused");
+    let resources = World::resources(&mut world.seen.target).values();
+    let nodes = resources
+        .map(|r| (r.spec.node_name.clone().unwrap(), true))
+        .collect();
+    world.seen.target.nodes = nodes;
+    let early = plan(&world.seen, world.now).lines(&world.seen);
+    assert!(
+        early[0].contains("lasts 60 s more, the failover ends Failed"),
+        "{early:#?}"
+    );
+    alone(&mut world, DiskState::Consistent);
+    assert_eq!(early[1..], plan(&world.seen, world.now).lines(&world.seen));
+    assert_eq!(world.run(), Completed);
+}
