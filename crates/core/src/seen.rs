@@ -37,6 +37,15 @@ impl<T> Seen<T> {
         }
     }
 
+    /// Turns what was seen into something else, without a copy.
+    pub fn map_into<U>(self, into: impl FnOnce(T) -> U) -> Seen<U> {
+        match self {
+            Self::Present(value) => Seen::Present(into(value)),
+            Self::Absent => Seen::Absent,
+            Self::Unknown(why) => Seen::Unknown(why),
+        }
+    }
+
     /// Looks at a part of what was seen.
     pub fn map<U>(&self, part: impl FnOnce(&T) -> U) -> Seen<U> {
         match self {

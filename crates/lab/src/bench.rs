@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use farshore_runtime::Clock;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use tokio_util::sync::CancellationToken;
 
 use crate::drbd;
@@ -96,9 +96,7 @@ async fn many(count: usize) -> anyhow::Result<()> {
         .map(|i| Vm::new("shop", &format!("vm{i:04}"), 1, 4))
         .collect();
     let marks = Marks::now(&lab);
-    for some in vms.chunks(50) {
-        user.protect("east", some, "Online").await?;
-    }
+    protect_all(&user, &vms).await?;
     let for_each = |what: &str, writes: BTreeMap<String, usize>| {
         let per_vm = |writes: usize| writes as f64 / count as f64;
         let all = per_vm(writes.values().sum());
@@ -129,6 +127,21 @@ async fn many(count: usize) -> anyhow::Result<()> {
     for_each(&took, marks.writes(&lab));
     let whole = memory_of("self")? / 1024;
     println!("peak memory of the whole lab: {whole} MiB");
+    Ok(())
+}
+
+/// Creates VMs and protects them, 50 at a time, as a folder of manifests would.
+pub(crate) async fn protect_all(user: &User<'_>, vms: &[Vm]) -> anyhow::Result<()> {
+    for some in vms.chunks(50) {
+        try_join_all(some.iter().map(|vm| user.create_vm("east", vm))).await?;
+        for vm in some {
+            user.apply("hub", &user.protection_manifest(vm, "east", "Online"))
+                .await?;
+        }
+        for vm in some {
+            user.protected(vm).await?;
+        }
+    }
     Ok(())
 }
 

@@ -6,15 +6,14 @@ use anyhow::Context;
 use farshore_api::meta::images;
 use farshore_runtime::Clock;
 use futures::future::BoxFuture;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::bench::{memory_of, quiet_options};
+use crate::bench::{memory_of, protect_all, quiet_options};
 use crate::engine::temporary;
 use crate::lab::Lab;
 use crate::story::{User, Vm};
 
-/// How many VMs are protected at a time.
-const AT_ONCE: usize = 50;
 /// Time in which everything is looked at once more.
 const IDLE: Duration = Duration::from_secs(60);
 
@@ -59,11 +58,13 @@ async fn protect_and_move(lab: &Lab, count: usize) -> anyhow::Result<()> {
     let vms: Vec<Vm> = (0..count)
         .map(|i| Vm::new("shop", &format!("vm{i:04}"), 1, 4))
         .collect();
-    for some in vms.chunks(AT_ONCE) {
-        user.protect("east", some, "Online").await?;
-    }
+    let begun = Instant::now();
+    protect_all(&user, &vms).await?;
+    println!("in real time: protected in {} s", begun.elapsed().as_secs());
     user.create_group("shop", &vms).await?;
     tokio::time::sleep(IDLE).await;
+    let begun = Instant::now();
     user.fail_over("to-west", "shop", "west").await?;
+    println!("in real time: moved in {} s", begun.elapsed().as_secs());
     Ok(())
 }

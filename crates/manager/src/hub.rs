@@ -12,7 +12,7 @@ use farshore_core::Seen;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::remote::{Clusters, LOOK_LIMIT};
-use farshore_runtime::{Process, ProcessError};
+use farshore_runtime::{Process, ProcessError, list};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::ListParams;
@@ -115,10 +115,22 @@ impl Hub {
         K: Resource<Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
         K::DynamicType: Default,
     {
+        self.read_some(Some).await
+    }
+
+    /// What `keep` makes of the objects of a kind in the zone's namespace as they are now.
+    pub async fn read_some<K, T>(
+        &self,
+        keep: impl FnMut(K) -> Option<T>,
+    ) -> Result<Vec<T>, ReconcileError>
+    where
+        K: Resource<Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+        K::DynamicType: Default,
+    {
         let kind = K::kind(&K::DynamicType::default()).into_owned();
         let doing = format!("listing {kind} objects of {}", self.namespace);
-        let all = self.api::<K>().list(&ListParams::default()).await;
-        Ok(all.during(doing)?.items)
+        let all = list::filter_map(&self.api::<K>(), &ListParams::default(), keep).await;
+        all.during(doing)
     }
 
     /// The zone as it is now.

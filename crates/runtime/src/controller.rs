@@ -17,7 +17,7 @@ use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use crate::Process;
+use crate::{Process, list};
 
 /// First pause after an error; it doubles with each further one of the same object.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -229,7 +229,8 @@ pub async fn run<K, R>(
     let writer = Writer::<K>::new(K::DynamicType::default());
     let store = writer.as_reader();
     // What is kept of each object for as long as it exists does not say who wrote which field: that is half of it.
-    let kept = watcher(api, watch).modify(|object| object.meta_mut().managed_fields = None);
+    let kept = watcher(api, watch.page_size(list::PAGE))
+        .modify(|object| object.meta_mut().managed_fields = None);
     let changes = reflector(writer, kept).applied_objects();
     let results = Controller::for_stream_with(changes, store, K::DynamicType::default())
         .with_config(Config::default().concurrency(concurrency))

@@ -11,6 +11,7 @@ pub mod controller;
 mod door;
 pub mod events;
 pub mod leader;
+pub mod list;
 mod listening;
 pub mod metrics;
 pub mod node_report;

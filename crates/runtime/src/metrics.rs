@@ -114,15 +114,15 @@ impl Collector for Figures {
     }
 }
 
-/// All objects of a kind, from the API server's cache: somebody asks every few seconds.
+/// All objects of a kind.
 pub async fn all<K>(api: Api<K>) -> Result<Vec<K>, ReconcileError>
 where
     K: Resource + Clone + Debug + DeserializeOwned,
     K::DynamicType: Default,
 {
     let kind = K::kind(&K::DynamicType::default()).into_owned();
-    let listed = api.list(&ListParams::default().match_any()).await;
-    Ok(listed.during(format!("listing {kind} objects"))?.items)
+    let listed = crate::list::filter_map(&api, &ListParams::default(), Some).await;
+    listed.during(format!("listing {kind} objects"))
 }
 
 type Look = dyn Fn() -> BoxFuture<'static, Result<Figures, ReconcileError>> + Send + Sync;

@@ -99,7 +99,7 @@ fn stream_of<K: Woken, W: Watched>(
     let open = move || {
         let (connecting, watch, map) = (connect(), watch.clone(), map.clone());
         let open = async move {
-            let events = watcher::watcher(connecting.await?, watch);
+            let events = watcher::watcher(connecting.await?, watch.page_size(crate::list::PAGE));
             let changes = events.map(move |event| Ok(change(event?, &map)));
             Ok(changes.boxed())
         };

@@ -17,7 +17,7 @@ use farshore_core::{Note, conditions};
 use farshore_runtime::controller::{During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::remote::Clusters;
-use farshore_runtime::{Process, ProcessError, apply};
+use farshore_runtime::{Process, ProcessError, apply, list};
 use futures::future::{join_all, try_join_all};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
@@ -219,11 +219,13 @@ impl Zones {
         let namespace_uid = self.namespace_uid(&namespace).await?;
         let hub_uid = self.namespace_uid("kube-system").await?;
         let requests: Api<ProtectionRequest> = Api::namespaced(self.hub(), &namespace);
-        let requests = requests
-            .list(&ListParams::default())
+        let count = |request: ProtectionRequest| {
+            let ports = request.status.as_ref().map_or(0, |s| s.volumes.len());
+            Some((protected_vms(&[request]), ports))
+        };
+        let counts = list::filter_map(&requests, &ListParams::default(), count)
             .await
-            .during("listing the zone's ProtectionRequests")?
-            .items;
+            .during("listing the zone's ProtectionRequests")?;
         let secrets: Api<Secret> = Api::namespaced(self.hub(), &namespace);
         let clusters = self.clusters(&namespace);
         clusters.know(zone);
@@ -246,17 +248,13 @@ impl Zones {
             clients.extend(client.map(|client| (cluster.name.clone(), client)));
             seen.push(cluster);
         }
-        let ports = requests
-            .iter()
-            .filter_map(|r| r.status.as_ref())
-            .map(|status| status.volumes.len())
-            .sum();
+
         Ok(Seen {
             observed: Observed {
                 namespace_uid,
                 hub_uid,
-                protected_vms: protected_vms(&requests),
-                ports,
+                protected_vms: counts.iter().map(|(vms, _)| vms).sum(),
+                ports: counts.iter().map(|(_, ports)| ports).sum(),
                 clusters: seen,
                 ..blank
             },

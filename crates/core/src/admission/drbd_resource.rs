@@ -31,7 +31,7 @@ pub const BREAK_GLASS: &str = "siterecovery.trilio.io/break-glass";
 pub struct Facts {
     /// The product on this cluster.
     pub ours: Ours,
-    /// The DRBDResources of this cluster.
+    /// The DRBDResources of this cluster; those that share a port with it are enough.
     pub others: Seen<Vec<DRBDResource>>,
 }
 

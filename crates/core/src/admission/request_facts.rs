@@ -17,7 +17,7 @@ pub struct Facts {
     pub zone: Seen<ProtectionZone>,
     /// Its policies.
     pub policies: Seen<Vec<DRBDReplicationPolicy>>,
-    /// Its ProtectionRequests.
+    /// Its ProtectionRequests; for a creation, those for the same VM are enough.
     pub requests: Seen<Vec<ProtectionRequest>>,
     /// Its ProtectionGroups.
     pub groups: Seen<Vec<ProtectionGroup>>,

@@ -66,8 +66,11 @@ pub struct Observed {
     pub zone_namespace_uid: String,
     /// The policies of the namespace.
     pub policies: Vec<DRBDReplicationPolicy>,
-    /// The other requests of the namespace; read only while ports are chosen.
+    /// The other requests for the same VM; read only while ports are chosen.
     pub others: Vec<ProtectionRequest>,
+    /// The ports of all other requests of the namespace; read with `others`.
+    #[serde(default)]
+    pub taken_ports: Vec<i32>,
     /// The DRBDVolumes of this request.
     pub drbd_volumes: Vec<DRBDVolume>,
     /// FailoverRequest that holds the lock of a group of this request.
@@ -391,7 +394,7 @@ fn note_phase(request: &ProtectionRequest, old: &ProtectionRequestStatus, decisi
     };
     let came = added(&decision.status) && !added(old);
     for type_ in [condition::RESIZE_PENDING, condition::RUNS_ON_BOTH_CLUSTERS] {
-        let told = |s: &ProtectionRequestStatus| conditions::get(&s.conditions, type_).is_some();
+        let told = |s: &ProtectionRequestStatus| conditions::is_true(&s.conditions, type_);
         if told(&decision.status) && !told(old) {
             let message = condition_message(decision, type_);
             decision.notes.push(Note::warning(type_, message));

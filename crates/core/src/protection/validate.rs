@@ -582,10 +582,8 @@ fn choose_ports(scene: &Scene, wanted: usize) -> Result<Vec<i32>, Verdict> {
 
 /// The lowest ports that neither another VM has nor this request.
 fn free_ports(scene: &Scene, wanted: usize) -> Result<Vec<i32>, Verdict> {
-    let requests = scene.seen.others.iter().chain([&scene.seen.request]);
-    let mut taken: BTreeSet<i32> = requests
-        .flat_map(|r| r.all_volumes().map(|v| v.port))
-        .collect();
+    let mut taken: BTreeSet<i32> = scene.seen.request.all_volumes().map(|v| v.port).collect();
+    taken.extend(&scene.seen.taken_ports);
     let own = format!("{}/{}", scene.vm.namespace, scene.resource);
     for side in [scene.s, scene.t] {
         let held = side.ports.present().into_iter().flatten();

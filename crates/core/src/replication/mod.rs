@@ -27,6 +27,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use event::{KEPT, is_event_of, surplus};
 pub(crate) use vm::loss;
+pub use vm::{brief_request, brief_resource};
 
 use crate::conditions::{self, Truth, whole_second};
 use crate::{Note, Seen, words};

@@ -6,7 +6,7 @@ use farshore_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_api::replication_group_status::VmReplication;
 use farshore_api::{DRBDResource, ProtectionRequest};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::Observed;
 use crate::conditions::{self, whole_second};
@@ -14,6 +14,35 @@ use crate::conditions::{self, whole_second};
 /// What protocol A may keep back while all is well: a write is acknowledged when it is in the buffer of the connection.
 /// Nobody can tell how much that is; no smaller number than this can be said.
 const KEPT_BACK_SECONDS: i64 = 1;
+
+/// A request without the bulk that a poll does not read: the monitor keeps those of a whole zone.
+pub fn brief_request(mut request: ProtectionRequest) -> ProtectionRequest {
+    request.metadata = ObjectMeta {
+        name: request.metadata.name,
+        ..ObjectMeta::default()
+    };
+    if let Some(status) = &mut request.status {
+        status
+            .conditions
+            .retain(|c| c.type_ == request_condition::SYNCED);
+        status.conditions.shrink_to_fit();
+        status.volumes.shrink_to_fit();
+        status.nodes.clear();
+    }
+    request
+}
+
+/// The same for a DRBDResource.
+pub fn brief_resource(mut resource: DRBDResource) -> DRBDResource {
+    resource.metadata = ObjectMeta::default();
+    resource.spec.volumes.shrink_to_fit();
+    if let Some(status) = &mut resource.status {
+        status.conditions.retain(|c| c.status != "True");
+        status.conditions.shrink_to_fit();
+        status.volumes.shrink_to_fit();
+    }
+    resource
+}
 
 /// Looks at a VM; `before` is what the status says of it.
 pub(super) fn look(

@@ -425,8 +425,8 @@ impl State {
     /// State of the resources of a node, by name.
     pub(crate) fn status(&self, place: &Place) -> Vec<ResourceState> {
         self.resources
-            .iter()
-            .filter(|((on, _), _)| on == place)
+            .range((place.clone(), String::new())..)
+            .take_while(|((on, _), _)| on == place)
             .map(|(key, own)| self.describe(key, own))
             .collect()
     }

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names};
 use farshore_core::admission::{self, Asked, Ours, Verdict};
 use farshore_core::{Seen, group};
-use farshore_runtime::remote::{look, look_list};
+use farshore_runtime::list;
+use farshore_runtime::remote::look;
 use farshore_runtime::webhook::{FACT_LIMIT, Webhooks};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -89,8 +90,22 @@ impl Look {
         K: Resource<Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
         K::DynamicType: Default,
     {
-        let none = ListParams::default();
-        look_list(self.hub.api::<K>().list(&none), FACT_LIMIT).await
+        self.some(|_| true).await
+    }
+
+    async fn some<K>(&self, matters: impl Fn(&K) -> bool) -> Seen<Vec<K>>
+    where
+        K: Resource<Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+        K::DynamicType: Default,
+    {
+        let keep = |object| matters(&object).then_some(object);
+        list::look(
+            &self.hub.api::<K>(),
+            &ListParams::default(),
+            FACT_LIMIT,
+            keep,
+        )
+        .await
     }
 
     async fn zone(&self) -> Seen<ProtectionZone> {

@@ -30,7 +30,9 @@ async fn facts(look: &Look, asked: &Asked<ProtectionRequest>) -> Facts {
                 let vm = look.vm(&zone, &new.spec.source_cluster, &new.vm()).await;
                 (zone, vm)
             };
-            let here = futures::future::join(look.all(), look.all());
+            let vm = new.vm();
+            let rivals = look.some(|other: &ProtectionRequest| other.vm() == vm);
+            let here = futures::future::join(look.all(), rivals);
             ((facts.zone, facts.vm), (facts.policies, facts.requests)) =
                 futures::future::join(there, here).await;
         }

@@ -17,12 +17,13 @@ use farshore_core::failover::{
 };
 use farshore_core::pod::is_ready;
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::list;
 use farshore_runtime::remote::{self, LOOK_LIMIT, look_list};
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::api::{ListParams, PartialObjectMeta};
+use kube::api::ListParams;
 use kube::core::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 use tokio::time::timeout;
@@ -110,12 +111,11 @@ pub(super) async fn look(
     }
     if let Some(group) = &seen.group {
         let requests: Api<ProtectionRequest> = Api::namespaced(hub.clone(), namespace);
-        let all = requests
-            .list(&ListParams::default())
+        let all = list::filter_map(&requests, &ListParams::default(), Some)
             .await
             .during(format!("listing ProtectionRequests in {namespace}"))?;
-        (seen.members, seen.unresolved) = resolve_members(group, &all.items);
-        seen.former = former_members(&seen, all.items);
+        (seen.members, seen.unresolved) = resolve_members(group, &all);
+        seen.former = former_members(&seen, all);
     }
     let clusters = seen.zone.spec.clusters.clone();
     let target = clusters.iter().find(|c| c.name == target_name);
@@ -188,11 +188,8 @@ fn former_members(seen: &Observed, all: Vec<ProtectionRequest>) -> Vec<Protectio
 /// All FailoverRequests of the namespace.
 async fn others(hub: &Client, namespace: &str) -> Result<Vec<FailoverRequest>, ReconcileError> {
     let api: Api<FailoverRequest> = Api::namespaced(hub.clone(), namespace);
-    let all = api
-        .list(&ListParams::default())
-        .await
-        .during(format!("listing FailoverRequests in {namespace}"))?;
-    Ok(all.into_iter().map(|r| terms::hold(r).0).collect())
+    let all = list::filter_map(&api, &ListParams::default(), |r| Some(terms::hold(r).0)).await;
+    all.during(format!("listing FailoverRequests in {namespace}"))
 }
 
 /// The mirror, then the resources: resources that are seen equal after a mirror was seen stopped
@@ -210,12 +207,11 @@ async fn side(controller: &FailoverController, cluster: &ZoneCluster, group: &st
     }
     let resources: Api<DRBDResource> = Api::all(client);
     let of_zone = ListParams::default().labels(&format!("{}={}", labels::ZONE, controller.zone));
-    let all = look_list(resources.list(&of_zone), LOOK_LIMIT).await;
-    let by_vm = |all: &Vec<DRBDResource>| all.iter().map(|r| (vm_of(r), r.clone())).collect();
+    let all = list::look(&resources, &of_zone, LOOK_LIMIT, |r| Some((vm_of(&r), r))).await;
     Side {
         cluster: cluster.name.clone(),
         mirror,
-        resources: all.map(by_vm),
+        resources: all.map_into(BTreeMap::from_iter),
         nodes: BTreeMap::new(),
     }
 }
@@ -319,7 +315,7 @@ async fn neighbours(
         SafetyCheckScope::Cluster | SafetyCheckScope::Node => Api::all(client.clone()),
     };
     let mirrors = ListParams::default().labels(&format!("{}=true", labels::MIRROR));
-    let groups = match look_list(api.list(&mirrors), LOOK_LIMIT).await {
+    let groups = match list::look(&api, &mirrors, LOOK_LIMIT, Some).await {
         Seen::Present(groups) => groups,
         Seen::Absent => vec![],
         Seen::Unknown(why) => return Seen::Unknown(why),
@@ -327,10 +323,9 @@ async fn neighbours(
     let mut pinned = BTreeMap::new();
     if scope == SafetyCheckScope::Node {
         let api: Api<DRBDResource> = Api::all(client);
-        match look_list(api.list(&ListParams::default()), LOOK_LIMIT).await {
-            Seen::Present(all) => {
-                pinned.extend(all.into_iter().map(|r| (vm_of(&r), r.spec.node_name)))
-            }
+        let node = |r: DRBDResource| Some((vm_of(&r), r.spec.node_name));
+        match list::look(&api, &ListParams::default(), LOOK_LIMIT, node).await {
+            Seen::Present(all) => pinned.extend(all),
             Seen::Absent => {}
             Seen::Unknown(why) => return Seen::Unknown(why),
         }
@@ -357,21 +352,21 @@ async fn neighbours(
     Seen::Present(others.map(neighbour).collect())
 }
 
-/// Which of the members' VirtualMachines exist on the target. Only their metadata is read.
+/// Which of the members' VirtualMachines exist on the target.
 async fn standby(seen: &Observed, client: Client) -> Seen<BTreeSet<VmRef>> {
     let wanted: BTreeSet<VmRef> = seen.members.iter().map(|m| m.vm()).collect();
     let namespaces: BTreeSet<&str> = wanted.iter().map(|vm| vm.namespace.as_str()).collect();
     let mut there = BTreeSet::new();
     for namespace in namespaces {
         let api = kubevirt::vms(&client, namespace);
-        let list = async { api.list_metadata(&ListParams::default()).await };
-        match look_list(list, LOOK_LIMIT).await {
-            Seen::Present(all) => there.extend(all.iter().map(
-                |vm: &PartialObjectMeta<DynamicObject>| VmRef {
-                    namespace: namespace.into(),
-                    name: vm.name_any(),
-                },
-            )),
+        let named = |vm: DynamicObject| {
+            Some(VmRef {
+                namespace: namespace.into(),
+                name: vm.name_any(),
+            })
+        };
+        match list::look(&api, &ListParams::default(), LOOK_LIMIT, named).await {
+            Seen::Present(all) => there.extend(all),
             Seen::Absent => {}
             Seen::Unknown(why) => return Seen::Unknown(why),
         }

@@ -91,8 +91,8 @@ impl Reconciler<ProtectionGroup> for Groups {
         managers::PG_SYNC
     }
 
-    fn pace(&self, _group: &ProtectionGroup) -> Duration {
-        PACE
+    fn pace(&self, group: &ProtectionGroup) -> Duration {
+        PACE.max(controller::pace_of_group(group.spec.members.len()))
     }
 
     async fn reconcile(&self, object: Arc<ProtectionGroup>) -> Result<Requeue, ReconcileError> {

@@ -1,7 +1,7 @@
 //! Reads what a group needs, in the order that keeps a stale decision from being written: mirrors,
 //! then the lock, then the requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::zone::ZoneCluster;
 use farshore_api::{ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names};
@@ -14,6 +14,9 @@ use kube::{Api, Client, ResourceExt};
 
 use crate::hub::Hub;
 use crate::protection::{Remotes, failovers};
+
+/// Most members whose requests are read one by one; for more, one list costs less.
+const FEW: usize = 20;
 
 /// Reads everything about the group of this name; `None` when it is gone.
 pub async fn observe(
@@ -68,21 +71,22 @@ async fn mirror(
     hub.ask(cluster, question).await
 }
 
-/// The requests that the members name. Only a member that names its VM needs all of them.
+/// The requests that the members name.
 pub async fn requests(
     hub: &Hub,
     group: &ProtectionGroup,
 ) -> Result<Vec<ProtectionRequest>, ReconcileError> {
     let members = &group.spec.members;
-    if members.iter().any(|m| m.vm_ref.is_some()) {
-        let all: Vec<ProtectionRequest> = hub.read_all().await?;
-        let named = |r: &ProtectionRequest| {
-            let (name, vm) = (r.name_any(), r.vm());
-            members.iter().any(|m| {
-                m.protection_request_ref.as_ref() == Some(&name) || m.vm_ref.as_ref() == Some(&vm)
-            })
+    if members.len() > FEW || members.iter().any(|m| m.vm_ref.is_some()) {
+        let names: BTreeSet<_> = members
+            .iter()
+            .flat_map(|m| &m.protection_request_ref)
+            .collect();
+        let vms: BTreeSet<_> = members.iter().flat_map(|m| &m.vm_ref).collect();
+        let named = |r: ProtectionRequest| {
+            (names.contains(&r.name_any()) || vms.contains(&r.vm())).then_some(r)
         };
-        return Ok(all.into_iter().filter(named).collect());
+        return hub.read_some(named).await;
     }
     let mut found = Vec::new();
     for name in members

@@ -13,11 +13,13 @@ use farshore_api::{
 };
 use farshore_core::Seen;
 use farshore_core::failover::resolve_members;
-use farshore_core::replication::{Observed, decide, is_event_of, surplus};
+use farshore_core::replication::{
+    Observed, brief_request, brief_resource, decide, is_event_of, surplus,
+};
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
-use farshore_runtime::remote::{Clusters, LOOK_LIMIT, look_list};
-use farshore_runtime::{Clock, Process, apply};
+use farshore_runtime::remote::{Clusters, LOOK_LIMIT};
+use farshore_runtime::{Clock, Process, apply, list};
 use futures::StreamExt;
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -26,6 +28,8 @@ use kube::runtime::watcher;
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+
+use crate::failover::vm_of;
 
 /// How long one look at a cluster serves all groups.
 const FRESH: Duration = Duration::from_secs(2);
@@ -187,15 +191,18 @@ impl ReplicationMonitor {
         {
             return Ok(look.clone());
         }
+        // Never two looks in memory.
+        *kept = None;
         let requests: Api<ProtectionRequest> = Api::namespaced(self.hub.clone(), &self.namespace);
-        let requests = requests
-            .list(&ListParams::default())
-            .await
-            .during(format!("listing ProtectionRequests in {}", self.namespace))?;
+        let requests = list::filter_map(&requests, &ListParams::default(), |r| {
+            Some(brief_request(r))
+        })
+        .await
+        .during(format!("listing ProtectionRequests in {}", self.namespace))?;
         let looks = join_all(self.clusters.iter().map(|cluster| self.resources(cluster))).await;
         let names = self.clusters.iter().map(|c| c.name.clone());
         let look = Arc::new(Look {
-            requests: requests.items,
+            requests,
             clusters: names.zip(looks).collect(),
         });
         *kept = Some((Instant::now(), look.clone()));
@@ -209,16 +216,9 @@ impl ReplicationMonitor {
         };
         let api: Api<DRBDResource> = Api::all(client);
         let of_zone = ListParams::default().labels(&format!("{}={}", labels::ZONE, self.zone));
-        let all = look_list(api.list(&of_zone), LOOK_LIMIT).await;
-        let key = |r: &DRBDResource| VmRef {
-            namespace: r.namespace().unwrap_or_default(),
-            name: r.spec.vm_ref.name.clone(),
-        };
-        match all {
-            Seen::Present(all) => Seen::Present(all.into_iter().map(|r| (key(&r), r)).collect()),
-            Seen::Absent => Seen::Absent,
-            Seen::Unknown(why) => Seen::Unknown(why),
-        }
+        let by_vm = |r| Some((vm_of(&r), brief_resource(r)));
+        let all = list::look(&api, &of_zone, LOOK_LIMIT, by_vm).await;
+        all.map_into(BTreeMap::from_iter)
     }
 
     /// Creates the record, unless a process that died after it did; then drops what is too old.

@@ -21,6 +21,9 @@ use crate::hub::Hub;
 /// Pause between looks; changes trigger one before.
 const SETTLED: Duration = Duration::from_secs(60);
 
+/// Shortest time from one look to the next: each new request wakes it, and each look counts them all.
+const PACE: Duration = Duration::from_secs(2);
+
 #[derive(Clone, Default)]
 struct Known(Arc<Mutex<BTreeSet<String>>>);
 
@@ -45,6 +48,10 @@ impl Reconciler<DRBDReplicationPolicy> for Policies {
         managers::POLICY
     }
 
+    fn pace(&self, _policy: &DRBDReplicationPolicy) -> Duration {
+        PACE
+    }
+
     async fn reconcile(
         &self,
         object: Arc<DRBDReplicationPolicy>,
@@ -63,10 +70,9 @@ impl Reconciler<DRBDReplicationPolicy> for Policies {
             .items;
         let requests = self
             .hub
-            .api::<ProtectionRequest>()
-            .list_metadata(&ListParams::default())
-            .await;
-        let requests = requests.during("listing ProtectionRequests")?.items.len();
+            .read_some(|_: ProtectionRequest| Some(()))
+            .await?
+            .len();
         let mut statuses = policy::statuses(
             &policies,
             requests,

@@ -129,12 +129,15 @@ impl Reconciler<ProtectionRequest> for Protection {
         };
         self.known.enter(&name, seen.request.vm());
         let mut decision = protection::decide(&seen, self.hub.process.clock.now());
-        let has_ports = |status: Option<&ProtectionRequestStatus>| {
-            status.is_some_and(|s| !s.volumes.is_empty())
-        };
-        if has_ports(Some(&decision.status)) && !has_ports(seen.request.status.as_ref()) {
+        let is_new = |port| !seen.request.all_volumes().any(|v| v.port == port);
+        let mut disks = decision
+            .status
+            .volumes
+            .iter()
+            .chain(&decision.status.joining);
+        if disks.any(|v| is_new(v.port)) {
             let _held = self.ports.lock().await;
-            seen.others = observe::others(&self.hub, &name).await?;
+            (seen.others, seen.taken_ports) = observe::others(&self.hub, &seen.request).await?;
             decision = protection::decide(&seen, self.hub.process.clock.now());
             self.write_status(&name, &seen.request.status, &decision.status)
                 .await?;

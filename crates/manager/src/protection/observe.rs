@@ -17,6 +17,7 @@ use farshore_core::protection::{Observed, Side, disks, roles};
 use farshore_core::vm::Source;
 use farshore_core::{Seen, conditions, group};
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::list;
 use farshore_runtime::remote::{LOOK_LIMIT, look, look_list};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
@@ -71,11 +72,21 @@ impl Needs {
     }
 }
 
-/// The other requests of the namespace.
-pub async fn others(hub: &Hub, name: &str) -> Result<Vec<ProtectionRequest>, ReconcileError> {
-    let mut all: Vec<ProtectionRequest> = hub.read_all().await?;
-    all.retain(|r| r.name_any() != name);
-    Ok(all)
+/// The other requests for the same VM, and the ports of all other requests.
+pub async fn others(
+    hub: &Hub,
+    own: &ProtectionRequest,
+) -> Result<(Vec<ProtectionRequest>, Vec<i32>), ReconcileError> {
+    let (vm, mut ports) = (own.vm(), Vec::new());
+    let rival = |other: ProtectionRequest| {
+        if other.metadata.name == own.metadata.name {
+            return None;
+        }
+        ports.extend(other.all_volumes().map(|v| v.port));
+        (other.vm() == vm).then_some(other)
+    };
+    let rivals = hub.read_some(rival).await?;
+    Ok((rivals, ports))
 }
 
 /// Reads everything about the request of this name; `None` when it is gone.
@@ -91,10 +102,10 @@ pub async fn observe(
     let needs = Needs::of(&request);
     let policies = hub.read_all::<DRBDReplicationPolicy>().await?;
     let drbd_volumes = drbd_volumes(hub, name).await?;
-    let others = if needs.validating || needs.added {
-        others(hub, name).await?
+    let (others, taken_ports) = if needs.validating || needs.added {
+        others(hub, &request).await?
     } else {
-        Vec::new()
+        Default::default()
     };
     let locked_by = if needs.deleting {
         locked_by(hub, &request).await?
@@ -108,6 +119,7 @@ pub async fn observe(
         zone,
         policies,
         others,
+        taken_ports,
         drbd_volumes,
         locked_by,
         sides: BTreeMap::new(),
@@ -381,17 +393,13 @@ async fn migrations(client: &Client, vm: &VmRef) -> Seen<Vec<String>> {
 async fn ports(client: &Client, zone: &str) -> Seen<Vec<(String, i32)>> {
     let all: Api<DRBDResource> = Api::all(client.clone());
     let of_zone = ListParams::default().labels(&format!("{}={zone}", labels::ZONE));
-    let found = look_list(all.list(&of_zone), LOOK_LIMIT).await;
-    found.map(|all| {
-        let held = |r: &DRBDResource| {
-            let holder = format!("{}/{}", r.namespace().unwrap_or_default(), r.name_any());
-            r.spec
-                .all_volumes()
-                .map(|v| (holder.clone(), v.port))
-                .collect::<Vec<_>>()
-        };
-        all.iter().flat_map(held).collect()
-    })
+    let held = |r: DRBDResource| {
+        let holder = format!("{}/{}", r.namespace().unwrap_or_default(), r.name_any());
+        let ports = r.spec.all_volumes().map(|v| (holder.clone(), v.port));
+        Some(ports.collect::<Vec<_>>())
+    };
+    let found = list::look(&all, &of_zone, LOOK_LIMIT, held).await;
+    found.map(|all| all.concat())
 }
 
 /// Whether a mirror on this cluster lists the VM.

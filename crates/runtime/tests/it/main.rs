@@ -6,6 +6,7 @@ mod apply;
 mod controller;
 mod events;
 mod leader;
+mod list;
 mod remote;
 mod support;
 mod webhook;

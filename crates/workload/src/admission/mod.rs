@@ -9,9 +9,8 @@ use farshore_core::admission::{
     virtual_machine,
 };
 use farshore_core::{Seen, vm};
-use farshore_runtime::Process;
-use farshore_runtime::remote::look_list;
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
+use farshore_runtime::{Process, list};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client};
@@ -83,9 +82,9 @@ impl Look {
     /// The DRBDResource of a VM; one that stays before one that is leaving.
     async fn resource_of(&self, namespace: &str, vm: &str) -> Seen<DRBDResource> {
         let api: Api<DRBDResource> = Api::namespaced(self.client.clone(), namespace);
-        match look_list(api.list(&ListParams::default()), FACT_LIMIT).await {
+        let of_vm = |r: DRBDResource| (r.spec.vm_ref.name == vm).then_some(r);
+        match list::look(&api, &ListParams::default(), FACT_LIMIT, of_vm).await {
             Seen::Present(mut all) => {
-                all.retain(|r| r.spec.vm_ref.name == vm);
                 all.sort_by_key(|r| r.metadata.deletion_timestamp.is_some());
                 all.into_iter().next().map_or(Seen::Absent, Seen::Present)
             }
@@ -96,16 +95,21 @@ impl Look {
 }
 
 async fn resource(look: &Look, asked: Asked<DRBDResource>) -> Verdict {
-    let ports = match &asked.change {
-        Change::Create { .. } => true,
-        Change::Update { old, new } => {
-            old.spec.volumes != new.spec.volumes || old.spec.joining != new.spec.joining
-        }
-        Change::Delete { .. } => false,
+    let takes_ports = match &asked.change {
+        Change::Create { new } => Some(new),
+        Change::Update { old, new } => (old.spec.volumes != new.spec.volumes
+            || old.spec.joining != new.spec.joining)
+            .then_some(new),
+        Change::Delete { .. } => None,
     };
-    let others = if ports {
+    let others = if let Some(new) = takes_ports {
         let api: Api<DRBDResource> = Api::all(look.client.clone());
-        look_list(api.list(&ListParams::default()), FACT_LIMIT).await
+        let ports: Vec<i32> = new.spec.all_volumes().map(|v| v.port).collect();
+        let rival = |r: DRBDResource| {
+            let shares = r.spec.all_volumes().any(|v| ports.contains(&v.port));
+            shares.then_some(r)
+        };
+        list::look(&api, &ListParams::default(), FACT_LIMIT, rival).await
     } else {
         unasked()
     };
@@ -158,7 +162,7 @@ async fn evict(look: &Look, asked: Asked<Value>) -> Verdict {
     if let Change::Create { new } = &asked.change {
         let (namespace, name) = (metadata(new, "namespace"), metadata(new, "name"));
         let api: Api<DRBDResource> = Api::namespaced(look.client.clone(), namespace);
-        facts.resources = look_list(api.list(&ListParams::default()), FACT_LIMIT).await;
+        facts.resources = list::look(&api, &ListParams::default(), FACT_LIMIT, Some).await;
         if facts.resources.present().is_some_and(|all| !all.is_empty()) {
             let pods: Api<Pod> = Api::namespaced(look.client.clone(), namespace);
             facts.pod = farshore_runtime::remote::look(pods.get_opt(name), FACT_LIMIT).await;

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::meta::labels;
-use farshore_api::{DRBDResource, ProtectionGroup, VmRef};
+use farshore_api::{DRBDResource, ProtectionGroup};
 use farshore_core::group::local::{self, Instance, Observed};
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::list;
 use jiff::Timestamp;
 use kube::api::{DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{Config, kubevirt};
 
@@ -23,33 +24,26 @@ pub async fn observe(
     let zone = group.labels().get(labels::ZONE).cloned();
     let namespaces: BTreeSet<String> = members.iter().map(|m| m.vm.namespace.clone()).collect();
     for namespace in namespaces {
+        let here = members.iter().filter(|m| m.vm.namespace == namespace);
+        let names: BTreeSet<String> = here.map(|m| m.vm.name.clone()).collect();
+        let doing = |what: &str| format!("listing {what} of namespace {namespace}");
         // VMs before instances: see Member::object.
-        let vms = by_name(
-            list(
-                kubevirt::vms(client, &namespace),
-                "VirtualMachines",
-                &namespace,
-            )
-            .await?,
-        );
-        let instances = by_name(
-            list(
-                kubevirt::instances(client, &namespace),
-                "VirtualMachineInstances",
-                &namespace,
-            )
-            .await?,
-        );
-        let resources = resources(client, &namespace, zone.as_deref()).await?;
+        let vms = named(kubevirt::vms(client, &namespace), &names, |vm| json!(vm));
+        let mut vms = vms.await.during(doing("VirtualMachines"))?;
+        let instances = named(kubevirt::instances(client, &namespace), &names, instance);
+        let mut instances = instances.await.during(doing("VirtualMachineInstances"))?;
+        let api: Api<DRBDResource> = Api::namespaced(client.clone(), &namespace);
+        let ours = |r: DRBDResource| {
+            let vm = r.spec.vm_ref.name.clone();
+            (names.contains(&vm) && zone.as_ref().is_none_or(|z| r.spec.zone == *z))
+                .then_some((vm, r))
+        };
+        let resources = list::filter_map(&api, &ListParams::default(), ours).await;
+        let mut resources = BTreeMap::from_iter(resources.during(doing("DRBDResources"))?);
         for member in members.iter_mut().filter(|m| m.vm.namespace == namespace) {
-            member.object = match vms.get(&member.vm.name) {
-                Some(vm) => {
-                    Some(serde_json::to_value(vm).map_err(|e| ReconcileError::new(e.to_string()))?)
-                }
-                None => None,
-            };
-            member.instance = instances.get(&member.vm.name).map(instance);
-            member.resource = resources.get(&member.vm).cloned();
+            member.object = vms.remove(&member.vm.name);
+            member.instance = instances.remove(&member.vm.name);
+            member.resource = resources.remove(&member.vm.name);
         }
     }
     Ok(Observed {
@@ -59,48 +53,18 @@ pub async fn observe(
     })
 }
 
-/// Objects of a namespace; none while the cluster does not know the kind.
-async fn list(
+/// A part of each object with one of these names; none while the cluster does not know the kind.
+async fn named<T>(
     api: Api<DynamicObject>,
-    what: &str,
-    namespace: &str,
-) -> Result<Vec<DynamicObject>, ReconcileError> {
-    match api.list(&ListParams::default()).await {
-        Ok(list) => Ok(list.items),
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Vec::new()),
-        Err(error) => Err(error).during(format!("listing {what} of namespace {namespace}")),
+    names: &BTreeSet<String>,
+    part: fn(&DynamicObject) -> T,
+) -> kube::Result<BTreeMap<String, T>> {
+    let keep =
+        |object: DynamicObject| Some((names.get(&object.name_any())?.clone(), part(&object)));
+    match list::filter_map(&api, &ListParams::default(), keep).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(BTreeMap::new()),
+        found => found.map(BTreeMap::from_iter),
     }
-}
-
-fn by_name(objects: Vec<DynamicObject>) -> BTreeMap<String, DynamicObject> {
-    objects.into_iter().map(|o| (o.name_any(), o)).collect()
-}
-
-async fn resources(
-    client: &Client,
-    namespace: &str,
-    zone: Option<&str>,
-) -> Result<BTreeMap<VmRef, DRBDResource>, ReconcileError> {
-    let api: Api<DRBDResource> = Api::namespaced(client.clone(), namespace);
-    let list = api
-        .list(&ListParams::default())
-        .await
-        .during(format!("listing DRBDResources of namespace {namespace}"))?;
-    let ours = list
-        .items
-        .into_iter()
-        .filter(|r| zone.is_none_or(|z| r.spec.zone == z));
-    Ok(ours
-        .map(|r| {
-            (
-                VmRef {
-                    namespace: namespace.into(),
-                    name: r.spec.vm_ref.name.clone(),
-                },
-                r,
-            )
-        })
-        .collect())
 }
 
 fn instance(object: &DynamicObject) -> Instance {

@@ -7,6 +7,7 @@ use farshore_api::{DRBDResource, names};
 use farshore_core::placement::{Anchor, Claim, Node, Observed, VolumeClaims};
 use farshore_core::quantity;
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::list;
 use k8s_openapi::api::core::v1::{self as core, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -90,7 +91,8 @@ pub async fn observe(
             seen.nodes.extend(node.map(|n| node_of(&n, 0)));
         }
         None => {
-            if seen.vm_node.is_none() {
+            // No pod uses claims that are still to be made, as those of a standby are.
+            if seen.vm_node.is_none() && seen.volumes.iter().any(|v| v.backing.is_some()) {
                 seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor_name).await?;
             }
             seen.nodes = nodes(client).await?;
@@ -208,17 +210,13 @@ async fn consumer_node(
     resource: &DRBDResource,
     anchor: &str,
 ) -> Result<Option<String>, ReconcileError> {
-    let list = pods
-        .list(&ListParams::default())
-        .await
-        .during("listing pods")?;
-    let uses = |pod: &&Pod| {
+    let uses = |pod: &Pod| {
         let volumes = pod.spec.iter().flat_map(|s| s.volumes.iter().flatten());
         let mut claims =
             volumes.filter_map(|v| Some(v.persistent_volume_claim.as_ref()?.claim_name.as_str()));
         claims.any(|c| resource.spec.all_volumes().any(|v| v.pvc_name == c))
     };
-    let lives = |pod: &&Pod| {
+    let lives = |pod: &Pod| {
         let phase = pod
             .status
             .as_ref()
@@ -226,13 +224,11 @@ async fn consumer_node(
             .unwrap_or_default();
         pod.name_any() != anchor && !["Succeeded", "Failed"].contains(&phase)
     };
-    let node = list
-        .items
-        .iter()
-        .filter(lives)
-        .filter(uses)
-        .find_map(|p| p.spec.as_ref()?.node_name.clone());
-    Ok(node.filter(|n| !n.is_empty()))
+    let node = |pod: Pod| Some(pod).filter(lives).filter(uses)?.spec?.node_name;
+    let nodes = list::filter_map(pods, &ListParams::default(), node)
+        .await
+        .during("listing pods")?;
+    Ok(nodes.into_iter().find(|n| !n.is_empty()))
 }
 
 /// All nodes, with how many DRBDResources are bound to each.
@@ -241,16 +237,12 @@ async fn nodes(client: &Client) -> Result<Vec<Node>, ReconcileError> {
         .list(&ListParams::default())
         .await
         .during("listing nodes")?;
-    let resources = Api::<DRBDResource>::all(client.clone())
-        .list(&ListParams::default())
+    let resources = Api::<DRBDResource>::all(client.clone());
+    let taken = list::filter_map(&resources, &ListParams::default(), |r| r.spec.node_name)
         .await
         .during("listing DRBDResources")?;
     let mut bound: BTreeMap<&str, usize> = BTreeMap::new();
-    for node in resources
-        .items
-        .iter()
-        .filter_map(|r| r.spec.node_name.as_deref())
-    {
+    for node in &taken {
         *bound.entry(node).or_default() += 1;
     }
     Ok(all

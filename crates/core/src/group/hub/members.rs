@@ -50,7 +50,7 @@ fn resolve<'a>(
         .iter()
         .find(|r| match (&member.protection_request_ref, &member.vm_ref) {
             (Some(name), _) => r.metadata.name.as_ref() == Some(name),
-            (_, Some(vm)) => r.vm() == *vm,
+            (_, Some(vm)) => r.spec.vm_name == vm.name && r.spec.vm_namespace == vm.namespace,
             _ => false,
         })
 }

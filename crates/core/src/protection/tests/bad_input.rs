@@ -369,14 +369,7 @@ fn a_refused_request_does_not_keep_out_the_one_that_corrects_it() {
 #[test]
 fn ports_of_others_are_passed_over_and_kept_once_chosen() {
     let mut seen = validating();
-    let mut other = request("app01", "app01");
-    other.status = Some(
-        serde_json::from_value(
-            json!({"volumes": [{"name": "d", "pvc": "d", "sizeBytes": 1, "port": 7000}]}),
-        )
-        .unwrap(),
-    );
-    seen.others.push(other);
+    seen.taken_ports.push(7000);
     seen.sides.get_mut(WEST).unwrap().ports = Seen::Present(vec![("shop/drbd-x".into(), 7002)]);
     let decision = decide(&seen, "2026-01-01T00:00:30Z".parse().unwrap());
     let ports: Vec<i32> = decision.status.volumes.iter().map(|v| v.port).collect();

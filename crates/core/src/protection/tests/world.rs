@@ -102,6 +102,7 @@ pub fn observed() -> Observed {
         zone_namespace_uid: "zone-uid".into(),
         policies: vec![policy("metro1-default", true)],
         others: Vec::new(),
+        taken_ports: Vec::new(),
         drbd_volumes: Vec::new(),
         locked_by: None,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),

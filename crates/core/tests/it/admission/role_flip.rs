@@ -178,6 +178,7 @@ fn told(
         zone_namespace_uid: "uid".into(),
         policies: vec![policy("metro1-default", true)],
         others: vec![],
+        taken_ports: vec![],
         drbd_volumes: vec![],
         locked_by: None,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),

@@ -115,6 +115,27 @@ async fn a_disk_that_is_added_is_copied_while_the_vm_runs_and_moves_with_the_oth
     assert_whole(&lab, "west", &[extra]).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn disks_that_are_added_to_two_vms_at_once_get_different_ports() {
+    let (lab, vms) = lab_with_group().await;
+    // The two looks overlap.
+    lab.inject(&"slow east 20".parse().unwrap()).await.unwrap();
+    futures::future::join_all(vms.iter().map(|vm| add_disk(&lab, "east", vm, 4))).await;
+    let requests: Api<ProtectionRequest> = user(&lab).api();
+    let mut ports = eventually("a port for each disk", || async {
+        let all = requests.list(&ListParams::default()).await?;
+        let ports: Vec<i32> = all
+            .iter()
+            .flat_map(|r| r.all_volumes().map(|v| v.port))
+            .collect();
+        Ok((ports.len() == 5).then_some(ports))
+    })
+    .await
+    .unwrap();
+    ports.sort_unstable();
+    assert_eq!(ports, [7000, 7001, 7002, 7003, 7004]);
+}
+
 /// Has a VM on east started anew.
 async fn restart(lab: &Lab, vm: &Vm) {
     let instances: Api<kube::api::DynamicObject> = Api::namespaced_with(

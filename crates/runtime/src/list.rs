@@ -1,0 +1,87 @@
+//! Lists that grow with the number of VMs. They are read a page at a time and without `managedFields`, which no
+//! decision asks for and which take several times the memory of the rest once they are parsed.
+
+use std::time::Duration;
+
+use farshore_core::Seen;
+use futures::future::BoxFuture;
+use kube::api::{ListParams, ObjectList};
+use kube::core::Request;
+use kube::{Api, Client, Resource};
+use serde::de::{DeserializeOwned, IgnoredAny};
+
+use crate::remote;
+
+/// Objects in one answer of an API server.
+pub(crate) const PAGE: u32 = 100;
+
+/// What `keep` makes of each selected object; the rest is dropped with its page. All pages are of one
+/// resourceVersion, as a list in one piece would be.
+///
+/// # Errors
+/// That of the first page that fails: a part of a list is never returned.
+pub async fn filter_map<K, T>(
+    api: &Api<K>,
+    selected: &ListParams,
+    mut keep: impl FnMut(K) -> Option<T>,
+) -> kube::Result<Vec<T>>
+where
+    K: Resource + Clone + DeserializeOwned,
+{
+    let client = api.clone().into_client();
+    let mut params = selected.clone().limit(PAGE);
+    let mut kept = Vec::new();
+    loop {
+        let text = page(&client, api.resource_url(), &params).await?;
+        let page: ObjectList<K> = serde_json::from_str(&text).map_err(kube::Error::SerdeError)?;
+        kept.extend(page.items.into_iter().filter_map(&mut keep));
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(kept);
+        }
+    }
+}
+
+/// As [`filter_map`], where an error, or no whole answer within `limit`, is Unknown. Never Absent.
+pub async fn look<K, T>(
+    api: &Api<K>,
+    selected: &ListParams,
+    limit: Duration,
+    keep: impl FnMut(K) -> Option<T>,
+) -> Seen<Vec<T>>
+where
+    K: Resource + Clone + DeserializeOwned,
+{
+    let listed = async { filter_map(api, selected, keep).await.map(Some) };
+    remote::look(listed, limit).await
+}
+
+fn page<'a>(
+    client: &'a Client,
+    url: &'a str,
+    params: &'a ListParams,
+) -> BoxFuture<'a, kube::Result<String>> {
+    Box::pin(async move {
+        let request = Request::new(url).list(params);
+        let text = client.request_text(request.map_err(kube::Error::BuildRequest)?);
+        Ok(without_managed_fields(&text.await?))
+    })
+}
+
+/// JSON with `null` for the value of each key `managedFields`. Inside a string a quote is escaped, so that only keys match.
+fn without_managed_fields(mut json: &str) -> String {
+    const KEY: &str = "\"managedFields\":";
+    let mut kept = String::new();
+    while let Some(at) = json.find(KEY) {
+        let (before, value) = json.split_at(at + KEY.len());
+        kept.push_str(before);
+        json = value;
+        let mut values = serde_json::Deserializer::from_str(value).into_iter::<IgnoredAny>();
+        // A label may have that name too; its value is no list.
+        if value.trim_start().starts_with('[') && matches!(values.next(), Some(Ok(_))) {
+            kept.push_str("null");
+            json = &value[values.byte_offset()..];
+        }
+    }
+    kept + json
+}
