@@ -116,6 +116,15 @@ pub fn is_swapped_in_part(vm: &Value, replicated: &[ProtectedVolume]) -> bool {
     })
 }
 
+/// Whether a running VM has the claim behind one of its replicated disks: what it writes there passes DRBD by.
+pub fn runs_beside(instance: &Value, replicated: &[ProtectedVolume]) -> bool {
+    let volumes = instance.pointer("/spec/volumes").and_then(Value::as_array);
+    let is_backing = |claim: &String| replicated.iter().any(|r| r.pvc == *claim);
+    vm::volumes_of(volumes.map_or(&[], Vec::as_slice))
+        .iter()
+        .any(|v| matches!(&v.source, Source::Claim(claim) if is_backing(claim)))
+}
+
 /// The disks of a VM that nothing copies, each as a clause: volumes on a claim that is not the
 /// replicated disk of that name. `instance` is the running VM: a disk may be plugged into it alone.
 pub fn unreplicated(

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use farshore_api::conditions::request as condition;
-use farshore_api::drbd::{DiskState, Protocol, Role};
+use farshore_api::drbd::{ConnectionState, DiskState, Protocol, Role};
 use farshore_api::meta::annotations;
 use farshore_api::protection_request::ProtectionPhase;
 use jiff::SignedDuration;
@@ -48,8 +48,10 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
         (scene.target, scene.t),
         epoch,
     );
+    let instance = scene.s.vmi.present();
+    let beside = instance.is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
     match scene.s.vm.present() {
-        Some(vm) if !disks::is_swapped_in_part(vm, &decision.status.volumes) => {
+        Some(vm) if beside || !disks::is_swapped_in_part(vm, &decision.status.volumes) => {
             decision.status.bypassed |= scene.s.vmi.present().is_some();
             health.bypassed(&format!(
                 "VirtualMachine {} (cluster {}) names other disks than the replicated ones",
@@ -106,7 +108,7 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
         joins = join::decide(scene, decision, &mut health);
         mark_again(scene, decision);
         tell_uncopied(scene, decision);
-        tell_two(scene, decision);
+        tell_two(scene, decision, epoch);
     }
     let before = conditions::get(&decision.status.conditions, condition::SPLIT_BRAIN).cloned();
     progress(scene, decision, &health);
@@ -190,7 +192,7 @@ fn copy_anew(scene: &Scene, decision: &mut Decision, health: &mut Health, epoch:
 
 /// A role epoch that the sites have and this hub does not know of, as after it was restored from an older backup, with the
 /// cluster that runs the VM in it.
-fn later<'a>(scene: &Scene<'a>, epoch: i64) -> Option<(&'a str, i64)> {
+pub(crate) fn later<'a>(scene: &Scene<'a>, epoch: i64) -> Option<(&'a str, i64)> {
     let sides = [scene.s, scene.t].into_iter();
     let all = sides.filter_map(|side| side.resource.present());
     let newest = &all.max_by_key(|r| r.spec.role_epoch)?.spec;
@@ -512,7 +514,7 @@ fn tell_vm_gone(scene: &Scene, decision: &mut Decision) {
 }
 
 /// Says that the VM runs on both clusters: after an unplanned failover, on a site that was cut off and not lost.
-fn tell_two(scene: &Scene, decision: &mut Decision) {
+fn tell_two(scene: &Scene, decision: &mut Decision, epoch: i64) {
     let type_ = condition::RUNS_ON_BOTH_CLUSTERS;
     let runs = |side: &Side| {
         let phase = side.vmi.present().map(|vmi| vmi.pointer("/status/phase"));
@@ -534,6 +536,28 @@ fn tell_two(scene: &Scene, decision: &mut Decision) {
         let purpose = "stop it where its role is not";
         let steps = unprotect::stop(scene.target, other, None, purpose);
         decision.steps.extend(steps);
+    }
+    // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
+    let status = scene.t.resource.present().and_then(|r| r.status.as_ref());
+    let lived_on = !scene.t.node_lost
+        && status.is_some_and(|s| {
+            s.role == Some(Role::Primary) && s.connection_state != Some(ConnectionState::Connected)
+        });
+
+    let beside = scene
+        .t
+        .vmi
+        .present()
+        .is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
+    if roles::declared(&scene.seen.request, epoch) && !lived_on && !beside {
+        let told = Wait {
+what: format!("VirtualMachine {} is not seen stopped on cluster {}", scene.vm, scene.target),
+by: "an instance is still listed there, which may be left over from before the site was lost".into(),
+since: None,
+next: "It is stopped there if it runs, and this condition goes with the instance",
+command: scene.look_at_vm(scene.target),
+};
+        return scene.wait(decision, (type_, Truth::Unknown, "InstanceListed"), told);
     }
     let told = Wait {
         what: format!("VirtualMachine {} runs on both clusters", scene.vm),

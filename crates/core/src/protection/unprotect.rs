@@ -95,6 +95,20 @@ pub(crate) fn cannot_begin(scene: &Scene) -> Option<(&'static str, Wait<'static>
         };
         return Some((condition::CLUSTER_UNREACHABLE, told));
     }
+    let epoch = roles::epoch_with(&scene.seen.request, scene.source);
+    if settled::later(scene, epoch).is_some_and(|(holder, _)| holder != scene.source) {
+        let told = Wait {
+            what,
+            by: format!(
+                "this hub has older data than its clusters, and would remove the disks on cluster {}, which has the VM's role",
+                scene.target
+            ),
+            since: None,
+            next: "It goes on when the VM's group was moved to that cluster with failoverType unplanned, which stops nothing there",
+            command: scene.look_at_vm(scene.target),
+        };
+        return Some((condition::HUB_BEHIND, told));
+    }
     if is_split(scene) && !scene.gives_up_copy() {
         let told = Wait {
             what,

@@ -347,6 +347,19 @@ fn what_was_written_beside_drbd_is_copied_anew() {
     assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
 }
 
+#[test]
+fn one_disk_of_several_that_was_written_beside_drbd_is_copied_anew() {
+    let mut world = World::new(observed());
+    world.settle();
+    let own = &super::world::machine()["spec"]["template"]["spec"]["volumes"][0];
+    let beside = json!({"spec": {"volumes": [own]}, "status": {"phase": "Running"}});
+    let before = std::mem::replace(&mut world.side(EAST).vmi, Seen::Present(beside));
+    world.reconcile();
+    world.side(EAST).vmi = before;
+    gives_up_its_copy_for_a_word(&mut world);
+    assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
+}
+
 /// Nobody knows what it ran from before it was looked at.
 #[test]
 fn a_vm_that_was_made_anew_is_marked_and_copied_anew() {
@@ -757,6 +770,42 @@ fn a_vm_that_runs_on_both_clusters_is_said_until_one_has_stopped() {
     world.side(WEST).vmi = Seen::Absent;
     world.reconcile();
     assert_eq!(world.says("RunsOnBothClusters"), None);
+}
+
+#[test]
+fn an_instance_on_a_site_that_returns_counts_as_running_only_if_the_site_lived_on() {
+    for (role, connection, truth) in [
+        (Role::Primary, ConnectionState::Connected, "Unknown"),
+        (Role::Secondary, ConnectionState::Connecting, "Unknown"),
+        (Role::Primary, ConnectionState::Connecting, "True"),
+    ] {
+        let mut world = World::new(observed());
+        world.settle();
+        let notes = world
+            .seen
+            .request
+            .metadata
+            .annotations
+            .get_or_insert_default();
+        notes.insert(
+            farshore_api::meta::annotations::FORCE_PRIMARY.into(),
+            "1".into(),
+        );
+        world.side(WEST).vmi = Seen::Present(json!({"status": {"phase": "Running"}}));
+        let Seen::Present(resource) = &mut world.side(WEST).resource else {
+            panic!("no DRBDResource")
+        };
+        let status = resource.status.as_mut().unwrap();
+        (status.role, status.connection_state) = (Some(role), Some(connection));
+        let decision = decide(&world.seen, world.now);
+        let told = conditions::get(&decision.status.conditions, "RunsOnBothClusters");
+        assert_eq!(told.unwrap().status, truth, "{role} {connection}");
+        let warns = decision
+            .notes
+            .iter()
+            .any(|n| n.reason == "RunsOnBothClusters");
+        assert_eq!(warns, truth == "True");
+    }
 }
 
 /// Its group may be gone, and with it whoever would have stopped it.

@@ -289,6 +289,23 @@ fn a_vm_that_lost_the_note_of_its_own_disks_gets_them_back_all_the_same() {
     assert_eq!(vm::volumes(after), vm::volumes(&super::world::machine()));
 }
 
+/// The VM has moved to west since the hub's backup and is stopped there; east still says what it said before it was lost.
+#[test]
+fn a_hub_from_an_older_backup_removes_nothing_of_a_vm_that_has_moved() {
+    let mut world = World::new(observed());
+    world.settle();
+    let Seen::Present(west) = &mut world.side(WEST).resource else {
+        panic!("no DRBDResource")
+    };
+    (west.spec.role, west.spec.role_epoch) = (Role::Primary, 2);
+    world.delete();
+    for _ in 0..3 {
+        assert_eq!(decide(&world.seen, world.now).steps, []);
+        world.reconcile();
+    }
+    assert_eq!(world.says("Unprotected").unwrap().1, "HubBehind");
+}
+
 /// Both sides hold writes that the other lacks, and nobody has chosen: the request may have been deleted in despair.
 #[test]
 fn unprotecting_in_a_split_brain_waits_for_a_word() {

@@ -5,7 +5,8 @@ use farshore_api::failover_request::FailoverState;
 use farshore_api::meta::annotations;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_lab::story::{eventually, has_condition};
-use kube::api::{Api, Patch, PatchParams};
+use k8s_openapi::api::core::v1::Event;
+use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 
 use super::protection::{protected_says, set_volumes};
@@ -38,6 +39,13 @@ async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
     }
     user(&lab).group_ready("shop").await.unwrap();
     assert_whole(&lab, "west", &vms).await;
+    let events: Api<Event> = user(&lab).api();
+    let twice = ListParams::default().fields("reason=RunsOnBothClusters");
+    assert_eq!(
+        events.list(&twice).await.unwrap().items,
+        [],
+        "nothing ran on east"
+    );
     user(&lab).fail_over("home", "shop", "east").await.unwrap();
     assert_whole(&lab, "east", &vms).await;
 }
