@@ -9,6 +9,7 @@ use farshore_core::drbd::node::{
     Anchor, Left, Observed, VolumeSeen, config, kernel_name, leftovers,
 };
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::list;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::api::ListParams;
@@ -43,7 +44,7 @@ pub(crate) async fn observe(
     let in_the_way = states
         .iter()
         .filter(|s| leftovers::is_in_the_way(s, &resource));
-    let leftovers = unwanted(client, in_the_way.cloned().collect()).await?;
+    let leftovers = unwanted(client, node, in_the_way.cloned().collect()).await?;
     let own = states
         .into_iter()
         .filter(|s| !leftovers::is_anothers(s, &resource));
@@ -142,17 +143,22 @@ pub(crate) async fn observe(
 /// Those of the kernel's resources that no DRBDResource asks for.
 async fn unwanted(
     client: &Client,
+    node: &str,
     states: Vec<ResourceState>,
 ) -> Result<Vec<String>, ReconcileError> {
     if states.is_empty() {
         return Ok(Vec::new());
     }
-    let all = Api::<DRBDResource>::all(client.clone());
-    let all = all
-        .list(&ListParams::default())
+    let bound = bound_to(client, node)
         .await
         .during("listing DRBDResources")?;
-    Ok(leftovers::among(&states, &all.items))
+    Ok(leftovers::among(&states, &bound))
+}
+
+/// The DRBDResources of a node.
+pub(crate) async fn bound_to(client: &Client, node: &str) -> kube::Result<Vec<DRBDResource>> {
+    let keep = |r: DRBDResource| (r.spec.node_name.as_deref() == Some(node)).then_some(r);
+    list::filter_map(&Api::all(client.clone()), &ListParams::default(), keep).await
 }
 
 /// What is here of a disk that the resource does not have any more: in the kernel, and of what the VM used.

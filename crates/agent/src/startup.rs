@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use farshore_api::DRBDResource;
 use farshore_api::meta::{managers, taints};
 use farshore_core::Note;
 use farshore_core::drbd::node::taint::converged;
@@ -12,14 +11,13 @@ use farshore_core::words;
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{Process, apply};
 use k8s_openapi::api::core::v1::{Node, Taint};
-use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::Config;
 use crate::kernel::SharedKernel;
 use crate::memory::Memory;
+use crate::{Config, observe};
 
 const EFFECT: &str = "NoSchedule";
 /// Pause after the API server did not answer, and between two looks without news.
@@ -90,15 +88,8 @@ async fn look(
 ) -> kube::Result<Vec<String>> {
     // What the kernel does not tell has not converged.
     let states = kernel.status().await.unwrap_or_default();
-    let all = Api::<DRBDResource>::all(process.client.clone())
-        .list(&ListParams::default())
-        .await?;
-    let bound: Vec<&DRBDResource> = all
-        .items
-        .iter()
-        .filter(|r| r.spec.node_name.as_deref() == Some(config.node.as_str()))
-        .collect();
-    for resource in leftovers::among(&states, &all.items) {
+    let bound = observe::bound_to(&process.client, &config.node).await?;
+    for resource in leftovers::among(&states, &bound) {
         // A new DRBDResource of its name sees to it, and may have taken its place by now.
         if bound
             .iter()
@@ -114,7 +105,7 @@ async fn look(
         }
     }
     let mut waiting = Vec::new();
-    for resource in bound {
+    for resource in &bound {
         memory.knows(resource);
         if !converged(resource, &states) {
             waiting.push(format!(

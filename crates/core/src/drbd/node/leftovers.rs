@@ -21,7 +21,7 @@ pub fn is_in_the_way(state: &ResourceState, resource: &DRBDResource) -> bool {
             .any(|v| kernel_name(resource, v) == state.name || names::minor(v.port) == state.minor)
 }
 
-/// Names of the leftovers. `all` are the cluster's DRBDResources, listed after `states` was read: a list from before
+/// Names of the leftovers. `all` are the node's DRBDResources, listed after `states` was read: a list from before
 /// would lack the owner of what was configured meanwhile.
 pub fn among(states: &[ResourceState], all: &[DRBDResource]) -> Vec<String> {
     let is_left = |s: &&ResourceState| s.owner.is_some() && all.iter().all(|r| is_anothers(s, r));
