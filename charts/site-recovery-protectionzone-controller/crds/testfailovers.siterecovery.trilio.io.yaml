@@ -52,11 +52,9 @@ spec:
                 nullable: true
                 properties:
                   verify:
-                    description: >-
-                      Run inside the test namespace, one after the other, when all copies run;
-                      `namespace` and `onFailure` have no effect.
+                    description: Run inside the test namespace, one after the other, when all copies run.
                     items:
-                      description: "One hook: a Job on the target cluster."
+                      description: One Job that verifies the copies.
                       properties:
                         jobTemplate:
                           description: A batch/v1 JobTemplateSpec.
@@ -70,12 +68,11 @@ spec:
                           minLength: 1
                           type: string
                         namespace:
-                          description: Namespace of the Job on the target cluster.
-                          maxLength: 63
-                          minLength: 1
+                          description: No effect; accepted so that a failover's hook can be copied here.
+                          nullable: true
                           type: string
                         onFailure:
-                          description: What a failure does; Abort before a failover and Continue after it when absent.
+                          description: No effect; accepted so that a failover's hook can be copied here.
                           enum:
                           - Abort
                           - Continue
@@ -92,7 +89,6 @@ spec:
                       required:
                       - jobTemplate
                       - name
-                      - namespace
                       type: object
                     type: array
                 type: object
