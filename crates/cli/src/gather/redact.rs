@@ -8,10 +8,13 @@ use serde_json::Value;
 const MASK: &str = "***";
 
 /// Credentials that are known by their form. The first group is what stays of a match.
-static FORMS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
+static FORMS: LazyLock<[Regex; 9]> = LazyLock::new(|| {
     [
         r#"((?i-u:shared[-_]?secret)\\?"?[ \t:=]+\\?")[^"\\]+"#,
+        r#"((?i-u:password|passwd|token|(?:api|access|secret)[-_]?key)\\?"?[ \t]*[:=][ \t]*\\?")[^"\\\n]+"#,
         r#"((?i-u:secret|password|passwd|token)="?)[^ \t\n"&]+"#,
+        r#"((?i-u:(?:password|passwd): +|(?:api|access|secret)[-_]?key(?:=|: +))'?)[^ \t\n"'\\&]+"#,
+        r"((?i-u:authorization: basic ))[A-Za-z0-9+/=]+",
         r"(Bearer )[A-Za-z0-9._~+/=-]{8,}",
         r"()eyJ[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+",
         r"(://)[^/ \t\n:]*:[^/ \t\n]+@",
@@ -126,6 +129,11 @@ mod tests {
             r#"error="{\"sharedSecret\":\"hunter22\"}" rest"#,
             "drbdsetup new-peer --shared-secret=hunter22 rest",
             "Authorization: Bearer hunter22 rest",
+            "Authorization: Basic hunter22 rest",
+            r#"{"db_password": "my hunter22"} rest"#,
+            r#"{"token":"hunter22"} rest"#,
+            "password: hunter22 rest",
+            "AWS_SECRET_ACCESS_KEY=hunter22 rest",
             "eyJhbGc.hunter22.c2ln rest",
             "http://me:p@hunter22@proxy/rest",
             "-----BEGIN EC PRIVATE KEY-----\nhunter22\n-----END rest",
