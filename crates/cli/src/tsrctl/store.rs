@@ -54,8 +54,10 @@ impl Slot {
         Kubeconfig(data.map(|bytes| bytes.0.clone()).unwrap_or_default())
     }
 
-    /// What a rotation that was interrupted has left to revoke.
+    /// What a rotation that was interrupted has left to revoke. Never the token in use, which somebody may have put
+    /// back by hand.
     pub fn left_over(&self) -> Vec<String> {
+        let in_use = self.kubeconfig().bound_to();
         let noted = self
             .secret
             .iter()
@@ -63,6 +65,7 @@ impl Slot {
         noted
             .flat_map(|all| all.split(','))
             .filter_map(|one| name(one).ok())
+            .filter(|one| Some(one) != in_use.as_ref())
             .collect()
     }
 
@@ -236,5 +239,39 @@ impl Store {
             return Ok(());
         }
         Err(Exit::Refused.because(format!("you may not {right} in namespace {}. Ask an administrator of the hub for that right, or use a context that has it", self.namespace)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+    use k8s_openapi::ByteString;
+    use serde_json::json;
+
+    use super::*;
+    use crate::tsrctl::account::NAMESPACE;
+
+    #[test]
+    fn a_token_that_was_put_back_by_hand_is_not_left_to_revoke() {
+        let claims = json!({
+            "sub": format!("system:serviceaccount:{NAMESPACE}:a"),
+            "kubernetes.io": { "namespace": NAMESPACE, "secret": { "name": "old" } },
+        });
+        let token = format!(
+            "e30.{}.x",
+            BASE64_URL_SAFE_NO_PAD.encode(claims.to_string())
+        );
+        let stored = Kubeconfig::new(&json!({ "server": "https://east" }), &token);
+        let secret = json!({
+            "metadata": { "annotations": { TO_REVOKE: "old,older" } },
+            "data": { KUBECONFIG_KEY: ByteString(stored.0) },
+        });
+        let slot = Slot {
+            name: "east".into(),
+            key: KUBECONFIG_KEY.into(),
+            secret: serde_json::from_value(secret).unwrap(),
+        };
+        assert_eq!(slot.left_over(), ["older"]);
+        assert_eq!(slot.tokens(), ["older", "old"]);
     }
 }
