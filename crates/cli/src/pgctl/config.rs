@@ -57,6 +57,9 @@ impl Entry {
 
     /// What the flags mean now, in a form that means the same in another folder and after `kubectl config use-context`.
     async fn pinned(globals: &Globals) -> anyhow::Result<Self> {
+        if globals.namespace.is_some() || globals.hub.is_some() {
+            return Err(Exit::Usage.because("-n and --hub are not kept; name the zone with --zone, and the hub with --kubeconfig and --context"));
+        }
         let access = &globals.access;
         access.connect("the hub").await?;
         let of_environment = std::env::var_os("KUBECONFIG")

@@ -229,44 +229,69 @@ fn way_back(history: &[FailoverRequest]) -> Result<String, String> {
     Ok(last.spec.target_cluster.clone())
 }
 
+/// Whether the request may be made, and with which warning. In a disaster, a plan that is missing, late or too long
+/// does not keep it out: the manager checks everything again when it carries it out.
+fn judge(plan: anyhow::Result<Vec<String>>, kind: FailoverType) -> anyhow::Result<Option<String>> {
+    let unplanned = kind == FailoverType::Unplanned;
+    let lines = match plan {
+        Ok(lines) => lines,
+        Err(error) if Exit::of(&error) != Exit::Error => return Err(error),
+        Err(error) if unplanned => {
+            return Ok(Some(format!(
+                "{error:#}\nThe failover can be requested all the same. If the manager is down, it begins when that is back, unless you abort it."
+            )));
+        }
+        Err(error) => {
+            return Err(advise(
+                &error,
+                "Nothing was changed. To make the request without a plan, add --skip-plan.",
+            ));
+        }
+    };
+    let says = |words| lines.iter().any(|line| line.starts_with(words));
+    let lost = if unplanned {
+        ""
+    } else {
+        " A site that is lost is left with --type unplanned."
+    };
+    if says(ENDS) {
+        return Err(Exit::Refused.because(format!(
+            "the failover would not complete, so it was not requested; the plan says what is in its way.{lost} To request it all the same, add --skip-plan."
+        )));
+    }
+    Ok(says(WAITS).then(|| format!("this failover would not complete now.{lost}")))
+}
+
 impl Start {
     async fn run(&self, session: &Session<'_>, request: FailoverRequest) -> anyhow::Result<()> {
         let (hub, spec) = (session.hub, &request.spec);
         let (group, to) = (&spec.protection_group_ref.name, &spec.target_cluster);
-        output::note(&format!(
-            "Zone {} of hub {}",
-            session.zone.name_any(),
-            hub.cluster.server()
-        ));
+        session.announce();
         if !self.skip_plan {
-            let (lines, text) = planned(session, &request).await.map_err(
-                |error| match Exit::of(&error) {
-                    Exit::Error => advise(
-                        &error,
-                        "Nothing was changed. To make the request without a plan, add --skip-plan.",
-                    ),
-                    _ => error,
-                },
-            )?;
-            output::note(&hub.in_context(&text));
-            if lines.iter().any(|line| line.starts_with(WAITS)) {
-                let lost = if spec.failover_type == FailoverType::Planned {
-                    " A site that is lost is left with --type unplanned."
-                } else {
-                    ""
-                };
-                output::note(&format!(
-                    "warning: this failover would not complete now.{lost}"
-                ));
+            let plan = planned(session, &request).await;
+            if let Ok((_, text)) = &plan {
+                output::note(&hub.in_context(text));
             }
-            if lines.iter().any(|line| line.starts_with(ENDS)) {
-                return Err(Exit::Refused.because("the failover would not complete, so it was not requested; the plan says what is in its way"));
+            if let Some(warning) = judge(plan.map(|(lines, _)| lines), spec.failover_type)? {
+                output::note(&hub.in_context(&format!("warning: {warning}")));
             }
         }
         if spec.failover_type == FailoverType::Unplanned {
             output::note(&format!(
                 "warning: if cluster {} is only cut off, its VMs still run, and both sides will write.",
                 session.peer_of(to)?
+            ));
+        }
+        // Only advice: a list that cannot be read keeps no failover out.
+        let earlier = progress::history(session, Some(group))
+            .await
+            .unwrap_or_default();
+        for other in earlier.iter().filter(|other| !progress::has_ended(other)) {
+            output::note(&format!(
+                "warning: {} ({}) has not ended and goes first. If it was a mistake: {}",
+                title(other),
+                other.spec.failover_type,
+                hub.command(&format!("abort {}", other.name_any()))
             ));
         }
         let forced = if spec.force { ", forced" } else { "" };
@@ -298,5 +323,29 @@ impl Start {
             hub.command(&progress::again(&made))
         ));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lack_of_a_plan_does_not_keep_an_unplanned_failover_out_but_a_refusal_does() {
+        let none = || Err(anyhow::anyhow!("this is not a whole plan"));
+        let warning = judge(none(), FailoverType::Unplanned).unwrap().unwrap();
+        assert!(warning.contains("not a whole plan"), "{warning}");
+        assert!(judge(none(), FailoverType::Planned).is_err());
+        assert!(judge(Err(Exit::Refused.because("no")), FailoverType::Unplanned).is_err());
+    }
+
+    #[test]
+    fn only_a_plan_that_is_sure_to_fail_is_refused_and_the_way_past_it_is_named() {
+        let of = |line: &str| judge(Ok(vec![line.into()]), FailoverType::Unplanned);
+        assert!(
+            of("Whether cluster east is lost is not known yet: the failover ends Failed").is_ok()
+        );
+        let refusal = of("It ends Failed: why").unwrap_err().to_string();
+        assert!(refusal.contains("--skip-plan"), "{refusal}");
     }
 }

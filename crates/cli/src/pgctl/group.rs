@@ -224,7 +224,7 @@ impl Verb {
                 waiting,
             } => {
                 let found = session.get(&group).await?;
-                consent.ask(&format!("Its VMs cannot fail over until they are in another group. Delete group {group}?"))?;
+                session.ask(&consent, &format!("Its VMs cannot fail over until they are in another group. Delete group {group}?"))?;
                 session
                     .delete(&[found], waiting, "group list -o wide", trouble)
                     .await

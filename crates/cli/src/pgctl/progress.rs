@@ -49,7 +49,7 @@ pub fn state(request: &FailoverRequest) -> FailoverState {
         .unwrap_or(FailoverState::Pending)
 }
 
-fn has_ended(request: &FailoverRequest) -> bool {
+pub fn has_ended(request: &FailoverRequest) -> bool {
     state(request).is_terminal(request.spec.queue)
 }
 

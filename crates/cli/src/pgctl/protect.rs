@@ -35,9 +35,12 @@ pub struct Protect {
     /// Also copy the Secrets, ConfigMaps and instance types that a VM refers to
     #[arg(long)]
     copy_dependencies: bool,
-    /// Overwrite the old copy on the other cluster, sending only the blocks that differ
-    #[arg(long)]
+    /// Overwrite the old copy on the other cluster, sending only the blocks that differ; needs --source
+    // After a failover the zone's primary holds the old copy, so the default would overwrite the newest data.
+    #[arg(long, requires = "source")]
     reuse_standby: bool,
+    #[command(flatten)]
+    consent: Consent,
     #[command(flatten)]
     waiting: Waiting,
 }
@@ -168,6 +171,16 @@ impl Protect {
 
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         let hub = session.hub;
+        if let Some(source) = self.source.as_ref().filter(|_| self.reuse_standby) {
+            session.ask(
+                &self.consent,
+                &format!(
+                    "Overwrite the disks of {} on cluster {} with those on cluster {source}?",
+                    words::list_by(&self.vms, VmRef::to_string),
+                    session.peer_of(source)?
+                ),
+            )?;
+        }
         let mut all: Vec<ProtectionRequest> = session.list().await?;
         let mut requests = Vec::new();
         for vm in &self.vms {
@@ -224,6 +237,14 @@ impl Protect {
             "is being deleted".into()
         } else if self.source.as_ref().is_some_and(|asked| asked != source) {
             format!("names cluster {source}")
+        } else if self.reuse_standby
+            && phase(there) == ProtectionPhase::Failed
+            && !there.annotations().contains_key(annotations::REUSE_STANDBY)
+        {
+            return Err(Exit::Refused.because(format!(
+                "the request of {vm} was made without --reuse-standby. Add that with: kubectl -n {} annotate {} {}=true",
+                session.namespace, title(there), annotations::REUSE_STANDBY
+            )));
         } else {
             output::note(&format!("{} exists and is left as it is", title(there)));
             return Ok(there.clone());
@@ -303,9 +324,10 @@ impl Unprotect {
             "is deleted"
         };
         let vms = words::list_by(&requests, |r| r.vm().to_string());
-        self.consent.ask(&format!(
-            "Each VM is restarted, and its copy {copy}. Stop protecting {vms}?"
-        ))?;
+        session.ask(
+            &self.consent,
+            &format!("Each VM is restarted, and its copy {copy}. Stop protecting {vms}?"),
+        )?;
         for request in requests.iter().filter(|_| self.keep_standby) {
             session
                 .patch(

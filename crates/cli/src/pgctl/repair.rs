@@ -64,7 +64,7 @@ impl ReplaceNode {
         if lost.is_none() {
             return Err(Exit::Refused.because(format!("no node of {vm} is reported lost; Kubernetes takes about a minute to notice. Look with: {}", session.hub.command(&format!("explain vm/{vm}")))));
         }
-        self.consent.ask(&format!("Give up the copy of {vm} on node {node} of cluster {standby}, and copy every block to another node?"))?;
+        session.ask(&self.consent, &format!("Give up the copy of {vm} on node {node} of cluster {standby}, and copy every block to another node?"))?;
         let request = choose(session, &request, REPLACE_NODE, &node, self.waiting).await?;
         let now = cell(request.status.as_ref().and_then(|s| s.target_node.as_ref()));
         let what = if self.waiting.wait {
@@ -107,7 +107,7 @@ impl Resolve {
                 session.hub.command("group stop GROUP")
             ));
         }
-        self.consent.ask(&format!("Keep the data of {} on cluster {keep}, and lose for good what it wrote on cluster {loser} since the split?", request.vm()))?;
+        session.ask(&self.consent, &format!("Keep the data of {} on cluster {keep}, and lose for good what it wrote on cluster {loser} since the split?", request.vm()))?;
         // The answer may have taken long.
         let request = choose(
             session,

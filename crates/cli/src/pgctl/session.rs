@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::config;
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::Exit;
-use crate::output::{self, Format};
+use crate::output::{self, Consent, Format};
 use crate::table::{cell, table};
 use crate::time;
 use crate::wait::{self, Line, Progress, line};
@@ -276,6 +276,21 @@ impl<'a> Session<'a> {
 
     pub fn api<K: Kind>(&self) -> Api<K> {
         self.hub.api(&self.namespace)
+    }
+
+    /// Says where the command acts: hub and zone may come from a file that was written long ago.
+    pub fn announce(&self) {
+        output::note(&format!(
+            "Zone {} of hub {}",
+            self.zone.name_any(),
+            self.hub.cluster.server()
+        ));
+    }
+
+    /// Asks a question about this zone.
+    pub fn ask(&self, consent: &Consent, question: &str) -> anyhow::Result<()> {
+        self.announce();
+        consent.ask(question)
     }
 
     /// The zone's cluster that is not this one. Fails with [`Exit::Usage`] if the zone has no such cluster.

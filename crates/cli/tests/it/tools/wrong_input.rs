@@ -55,6 +55,19 @@ fn mistakes(t: &Terminal) {
         (2, "protect web01", "NAMESPACE/web01"),
         (0, "protect shop/db01", "left as it is"),
         (1, "protect elsewhere/db01 --wait", "cannot be protected"),
+        (2, "protect shop/web01 --reuse-standby --yes", "--source"),
+        (
+            2,
+            "protect shop/web01 --reuse-standby --source west",
+            "--yes",
+        ),
+        (
+            4,
+            "protect elsewhere/db01 --reuse-standby --source east --yes",
+            "made without --reuse-standby",
+        ),
+        (2, "unprotect elsewhere/db01", "Zone metro of hub"),
+        (2, "config set-hub a -n dr-metro", "with --zone"),
         (2, "unprotect db01 --yes", "name one in full"),
         (0, "unprotect elsewhere/db01 --yes --wait", "deleted"),
         (
@@ -144,15 +157,25 @@ fn waits_that_end_badly(t: &Terminal) {
         "kubectl -n dr-metro wait --for=jsonpath='{.status.phase}'=Degraded pr/db01 --timeout=120s",
     );
     says(&t.exits(4, "pgctl plan shop --to west"), &["It waits in"]);
-    let out = t.exits(5, "pgctl failover shop --to west --yes --wait --timeout 1s");
+    let out = t.exits(
+        5,
+        "pgctl failover shop --to west --yes --wait --timeout 1s --skip-plan --queue --budget 9m",
+    );
     says(&out, &["go on with: pgctl failover status shop-to-west-"]);
     assert!(!out.contains('\x1b'), "{out}");
+    says(
+        &t.exits(
+            2,
+            "pgctl failover shop --to west --type unplanned --skip-plan",
+        ),
+        &["pgctl abort shop-to-west-"],
+    );
     t.does("pgctl abort shop");
     let failed = t.exits(1, "pgctl failover status shop --wait -o json 2>/dev/null");
-    assert_eq!(
-        serde_json::from_str::<Value>(&failed).unwrap()["status"]["state"],
-        "Failed"
-    );
+    let failed: Value = serde_json::from_str(&failed).unwrap();
+    assert_eq!(failed["status"]["state"], "Failed");
+    assert_eq!(failed["spec"]["queue"], true);
+    assert_eq!(failed["spec"]["timeoutSeconds"], 540);
     says(&t.exits(4, "pgctl abort shop"), &["has ended already"]);
 
     // The hub goes down in the middle of two waits: one outlasts that, the other does not.
