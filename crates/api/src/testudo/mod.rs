@@ -1,0 +1,1 @@
+//! The kinds of Testudo: pilot-light disaster recovery over Velero [S3].

@@ -1,0 +1,1 @@
+//! A simulated Velero, and the S3 server that it writes to.
