@@ -1,0 +1,84 @@
+//! Labels, annotations, finalizers, namespaces and the image.
+
+/// Where the operator is installed, unless told otherwise. Its namespaced objects live beside it.
+pub const NAMESPACE: &str = "disaster-system";
+/// Where Velero runs on a workload cluster, unless the Cluster says otherwise.
+pub const VELERO_NAMESPACE: &str = "velero";
+/// Field manager of everything that the operator writes, and value of the `managed-by` labels.
+pub const MANAGER: &str = "disaster-operator";
+/// The operator's image, without a tag.
+pub const IMAGE: &str = "farshore/testudo-operator";
+
+/// Labels. A name that becomes a value passes [`super::names::label`].
+pub mod labels {
+    /// [`ORIGIN_INSTANCE`] on the AppBackups and AppRestores of syncs.
+    pub const ORIGIN: &str = "testudo.softcdata.com/app-resource-origin";
+    /// The value of [`ORIGIN`].
+    pub const ORIGIN_INSTANCE: &str = "disaster-instance";
+    /// `datasync` or `resourcesync`, on the same [S3].
+    pub const OWNER_KIND: &str = "testudo.softcdata.com/app-resource-owner-kind";
+    /// Name of the sync, on the same [S3].
+    pub const OWNER_NAME: &str = "testudo.softcdata.com/app-resource-owner-name";
+    /// On a Velero Backup: name of its AppBackup [S3].
+    pub const APP_BACKUP_NAME: &str = "testudo.softcdata.com/app-backup-name";
+    /// On a Velero Backup: UID of its AppBackup.
+    pub const APP_BACKUP_UID: &str = "testudo.softcdata.com/app-backup-uid";
+    /// On a Velero Backup: its namespaces, joined with dots.
+    pub const APP_BACKUP_NAMESPACES: &str = "testudo.softcdata.com/app-backup-include-namespace";
+    /// On a Velero Backup: the cluster that it was taken of.
+    pub const APP_BACKUP_CLUSTER: &str = "testudo.softcdata.com/app-backup-cluster";
+    /// On a Velero Backup: `Manual` or `Schedule`.
+    pub const APP_BACKUP_TYPE: &str = "testudo.softcdata.com/app-backup-type";
+    /// On a Velero Restore: name of its AppRestore.
+    pub const APP_RESTORE_NAME: &str = "testudo.softcdata.com/app-restore-name";
+    /// On a Velero Restore: UID of its AppRestore.
+    pub const APP_RESTORE_UID: &str = "testudo.softcdata.com/app-restore-uid";
+    /// On a ConfigMap of resource modifiers: UID of its AppRestore.
+    pub const MODIFIERS_UID: &str = "apprestore.testudo.softcdata.com/uid";
+    /// [`super::MANAGER`], on the same.
+    pub const MANAGED_BY: &str = "managed-by";
+    /// On a BackupStorageLocation: name of its StorageRepository.
+    pub const STORAGE_REPOSITORY: &str = "testudo.softcdata.com/storage-repository";
+    /// "true" on a pod that only receives data [S3].
+    pub const TRAFFICLESS: &str = "trafficless";
+    /// On a trafficless pod: the restore that made it.
+    pub const TRAFFICLESS_RUN: &str = "testudo.softcdata.com/trafficless-run";
+    /// On what a drill makes: its name.
+    pub const DRILL: &str = "testudo.softcdata.com/drill";
+    /// Name of the DisasterInstance.
+    pub const INSTANCE: &str = "testudo.softcdata.com/instance";
+    /// On a drill's AppRestore: `resource` or `data`.
+    pub const RESTORE_TYPE: &str = "testudo.softcdata.com/restore-type";
+}
+
+/// Annotations.
+pub mod annotations {
+    /// On a workload that a failover scaled down: the replicas that it had.
+    pub const ORIGINAL_REPLICAS: &str = "testudo.softcdata.com/original-replicas";
+    /// On a DisasterDrill: a moment after its end runs it again.
+    pub const RESTART_TIMESTAMP: &str = "testudo.softcdata.com/restart-timestamp";
+    /// "true" on a DisasterOperation: as `spec.skipScaleDownSource`.
+    pub const SKIP_SCALE_DOWN_SOURCE: &str = "testudo.softcdata.com/skip-scale-down-source";
+    /// "true" on an object that is being deleted: its finalizer waits for nothing.
+    pub const FORCE_DELETE: &str = "testudo.softcdata.com/force-delete";
+    /// On a Cluster: a StorageRepository for which it shall get a BackupStorageLocation. Removed when done.
+    pub const ENSURE_STORAGE: &str = "testudo.softcdata.com/ensure-storage";
+    /// Beside it: the cluster whose backups that location shows; this one when absent.
+    pub const ENSURE_STORAGE_SOURCE: &str = "testudo.softcdata.com/ensure-storage-source-cluster";
+}
+
+/// Finalizers.
+pub mod finalizers {
+    /// Of a StorageRepository.
+    pub const STORAGE: &str = "testudo.softcdata.com/storage-finalizer";
+    /// Of a DisasterConfig.
+    pub const CONFIG: &str = "testudo.softcdata.com/config-finalizer";
+    /// Of a DisasterInstance.
+    pub const INSTANCE: &str = "testudo.softcdata.com/disasterinstance-finalizer";
+    /// Of a DataSync.
+    pub const DATA_SYNC: &str = "testudo.softcdata.com/datasync-finalizer";
+    /// Of a ResourceSync.
+    pub const RESOURCE_SYNC: &str = "testudo.softcdata.com/resourcesync-finalizer";
+    /// Of every other kind that has one.
+    pub const COMMON: &str = "testudo.softcdata.com/finalizer";
+}
