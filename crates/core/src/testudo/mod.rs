@@ -1,1 +1,3 @@
 //! The decisions of Testudo [S3].
+
+pub mod modifiers;

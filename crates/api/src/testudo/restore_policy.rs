@@ -1,0 +1,324 @@
+//! What is restored on the other cluster and how it is changed on the way: `restorePolicy` of an instance or a drill,
+//! and the resource modifier rules that it is compiled to.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What is restored, and how it is changed for the other cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestorePolicy {
+    /// Narrows the restore of resources. Volume data is always restored in full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource_selection: Option<ResourceSelection>,
+    /// Settings of the Velero Restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub execution: Option<Execution>,
+    /// Storage classes of PersistentVolumeClaims.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_class_mapping: Option<ClassMapping>,
+    /// Classes of Ingresses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress_class_mapping: Option<ClassMapping>,
+    /// Patches of restored objects. They need `useUnifiedDirectionResolver`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub modifier_rules: Vec<ModifierRule>,
+    /// Edits of many objects at once. They are accepted only with the `modifierRuleSnapshot` that was expanded from them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bulk_modifier_actions: Vec<BulkModifierAction>,
+    /// Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they are used instead of both.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub modifier_rule_snapshot: Vec<ModifierRule>,
+    /// Identifies the snapshot for the tool that made it. It is not checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub modifier_rule_snapshot_hash: Option<String>,
+    /// Enables modifier rules. Default false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub use_unified_direction_resolver: Option<bool>,
+}
+
+/// Filters of a Velero Restore.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ResourceSelection {
+    /// Only these of the protected namespaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_namespaces: Vec<String>,
+    /// Not these namespaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_namespaces: Vec<String>,
+    /// Only these resources.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_resources: Vec<String>,
+    /// Not these resources.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_resources: Vec<String>,
+    /// Added to `includedResources`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_namespace_scoped_resources: Vec<String>,
+    /// Added to `excludedResources`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_namespace_scoped_resources: Vec<String>,
+    /// Not supported: a policy that sets it is refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_cluster_scoped_resources: Vec<String>,
+    /// Added to `excludedResources`; `*` turns `includeClusterResources` off.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_cluster_scoped_resources: Vec<String>,
+    /// Only objects with these labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label_selector: Option<LabelSelector>,
+    /// Whether the backup's cluster-scoped objects are restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub include_cluster_resources: Option<bool>,
+}
+
+/// Settings of a Velero Restore.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Execution {
+    /// What happens to objects that exist: `none` or `update`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^([Nn]one|[Uu]pdate)$"))]
+    pub existing_resource_policy: Option<String>,
+    /// Whether PersistentVolumes are restored from snapshots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "restorePVs")]
+    pub restore_pvs: Option<bool>,
+    /// Time for asynchronous plug-in operations, such as `4h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub item_operation_timeout: Option<String>,
+}
+
+/// Maps classes of the DisasterConfig's source cluster to those of its target cluster, and back after a failover.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClassMapping {
+    /// The pairs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mappings: Vec<ClassPair>,
+    /// What happens to a class without a pair. Default Keep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unmatched_policy: Option<UnmatchedPolicy>,
+    /// Fail before the restore if a class that is mapped to does not exist. Default false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strict_target_validation: Option<bool>,
+}
+
+/// A class on both clusters.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClassPair {
+    /// Its name on the source cluster.
+    pub source_class: String,
+    /// Its name on the target cluster.
+    pub target_class: String,
+    /// Where the pair holds; every protected namespace if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
+}
+
+/// A user's patch of restored objects.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ModifierRule {
+    /// Names the rule in messages, and orders rules of equal priority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// `veleroNative` uses `veleroRule`; `reversible` uses `pair`.
+    pub mode: ModifierMode,
+    /// Default true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// The restores that it applies to; all if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apply_to: Vec<ApplyTo>,
+    /// The higher one wins. Default 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<i32>,
+    /// The objects that it applies to.
+    pub conditions: ModifierConditions,
+    /// JSON patches.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub velero_rule: Option<VeleroRule>,
+    /// A field with one value for each cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pair: Option<ValuePair>,
+    /// The directions that it applies in. Default Auto: both.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub direction_policy: Option<DirectionPolicy>,
+    /// What happens if a rule of equal priority sets the same field otherwise. Default Fail.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_conflict: Option<OnConflict>,
+}
+
+/// Patches as Velero takes them.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct VeleroRule {
+    /// Applied in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub patches: Vec<JsonPatch>,
+    /// Reserved: a rule that sets it is refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub merge_patches: Vec<PatchData>,
+    /// Reserved: a rule that sets it is refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strategic_patches: Vec<PatchData>,
+}
+
+/// A merge patch.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PatchData {
+    /// YAML or JSON.
+    pub patch_data: String,
+}
+
+/// A field with one value for each cluster. Values may hold the placeholders SourceCluster, TargetCluster and Flow in Go template syntax.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ValuePair {
+    /// JSON pointer.
+    pub path: String,
+    /// Set when restoring to the DisasterConfig's source cluster.
+    pub source_value: String,
+    /// Set when restoring to its target cluster.
+    pub target_value: String,
+}
+
+/// An edit of every object that has a value, a key or an image.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BulkModifierAction {
+    /// Its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// What is done.
+    pub action: BulkAction,
+    /// Default true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// The restores that it applies to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apply_to: Vec<ApplyTo>,
+    /// The directions that it applies in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub direction_policy: Option<DirectionPolicy>,
+    /// The key of `removeKey`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// What `replaceExactValue` looks for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_value: Option<String>,
+    /// What `replaceExactValue` sets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_value: Option<String>,
+    /// The prefixes of `rewriteImage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_rewrite: Option<ImagePrefixes>,
+}
+
+/// The beginning of image names on both clusters.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ImagePrefixes {
+    /// On the source cluster.
+    pub source_prefix: String,
+    /// On the target cluster.
+    pub target_prefix: String,
+    /// What happens to other images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unmatched_policy: Option<UnmatchedPolicy>,
+    /// Only `Preserve`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest_policy: Option<String>,
+}
+
+/// A Velero resource modifier rule, as an AppRestore shows it [S3].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ResourceModifierRule {
+    /// The objects that it applies to.
+    pub conditions: ModifierConditions,
+    /// Applied in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub patches: Vec<JsonPatch>,
+}
+
+/// Selects objects as they are in the backup, before any rule or namespace mapping.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ModifierConditions {
+    /// `services`, `deployments.apps`, or a glob.
+    pub group_resource: String,
+    /// Namespaces in the backup; all of the restore if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
+    /// Unanchored regular expression for the name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource_name_regex: Option<String>,
+    /// Labels of the object.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label_selector: Option<LabelSelector>,
+    /// Fields that must have these values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub matches: Vec<FieldMatch>,
+}
+
+/// A field with a value.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FieldMatch {
+    /// JSON pointer.
+    pub path: String,
+    /// Read like the value of a patch.
+    pub value: String,
+}
+
+/// An operation of RFC 6902.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct JsonPatch {
+    /// add, remove, replace, test, move or copy.
+    pub operation: String,
+    /// JSON pointer.
+    pub path: String,
+    /// JSON pointer, for move and copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// JSON, or else a string. Labels, annotations, data, arguments, images and names are always strings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+}
+
+string_enum! {
+    /// What happens to a value without a mapping.
+    pub enum UnmatchedPolicy { Keep = "Keep", Fail = "Fail" }
+}
+
+string_enum! {
+    /// How a rule is written.
+    pub enum ModifierMode { VeleroNative = "veleroNative", Reversible = "reversible" }
+}
+
+string_enum! {
+    /// A kind of restore.
+    pub enum ApplyTo { DataSync = "dataSync", ResourceSync = "resourceSync", Drill = "drill" }
+}
+
+string_enum! {
+    /// Forward is from the DisasterConfig's source cluster to its target cluster.
+    pub enum DirectionPolicy { Auto = "Auto", ForwardOnly = "ForwardOnly", ReverseOnly = "ReverseOnly" }
+}
+
+string_enum! {
+    /// What happens to a rule that contradicts another.
+    pub enum OnConflict { Fail = "Fail", Skip = "Skip" }
+}
+
+string_enum! {
+    /// A kind of bulk edit.
+    pub enum BulkAction { ReplaceExactValue = "replaceExactValue", RemoveKey = "removeKey", RewriteImage = "rewriteImage" }
+}

@@ -1,0 +1,89 @@
+//! How objects are changed on their way to the standby cluster.
+//!
+//! [`compile`] turns a restore policy and the [`system`] rules into the rules that an AppRestore shows [S3].
+//! [`for_velero`] turns those into Velero's ConfigMap. Velero restores an object *without* a rule whose patch fails, so a
+//! failed patch could start the application on the standby: the ConfigMap says the same in patches that cannot fail.
+//!
+//! Velero applies rules in order and the last one wins. So class mappings come first, then the user's rules by rising
+//! priority, and the system's rules last, where nothing overrides them.
+
+mod classes;
+mod config_map;
+pub mod system;
+mod template;
+#[cfg(test)]
+mod tests;
+mod trafficless;
+mod user;
+
+use farshore_api::testudo::restore_policy::{ApplyTo, ResourceModifierRule, RestorePolicy};
+
+pub use classes::{ClassKind, check_classes};
+pub use config_map::for_velero;
+pub use template::{apply_execution, apply_selection};
+pub use trafficless::BackedUpPod;
+
+/// Why a restore cannot be built.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}: {message}")]
+pub struct Refusal {
+    /// For a condition.
+    pub reason: &'static str,
+    /// Names the field, and what to change.
+    pub message: String,
+}
+
+fn refuse<T>(reason: &'static str, message: String) -> Result<T, Refusal> {
+    Err(Refusal { reason, message })
+}
+
+const REJECTED: &str = "ModifierRuleRejected";
+
+/// Which way a restore goes between the clusters of a DisasterConfig.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Direction<'a> {
+    /// `spec.sourceCluster` of the DisasterConfig.
+    pub source: &'a str,
+    /// Its `spec.targetCluster`.
+    pub target: &'a str,
+    /// Whether the backup was taken on `source`.
+    pub forward: bool,
+}
+
+impl<'a> Direction<'a> {
+    /// The direction of a backup taken on cluster `from`; refused if that is neither cluster of the DisasterConfig.
+    pub fn of(source: &'a str, target: &'a str, from: &str) -> Result<Self, Refusal> {
+        if from != source && from != target {
+            return refuse(
+                "DirectionResolveFailed",
+                format!(
+                    "cluster {from} is neither spec.sourceCluster ({source}) nor spec.targetCluster ({target}) of the DisasterConfig; name it there again"
+                ),
+            );
+        }
+        Ok(Self {
+            source,
+            target,
+            forward: from == source,
+        })
+    }
+}
+
+/// The rules of one restore of `namespaces`, named as in the backup. No rule of the policy overrides one of `system`.
+pub fn compile(
+    policy: Option<&RestorePolicy>,
+    restore: ApplyTo,
+    direction: Direction,
+    namespaces: &[String],
+    system: Vec<ResourceModifierRule>,
+) -> Result<Vec<ResourceModifierRule>, Refusal> {
+    let mut rules = Vec::new();
+    if let Some(policy) = policy {
+        template::check(policy, namespaces)?;
+        rules.extend(classes::rules(policy, ClassKind::Storage, direction)?);
+        rules.extend(classes::rules(policy, ClassKind::Ingress, direction)?);
+        rules.extend(user::rules(policy, restore, direction, namespaces)?);
+    }
+    rules.extend(system);
+    Ok(rules)
+}

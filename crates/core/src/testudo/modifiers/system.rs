@@ -1,0 +1,62 @@
+//! The rules that keep a standby a standby, as [S3] prints them.
+
+use std::collections::BTreeMap;
+
+use farshore_api::testudo::restore_policy::{JsonPatch, ModifierConditions, ResourceModifierRule};
+use serde_json::json;
+
+pub(super) const LABELS: &str = "/metadata/labels";
+pub(super) const IMAGE: &str = "/spec/containers/0/image";
+pub(super) const COMMAND: &str = "/spec/containers/0/command";
+
+/// A patch with a value.
+pub fn patch(operation: &str, path: &str, value: &str) -> JsonPatch {
+    JsonPatch {
+        operation: operation.into(),
+        path: path.into(),
+        from: None,
+        value: Some(value.into()),
+    }
+}
+
+/// A rule for every object of a resource.
+pub fn rule(group_resource: &str, patches: Vec<JsonPatch>) -> ResourceModifierRule {
+    let conditions = ModifierConditions {
+        group_resource: group_resource.into(),
+        ..Default::default()
+    };
+    ResourceModifierRule {
+        conditions,
+        patches,
+    }
+}
+
+/// Turns every pod into one that only holds its volumes. Its labels are `trafficless=true` and `labels`.
+pub fn trafficless(
+    image: &str,
+    command: &[String],
+    labels: &BTreeMap<String, String>,
+) -> ResourceModifierRule {
+    let mut labels = json!(labels);
+    labels["trafficless"] = "true".into();
+    rule(
+        "pods",
+        vec![
+            patch("add", LABELS, &labels.to_string()),
+            patch("add", "/metadata/ownerReferences", "[]"),
+            patch("replace", IMAGE, image),
+            patch("add", COMMAND, &json!(command).to_string()),
+        ],
+    )
+}
+
+/// Lets the claims of these namespaces bind anew. Velero matches namespaces before it maps them.
+pub fn volume_name_cleanup(namespaces: &[String]) -> ResourceModifierRule {
+    let remove = JsonPatch {
+        value: None,
+        ..patch("remove", "/spec/volumeName", "")
+    };
+    let mut rule = rule("persistentvolumeclaims", vec![remove]);
+    rule.conditions.namespaces = namespaces.to_vec();
+    rule
+}

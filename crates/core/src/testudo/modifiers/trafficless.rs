@@ -1,0 +1,208 @@
+//! The trafficless pod in full. The rule that [S3] prints changes one container; sidecars and init containers would
+//! still run on the restored data, and anything that the pod needs and the standby lacks would keep the data away.
+
+use farshore_api::testudo::restore_policy::ResourceModifierRule;
+use serde_json::{Value, json};
+
+use super::config_map::{merging, translate};
+use super::system::{COMMAND, IMAGE, LABELS, patch, rule};
+
+/// The user `nobody`.
+const NOBODY: i64 = 65534;
+
+/// A pod of a backup.
+#[derive(Clone, Debug, PartialEq)]
+pub struct BackedUpPod {
+    /// The object, as it is in the backup.
+    pub pod: Value,
+    /// A further container, which runs once when the volumes are restored. Unless it has its own, it gets the
+    /// trafficless image, small resources and the application's security context.
+    pub extra: Option<Value>,
+}
+
+/// Drops what ties a pod to the source cluster's nodes and objects. Tolerations only widen its choice, and stay.
+pub(super) fn unplace() -> Value {
+    let mut spec = json!({"automountServiceAccountToken": false});
+    for field in [
+        "nodeName",
+        "nodeSelector",
+        "affinity",
+        "topologySpreadConstraints",
+        "schedulerName",
+        "schedulingGates",
+        "runtimeClassName",
+        "overhead",
+        "priorityClassName",
+        "priority",
+        "preemptionPolicy",
+        "serviceAccountName",
+        "serviceAccount",
+        "hostNetwork",
+        "hostPID",
+        "hostIPC",
+        "hostname",
+        "subdomain",
+        "readinessGates",
+        "resourceClaims",
+        "resources",
+        "activeDeadlineSeconds",
+        "ephemeralContainers",
+    ] {
+        spec[field] = Value::Null;
+    }
+    // Annotations ask for fixed addresses and injected agents, and name containers that are gone.
+    merging(
+        &every_pod(),
+        &json!({"metadata": {"annotations": null, "finalizers": null}, "spec": spec}),
+    )
+}
+
+fn every_pod() -> Value {
+    json!({"groupResource": "pods"})
+}
+
+/// The trafficless rule of an AppRestore.
+pub(super) struct Rule {
+    /// Its patches but those of the container.
+    rest: ResourceModifierRule,
+    image: String,
+    command: Value,
+}
+
+impl Rule {
+    pub(super) fn of(shown: &ResourceModifierRule) -> Option<Self> {
+        let value = |path: &str| {
+            shown
+                .patches
+                .iter()
+                .find(|p| p.path == path)?
+                .value
+                .as_deref()
+        };
+        let parsed = |path: &str| serde_json::from_str::<Value>(value(path)?).ok();
+        if json!(shown.conditions) != every_pod() || parsed(LABELS)?["trafficless"] != "true" {
+            return None;
+        }
+        let mut rest = shown.patches.clone();
+        rest.retain(|p| !p.path.starts_with("/spec/containers/"));
+        rest.push(patch(
+            "add",
+            "/metadata/labels/sidecar.istio.io~1inject",
+            "false",
+        ));
+        Some(Self {
+            rest: rule("pods", rest),
+            image: value(IMAGE)?.into(),
+            command: parsed(COMMAND)?,
+        })
+    }
+
+    pub(super) fn neutralise(&self, pods: &[BackedUpPod]) -> Vec<Value> {
+        let mut rules = translate(&self.rest);
+        rules.push(merging(&every_pod(), &json!({
+            "metadata": {"annotations": {
+                "sidecar.istio.io/inject": "false",
+                "linkerd.io/inject": "disabled",
+                "openservicemesh.io/sidecar-injection": "disabled",
+            }},
+            "spec": {
+                "containers": [self.container(json!({"name": "trafficless", "command": self.command}), &Value::Null)],
+                "restartPolicy": "Never",
+                // `sleep` as the first process ignores SIGTERM.
+                "terminationGracePeriodSeconds": 1,
+            },
+        })));
+        for pod in pods {
+            let meta = &pod.pod["metadata"];
+            let conditions = json!({
+                "groupResource": "pods",
+                "namespaces": [meta["namespace"]],
+                "resourceNameRegex": format!("^{}$", regex::escape(meta["name"].as_str().unwrap_or_default())),
+            });
+            // Velero has put `restore-wait` and the init hooks into the list by now, and they must stay.
+            let own: Vec<Value> = items(&pod.pod["spec"]["initContainers"])
+                .filter(|c| c["name"] != "restore-wait")
+                .map(|c| json!({"name": c["name"], "$patch": "delete"}))
+                .collect();
+            if !own.is_empty() {
+                let patch = json!({"spec": {"initContainers": own}});
+                rules.push(json!({"conditions": conditions, "strategicPatches": [{"patchData": patch.to_string()}]}));
+            }
+            rules.push(merging(&conditions, &json!({"spec": self.spec(pod)})));
+        }
+        rules
+    }
+
+    fn spec(&self, pod: &BackedUpPod) -> Value {
+        let old = &pod.pod["spec"];
+        let first = &old["containers"][0];
+        let mut security = first["securityContext"].clone();
+        if let Some(fields) = security.as_object_mut() {
+            fields.remove("privileged");
+        }
+        let is_claim = |name: &Value| {
+            items(&old["volumes"])
+                .any(|v| v["name"] == *name && v["persistentVolumeClaim"].is_object())
+        };
+        // Without subPath, for which the kubelet would create folders in the volume.
+        let mounts: Vec<Value> = items(&first["volumeMounts"])
+            .filter(|m| {
+                is_claim(&m["name"]) && m["subPath"].is_null() && m["subPathExpr"].is_null()
+            })
+            .map(|m| json!({"name": m["name"], "mountPath": m["mountPath"]}))
+            .collect();
+        let holder =
+            json!({"name": first["name"], "command": self.command, "volumeMounts": mounts});
+        let containers: Vec<Value> = [holder]
+            .into_iter()
+            .chain(pod.extra.clone())
+            .map(|c| self.container(c, &security))
+            .collect();
+        let volumes: Vec<Value> = items(&old["volumes"]).map(volume).collect();
+        let mut spec = json!({"containers": containers, "volumes": volumes});
+        // The application's image names a user; busybox runs as root, and Velero's helper has no numeric one.
+        let contexts = [&security, &old["securityContext"]];
+        if contexts.iter().any(|c| c["runAsNonRoot"] == true)
+            && contexts.iter().all(|c| c["runAsUser"].is_null())
+        {
+            spec["securityContext"] = json!({"runAsUser": NOBODY});
+        }
+        spec
+    }
+
+    fn container(&self, mut container: Value, security: &Value) -> Value {
+        let resources = json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"cpu": "500m", "memory": "128Mi"}});
+        for (field, default) in [
+            ("image", json!(self.image)),
+            ("resources", resources),
+            ("securityContext", security.clone()),
+        ] {
+            if container.get(field).is_none() && !default.is_null() {
+                container[field] = default;
+            }
+        }
+        container
+    }
+}
+
+/// A volume that can always be mounted. Its name stays: `restore-wait` mounts every volume that was backed up.
+fn volume(old: &Value) -> Value {
+    if let Some(claim) = old.get("persistentVolumeClaim") {
+        return json!({"name": old["name"], "persistentVolumeClaim": {"claimName": claim["claimName"]}});
+    }
+    match ["configMap", "secret"]
+        .into_iter()
+        .find(|kind| old[kind].is_object())
+    {
+        Some(kind) => {
+            let mut new = old.clone();
+            new[kind]["optional"] = true.into();
+            new
+        }
+        None => json!({"name": old["name"], "emptyDir": {}}),
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
