@@ -1,0 +1,316 @@
+//! DataSync and ResourceSync: the periodic backup and restore of an instance's volumes and of its other objects [S3].
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::app_restore::Volume;
+use super::velero::HookStatus;
+
+/// Condition types of a sync. Each is there only while it is True.
+pub mod condition {
+    pub const SYNC_FAILED: &str = "SyncFailed";
+    pub const BACKUP_FAILED: &str = "BackupFailed";
+    pub const RESTORE_FAILED: &str = "RestoreFailed";
+    pub const NO_DATA_VOLUMES: &str = "NoDataVolumes";
+    /// Names the PVCs of which the last backup has no data.
+    pub const VOLUMES_SKIPPED: &str = "VolumesSkipped";
+    /// Names the PVCs that may hold files which the backup does not have.
+    pub const STALE_FILES: &str = "StaleFiles";
+    /// A restore wrote to the standby's volumes and did not succeed.
+    pub const STANDBY_TORN: &str = "StandbyTorn";
+    /// Velero warned while it restored resources, as it does when it cannot update one.
+    pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
+    pub const INVALID_TRIGGER: &str = "InvalidTrigger";
+}
+
+/// Reasons in the status of a sync, beside those of its AppRestore.
+pub mod reason {
+    pub const BACKUP_FAILED: &str = "BackupFailed";
+    pub const DEPENDENCY_FAILED: &str = "DependencyFailed";
+    pub const SOURCE_NOT_READY: &str = "SourceVeleroRuntimeNotReady";
+    pub const TARGET_NOT_READY: &str = "TargetVeleroRuntimeNotReady";
+    pub const NO_PVC_FOUND: &str = "NoPVCFound";
+    /// The backup lacks the data of a PVC that the application uses.
+    pub const VOLUMES_NOT_BACKED_UP: &str = "VolumesNotBackedUp";
+    /// The run gave way to a failover or a repair before it restored anything.
+    pub const SUPERSEDED: &str = "Superseded";
+}
+
+/// Copies the volumes of a DisasterInstance from its primary to its secondary cluster, by Velero's file-system backup.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "DataSync",
+    plural = "datasyncs",
+    shortname = "ds",
+    namespaced,
+    status = "SyncStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Instance", type_ = "string", json_path = ".spec.instance"),
+    printcolumn(name = "State", type_ = "string", json_path = ".status.state"),
+    printcolumn(name = "LastSync", type_ = "date", json_path = ".status.lastSyncTime"),
+    printcolumn(name = "Paused", type_ = "boolean", json_path = ".spec.paused"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.reason"),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DataSyncSpec {
+    /// The DisasterInstance, in the same namespace.
+    #[schemars(length(min = 1))]
+    pub instance: String,
+    /// What starts a run.
+    #[serde(default)]
+    pub trigger: Trigger,
+    /// Stops scheduled runs and retries. A run that has begun goes on, and a manual trigger is still followed.
+    #[serde(default)]
+    pub paused: bool,
+    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. The last success is always kept.
+    #[schemars(range(min = 1, max = 100))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_backups: Option<i32>,
+    /// The pods through which the volumes are written on the standby.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trafficless_config: Option<TrafficlessConfig>,
+}
+
+/// Copies the objects of a DisasterInstance, other than pods and volumes, to its secondary cluster, with every workload held
+/// still.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "ResourceSync",
+    plural = "resourcesyncs",
+    shortname = "rs",
+    namespaced,
+    status = "SyncStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Instance", type_ = "string", json_path = ".spec.instance"),
+    printcolumn(name = "State", type_ = "string", json_path = ".status.state"),
+    printcolumn(name = "LastSync", type_ = "date", json_path = ".status.lastSyncTime"),
+    printcolumn(name = "Paused", type_ = "boolean", json_path = ".spec.paused"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.reason"),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct ResourceSyncSpec {
+    /// The DisasterInstance, in the same namespace.
+    #[schemars(length(min = 1))]
+    pub instance: String,
+    /// What starts a run.
+    #[serde(default)]
+    pub trigger: Trigger,
+    /// Stops scheduled runs and retries. A run that has begun goes on, and a manual trigger is still followed.
+    #[serde(default)]
+    pub paused: bool,
+    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. The last success is always kept.
+    #[schemars(range(min = 1, max = 100))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_backups: Option<i32>,
+    /// Further resources to leave out, such as `ingresses.networking.k8s.io`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclude_resources: Vec<String>,
+    /// Accepted with its defaults only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_modifier: Option<StandbyModifier>,
+}
+
+/// What starts a run.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Trigger {
+    /// Five-field cron expression. The instance copies it from its policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// IANA time zone of the schedule; UTC when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// RFC 3339 timestamp. Each new value starts a run, after the one in progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manual: Option<String>,
+    /// Each new value restores the backup in status.torn again. The source cluster is not needed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair: Option<String>,
+}
+
+/// The pods through which volumes are written.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TrafficlessConfig {
+    /// An image with BusyBox's tools that the target can pull; `busybox:1.36` when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// What the pod runs; `sleep 3600` when empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
+    /// Not needed: all labels of the application are removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remove_labels: Vec<String>,
+}
+
+/// How workloads stand by.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StandbyModifier {
+    /// Must be true.
+    #[x_kube(validation = ("self", "a standby must be at zero replicas: each sync overwrites its volumes"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scale_to_zero: Option<bool>,
+    /// Cannot be changed: replicas are recorded in the ConfigMap `replicas-<name>`.
+    #[x_kube(validation = ("self == 'testudo.softcdata.com/original-replica-count'", "replicas are recorded in the ConfigMap replicas-<name>: leave this field out"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub original_replica_annotation: Option<String>,
+}
+
+string_enum! {
+    /// Ready: the last run is shown to have arrived.
+    pub enum SyncState { Ready = "Ready", InProgress = "InProgress", Failed = "Failed" }
+}
+
+/// The runs of a sync.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SyncStatus {
+    /// The state; absent before the first run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<SyncState>,
+    /// Why the last run failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// What the run waits for, or why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// When the last successful run ended. A failure does not move it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_sync_time: Option<Time>,
+    /// The latest Velero Backup, whatever became of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_backup_name: Option<String>,
+    /// The latest AppRestore, whatever became of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_restore_name: Option<String>,
+    /// The run in progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<Run>,
+    /// The last run that is shown to have arrived: the restore point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_success: Option<Run>,
+    /// The run that left the volumes on its target half written. Absent again when a restore there succeeds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub torn: Option<Run>,
+    /// The runs that have ended, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub history: Vec<Run>,
+    /// Every PVC, as the last restore left it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<Volume>,
+    /// Failed runs since the last success.
+    #[serde(default)]
+    pub consecutive_failures: i32,
+    /// When a failed run is repeated, unless the sync is paused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_retry_time: Option<Time>,
+    /// How many runs outlasted a tick of the schedule, which was then skipped.
+    #[serde(default)]
+    pub overruns: i64,
+    /// The last value of trigger.manual for which a run was started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_manual: Option<String>,
+    /// The last value of trigger.repair that was followed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_repair: Option<String>,
+    /// What a person should know.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+impl SyncStatus {
+    /// The latest run that began while trigger.manual had this value, and has ended. Its backup was requested after the
+    /// value was written, whatever any clock says.
+    pub fn answer_to(&self, manual: &str) -> Option<&Run> {
+        let mut latest_first = self.history.iter().rev();
+        latest_first.find(|run| run.manual.as_deref() == Some(manual))
+    }
+}
+
+string_enum! {
+    /// What started a run.
+    pub enum Cause { Initial = "Initial", Schedule = "Schedule", Manual = "Manual", Retry = "Retry", Repair = "Repair" }
+}
+
+string_enum! {
+    /// How a run ended. Skipped is a success: there was no PVC to copy.
+    pub enum RunResult { Completed = "Completed", Failed = "Failed", Skipped = "Skipped" }
+}
+
+/// One backup and its restore.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Run {
+    /// What started it.
+    pub trigger: Cause,
+    /// The value of trigger.manual when it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manual: Option<String>,
+    /// The Cluster that is backed up.
+    pub source_cluster: String,
+    /// The Cluster that is restored on.
+    pub target_cluster: String,
+    /// The StorageRepository between them.
+    pub storage_repository: String,
+    /// When it began.
+    pub start_time: Time,
+    /// When its backup was requested: what was written before is in it.
+    pub backup_time: Time,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<Time>,
+    /// How long it took, such as `95s`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub duration: Option<String>,
+    /// The Velero Backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_name: Option<String>,
+    /// The AppRestore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_name: Option<String>,
+    /// Objects in the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_resource_count: Option<i64>,
+    /// Objects restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_resource_count: Option<i64>,
+    /// Hooks of the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_hook_status: Option<HookStatus>,
+    /// Hooks of the restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_hook_status: Option<HookStatus>,
+    /// Bytes in the volumes that were verified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<i64>,
+    /// How it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<RunResult>,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl Run {
+    /// Whether it ended, and well.
+    pub fn succeeded(&self) -> bool {
+        matches!(self.status, Some(RunResult::Completed | RunResult::Skipped))
+    }
+}

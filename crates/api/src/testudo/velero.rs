@@ -1,0 +1,257 @@
+//! What Testudo embeds of Velero's kinds (`velero.io/v1`). The objects themselves are read as JSON. Phases are strings: one
+//! that a later Velero adds must count as running, not as an object that cannot be read.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
+use kube::core::{ApiResource, GroupVersionKind};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// `apiVersion` of Velero's kinds.
+pub const API_VERSION: &str = "velero.io/v1";
+/// Where Velero and its objects are on every cluster [S3].
+pub const NAMESPACE: &str = "velero";
+/// Label on PodVolumeBackups and on restored objects.
+pub const BACKUP_NAME: &str = "velero.io/backup-name";
+/// Label on PodVolumeRestores and on restored objects.
+pub const RESTORE_NAME: &str = "velero.io/restore-name";
+/// Annotation of a Backup or Restore: how long Velero waits for all its volumes.
+pub const POD_VOLUME_TIMEOUT: &str = "velero.io/pod-volume-timeout";
+/// The phase of a Backup, a Restore or one of their volumes that ended well.
+pub const COMPLETED: &str = "Completed";
+
+/// One of Velero's kinds, such as `Backup`, for a dynamic client.
+pub fn resource(kind: &str) -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk("velero.io", "v1", kind))
+}
+
+/// Whether a Backup, a Restore or one of their volumes stays in this phase.
+pub fn has_ended(phase: &str) -> bool {
+    matches!(
+        phase,
+        COMPLETED | "PartiallyFailed" | "Failed" | "FailedValidation" | "Canceled"
+    )
+}
+
+/// Schema of an object that is passed on to Velero, which validates it.
+pub fn opaque(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
+}
+
+/// The spec of a Velero Backup.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupSpec {
+    /// Labels for the Backups of a schedule.
+    #[schemars(schema_with = "opaque")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata: Option<Value>,
+    /// Namespaces to back up; all when empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_namespaces: Vec<String>,
+    /// Namespaces to leave out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_namespaces: Vec<String>,
+    /// Resources to back up; all when empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_resources: Vec<String>,
+    /// Resources to leave out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_resources: Vec<String>,
+    /// Cluster-scoped resources to back up. The scoped filters exclude the unscoped ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_cluster_scoped_resources: Vec<String>,
+    /// Cluster-scoped resources to leave out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_cluster_scoped_resources: Vec<String>,
+    /// Namespaced resources to back up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_namespace_scoped_resources: Vec<String>,
+    /// Namespaced resources to leave out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_namespace_scoped_resources: Vec<String>,
+    /// Whether cluster-scoped objects are backed up; when absent, those that the others need.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub include_cluster_resources: Option<bool>,
+    /// Selects objects by their labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label_selector: Option<LabelSelector>,
+    /// Selects objects that match any of these; excludes labelSelector.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub or_label_selectors: Vec<LabelSelector>,
+    /// Whether volume snapshots are taken.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_volumes: Option<bool>,
+    /// Whether the data of snapshots is moved to the object store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_move_data: Option<bool>,
+    /// The data mover; Velero's own when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub datamover: Option<String>,
+    /// VolumeSnapshotLocations to use.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volume_snapshot_locations: Vec<String>,
+    /// Label that groups PVCs into one snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_group_snapshot_label_key: Option<String>,
+    /// Whether the files of all pod volumes are backed up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_volumes_to_fs_backup: Option<bool>,
+    /// Where the backup is stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_location: Option<String>,
+    /// How long Velero keeps the backup, such as `720h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<String>,
+    /// How long a CSI snapshot may take, such as `10m`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub csi_snapshot_timeout: Option<String>,
+    /// How long operations of plugins may take, such as `4h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub item_operation_timeout: Option<String>,
+    /// For a resource, the order of its objects.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ordered_resources: BTreeMap<String, String>,
+    /// Commands to run in pods before and after their backup.
+    #[schemars(schema_with = "opaque")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hooks: Option<Value>,
+    /// Reference to a ConfigMap with volume policies.
+    #[schemars(schema_with = "opaque")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource_policy: Option<Value>,
+    /// Settings of the uploader.
+    #[schemars(schema_with = "opaque")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uploader_config: Option<Value>,
+}
+
+/// The spec of a Velero Restore.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreSpec {
+    /// The Velero Backup. An AppRestore puts its backupSource here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_name: Option<String>,
+    /// Namespaces of the backup to restore; all when empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_namespaces: Vec<String>,
+    /// Namespaces to leave out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_namespaces: Vec<String>,
+    /// Resources to restore; all when empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub included_resources: Vec<String>,
+    /// Resources to leave out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excluded_resources: Vec<String>,
+    /// Whether cluster-scoped objects are restored; when absent, those that the others need.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub include_cluster_resources: Option<bool>,
+    /// For a namespace of the backup, the one to restore it into.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub namespace_mapping: BTreeMap<String, String>,
+    /// Selects objects by their labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label_selector: Option<LabelSelector>,
+    /// Selects objects that match any of these; excludes labelSelector.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub or_label_selectors: Vec<LabelSelector>,
+    /// Whether PersistentVolumes are restored from snapshots.
+    #[serde(rename = "restorePVs")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_pvs: Option<bool>,
+    /// Whether Services keep their node ports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preserve_node_ports: Option<bool>,
+    /// What is done to an object that exists: `none` or `update`, in either case of letters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub existing_resource_policy: Option<String>,
+    /// How long operations of plugins may take, such as `4h`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub item_operation_timeout: Option<String>,
+    /// Resources whose status is restored too.
+    #[schemars(schema_with = "opaque")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_status: Option<Value>,
+    /// Init containers and commands for restored pods.
+    #[schemars(schema_with = "opaque")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hooks: Option<Value>,
+    /// Settings of the uploader.
+    #[schemars(schema_with = "opaque")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uploader_config: Option<Value>,
+}
+
+/// The status of a Velero Backup or Restore.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Status {
+    /// Velero's phase; absent until Velero has taken the object up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<String>,
+    /// Why the phase is FailedValidation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub validation_errors: Vec<String>,
+    /// Why the phase is Failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure_reason: Option<String>,
+    /// Number of warnings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warnings: Option<i64>,
+    /// Number of errors.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub errors: Option<i64>,
+    /// When Velero began, by its cluster's clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_timestamp: Option<Time>,
+    /// When Velero ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_timestamp: Option<Time>,
+    /// When Velero deletes a Backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiration: Option<Time>,
+    /// Numbers of objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+    /// Numbers of hooks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hook_status: Option<HookStatus>,
+}
+
+impl Status {
+    /// The phase; empty until Velero has taken the object up.
+    pub fn phase(&self) -> &str {
+        self.phase.as_deref().unwrap_or_default()
+    }
+}
+
+/// How many objects a Backup or Restore has.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Progress {
+    /// Objects in all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total_items: Option<i64>,
+    /// Objects backed up so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub items_backed_up: Option<i64>,
+    /// Objects restored so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub items_restored: Option<i64>,
+}
+
+/// How the hooks of a Backup or Restore went.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HookStatus {
+    /// Hooks that were run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hooks_attempted: Option<i64>,
+    /// Those of them that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hooks_failed: Option<i64>,
+}
