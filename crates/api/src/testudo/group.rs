@@ -1,0 +1,104 @@
+//! DisasterGroup: instances that are operated together, in order.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::operation::RetryPolicy;
+
+/// Orders instances in levels. An operation on the group is done to one level after the other.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "DisasterGroup",
+    plural = "disastergroups",
+    shortname = "dg",
+    namespaced,
+    status = "DisasterGroupStatus",
+    derive = "PartialEq",
+    printcolumn(
+        name = "Total",
+        type_ = "integer",
+        json_path = ".status.totalInstances"
+    ),
+    printcolumn(
+        name = "Ready",
+        type_ = "integer",
+        json_path = ".status.readyInstances"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterGroupSpec {
+    /// Names of DisasterInstances, level 0 first. The members of a level go at the same time.
+    pub levels: Vec<Vec<String>>,
+    /// How operations go through the levels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<GroupPolicy>,
+}
+
+/// How operations go through the levels of a group.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupPolicy {
+    /// Whether further members are begun after one has failed; `Stop` when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fail_policy: Option<FailPolicy>,
+    /// Most members at work at a time; no limit when absent or 0.
+    #[schemars(range(min = 0))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parallelism: Option<i32>,
+    /// Time for each step of a member, in minutes, unless the operation has its own.
+    #[schemars(range(min = 0, max = 1440))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_min: Option<i32>,
+    /// Retries of each member, unless the operation has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_policy: Option<RetryPolicy>,
+}
+
+string_enum! {
+    /// What follows the failure of a member.
+    pub enum FailPolicy { Stop = "Stop", Continue = "Continue" }
+}
+
+/// What is known of a group.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterGroupStatus {
+    /// Number of members.
+    #[serde(default)]
+    pub total_instances: i32,
+    /// Number of members that are Protected.
+    #[serde(default)]
+    pub ready_instances: i32,
+    /// What is wrong, in CamelCase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The same for a person.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// `Ready`: all members are Protected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+/// Types of its conditions.
+pub mod condition {
+    pub const READY: &str = "Ready";
+}
+
+/// Reasons of its status and condition.
+pub mod reason {
+    pub const INVALID_SPEC: &str = "InvalidSpec";
+    pub const INSTANCE_NOT_FOUND: &str = "InstanceNotFound";
+    pub const INSTANCE_FAILED: &str = "InstanceFailed";
+    pub const INSTANCE_NOT_PROTECTED: &str = "InstanceNotProtected";
+    pub const ALL_PROTECTED: &str = "AllProtected";
+}

@@ -1,0 +1,388 @@
+//! DisasterOperation: one thing that is done to an instance or a group.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::instance::{StandbyLock, VeleroHooks};
+use super::restore_policy::RestorePolicy;
+
+/// Does one thing, once, to a DisasterInstance or to each member of a DisasterGroup. Its switches may be changed while it runs.
+#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "DisasterOperation",
+    plural = "disasteroperations",
+    shortname = "do",
+    namespaced,
+    status = "DisasterOperationStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Instance", type_ = "string", json_path = ".spec.instanceName"),
+    printcolumn(name = "Group", type_ = "string", json_path = ".spec.groupName"),
+    printcolumn(name = "Type", type_ = "string", json_path = ".spec.operationType"),
+    printcolumn(name = "State", type_ = "string", json_path = ".status.state"),
+    printcolumn(
+        name = "CurrentStep",
+        type_ = "string",
+        json_path = ".status.currentStep"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("has(self.instanceName) != has(self.groupName)", "set exactly one of spec.instanceName and spec.groupName"))]
+#[x_kube(validation = (
+    "self.operationType == oldSelf.operationType && (has(self.instanceName) ? has(oldSelf.instanceName) && self.instanceName == oldSelf.instanceName : has(self.groupName) && has(oldSelf.groupName) && self.groupName == oldSelf.groupName)",
+    "operationType, instanceName and groupName are immutable: create another DisasterOperation"
+))]
+pub struct DisasterOperationSpec {
+    /// What is done.
+    pub operation_type: OperationType,
+    /// The instance, in the same namespace.
+    #[schemars(length(min = 1, max = 253))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance_name: Option<String>,
+    /// The group, in the same namespace.
+    #[schemars(length(min = 1, max = 253))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_name: Option<String>,
+    /// Goes on when the cluster that the application leaves cannot be synced or stopped. Both are still tried.
+    #[serde(default)]
+    pub force: bool,
+    /// Leaves out the step `FinalSync`.
+    #[serde(default)]
+    pub skip_final_sync: bool,
+    /// A failover leaves the application running on the source.
+    #[serde(default)]
+    pub skip_scale_down_source: bool,
+    /// The last resort: a failover starts the application on volumes that hold no complete backup.
+    #[serde(default)]
+    pub allow_incomplete_standby: bool,
+    /// Does not wait for ready pods; in place of the instance's setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skip_pod_ready_check: Option<bool>,
+    /// The older spelling of `skipPodReadyCheck: false`.
+    #[serde(default)]
+    pub wait_until_ready: bool,
+    /// Time for each step, in minutes; the instance's when absent or 0.
+    #[schemars(range(min = 0, max = 1440))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_minutes: Option<i32>,
+    /// Whether a step that failed is tried again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_policy: Option<RetryPolicy>,
+    /// Holds a drill back until it is confirmed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directive: Option<Directive>,
+    /// Where and how `drill` restores, and what `drill-cleanup` removes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill_config: Option<DrillConfig>,
+}
+
+impl DisasterOperationSpec {
+    /// An operation of this type with no switch set, on nothing yet.
+    pub fn of(operation_type: OperationType) -> Self {
+        Self {
+            operation_type,
+            instance_name: None,
+            group_name: None,
+            force: false,
+            skip_final_sync: false,
+            skip_scale_down_source: false,
+            allow_incomplete_standby: false,
+            skip_pod_ready_check: None,
+            wait_until_ready: false,
+            timeout_minutes: None,
+            retry_policy: None,
+            directive: None,
+            drill_config: None,
+        }
+    }
+}
+
+string_enum! {
+    /// What an operation does.
+    pub enum OperationType {
+        Failover = "failover", Reprotect = "reprotect", Undo = "undo", Cancel = "cancel", Reset = "reset",
+        Pause = "pause", Resume = "resume", SyncOnce = "synconce", SyncData = "syncdata", SyncResource = "syncresource",
+        Drill = "drill", DrillCleanup = "drill-cleanup",
+    }
+}
+
+/// How often failed steps are tried again.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RetryPolicy {
+    /// Retries of all steps together; none when absent.
+    #[schemars(range(min = 0, max = 100))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_retries: Option<i32>,
+    /// Pause before a retry, in seconds; 5 when absent.
+    #[schemars(range(min = 0, max = 86400))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_interval_seconds: Option<i32>,
+}
+
+/// A person's word to a drill.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Directive {
+    /// While false, the drill does not begin.
+    #[serde(default)]
+    pub confirmed: bool,
+}
+
+/// Where and how a drill restores.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DrillConfig {
+    /// The cluster; the instance's secondary when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_cluster: Option<String>,
+    /// Protected namespace to the drill's namespace.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub namespace_mapping: BTreeMap<String, String>,
+    /// Accepts an instance that is neither Protected nor Active.
+    #[serde(default)]
+    pub skip_validation: bool,
+    /// In place of the instance's policy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_policy: Option<RestorePolicy>,
+    /// In place of the instance's hooks. Only `dataRestore` may be set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub velero_hooks: Option<VeleroHooks>,
+}
+
+string_enum! {
+    /// State of an operation, of its rollback, or of a level of a group.
+    pub enum OperationState { Pending = "Pending", Running = "Running", Completed = "Completed", Failed = "Failed" }
+}
+
+string_enum! {
+    /// A step of an operation.
+    pub enum StepName {
+        PreCheck = "PreCheck", PauseSchedules = "PauseSchedules", FinalSync = "FinalSync",
+        ScaleDownSource = "ScaleDownSource", ScaleUpTarget = "ScaleUpTarget", CheckReplicas = "CheckReplicas",
+        SwitchRoles = "SwitchRoles", ScaleDownTarget = "ScaleDownTarget", ScaleUpSource = "ScaleUpSource",
+        ResumeSchedules = "ResumeSchedules", Sync = "Sync", ObserveRoles = "ObserveRoles",
+        RestoreResource = "RestoreResource", RestoreData = "RestoreData", ScaleUp = "ScaleUp", Cleanup = "Cleanup",
+    }
+}
+
+string_enum! {
+    /// State of a step.
+    pub enum StepState { Pending = "Pending", Running = "Running", Completed = "Completed", Failed = "Failed", Skipped = "Skipped" }
+}
+
+string_enum! {
+    /// How a failed failover is rolled back: `DirectRollback` when it had changed nothing.
+    pub enum AutoCancelMode { DirectRollback = "DirectRollback", CancelPath = "CancelPath" }
+}
+
+/// One step, and how it went.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StepStatus {
+    /// Which step.
+    pub name: StepName,
+    /// Its state.
+    pub state: StepState,
+    /// When its last attempt began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<Time>,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<Time>,
+    /// What it waits for, or how it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// The roles as an operation has left them so far. The instance takes them over.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RoleStatus {
+    /// The cluster that runs the application.
+    pub primary_cluster: String,
+    /// The cluster of the standby.
+    pub secondary_cluster: String,
+    /// Set while no sync may write to the secondary cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby_lock: Option<StandbyLock>,
+}
+
+/// How far an operation on a group has come.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupProgress {
+    /// The level at work, from 0.
+    pub current_level_index: i32,
+    /// Number of levels.
+    pub total_levels: i32,
+    /// The levels as the group had them when the operation began.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub level_statuses: Vec<LevelStatus>,
+}
+
+/// One level of a group in an operation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LevelStatus {
+    /// Its place, from 0.
+    pub index: i32,
+    /// Its state.
+    pub state: OperationState,
+    /// Its members.
+    pub instances: Vec<String>,
+    /// The members whose operation failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_instances: Vec<String>,
+    /// When it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<Time>,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<Time>,
+}
+
+/// How far an operation has come.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterOperationStatus {
+    /// The state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<OperationState>,
+    /// Why it failed, in CamelCase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// What it waits for, or how it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The step at work, or the one that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub current_step: Option<StepName>,
+    /// All steps, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<StepStatus>,
+    /// The cluster that the steps call source: the primary when it began; for an undo, the former primary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_cluster: Option<String>,
+    /// The cluster that the steps call target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_cluster: Option<String>,
+    /// Whether the schedules were paused when it began. A rollback then leaves them so.
+    #[serde(default)]
+    pub schedules_were_paused: bool,
+    /// The application starts with what was written before this moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_point: Option<Time>,
+    /// Retries so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_count: Option<i32>,
+    /// When the step that failed is tried again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_retry_time: Option<Time>,
+    /// The roles as it has left them so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role_status: Option<RoleStatus>,
+    /// The levels, of an operation on a group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_status: Option<GroupProgress>,
+    /// A drill's AppRestore of volume data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_restore_name: Option<String>,
+    /// A drill's AppRestore of resources.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource_restore_name: Option<String>,
+    /// Whether a failed failover is or was rolled back.
+    #[serde(default)]
+    pub auto_cancel_triggered: bool,
+    /// When the rollback began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_cancel_triggered_at: Option<Time>,
+    /// The step whose failure began it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_cancel_trigger_step: Option<StepName>,
+    /// How it rolls back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_cancel_mode: Option<AutoCancelMode>,
+    /// What that step failed with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_cancel_reason: Option<String>,
+    /// State of the rollback.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_cancel_status: Option<OperationState>,
+    /// The rollback's step at work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_cancel_current_step: Option<StepName>,
+    /// The rollback's steps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub auto_cancel_steps: Vec<StepStatus>,
+    /// When the rollback ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_cancel_completion_time: Option<Time>,
+    /// It ended halfway: a person must choose where the application shall run.
+    #[serde(default)]
+    pub manual_intervention_required: bool,
+    /// When it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<Time>,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completion_time: Option<Time>,
+    /// `Complete`, `Failed`, `SourceFenced` and `TargetFenced`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+impl DisasterOperation {
+    /// Its state; `Pending` before it was first looked at.
+    pub fn state(&self) -> OperationState {
+        let state = self.status.as_ref().and_then(|status| status.state);
+        state.unwrap_or(OperationState::Pending)
+    }
+
+    /// Whether nothing more will happen.
+    pub fn has_ended(&self) -> bool {
+        matches!(
+            self.state(),
+            OperationState::Completed | OperationState::Failed
+        )
+    }
+}
+
+/// Types of its conditions.
+pub mod condition {
+    /// True when it did what was asked.
+    pub const COMPLETE: &str = "Complete";
+    /// True when it ended otherwise.
+    pub const FAILED: &str = "Failed";
+    /// Whether the application was seen stopped on the source before it was started on the target.
+    pub const SOURCE_FENCED: &str = "SourceFenced";
+    /// The same of the target, on the way back.
+    pub const TARGET_FENCED: &str = "TargetFenced";
+}
+
+/// Reasons of its status and conditions.
+pub mod reason {
+    pub const RESOURCE_NOT_FOUND: &str = "ResourceNotFound";
+    pub const TIMEOUT_EXCEEDED: &str = "TimeoutExceeded";
+    pub const SYNC_FAILED: &str = "SyncFailed";
+    pub const INVALID_STATE: &str = "InvalidState";
+    pub const SUPERSEDED_BY_NEW_OPERATION: &str = "SupersededByNewOperation";
+    pub const CLUSTER_CONNECTION_FAILED: &str = "ClusterConnectionFailed";
+    pub const STEP_FAILED: &str = "StepFailed";
+    pub const OPERATION_FAILED: &str = "OperationFailed";
+    /// The standby's volumes hold no complete backup.
+    pub const STANDBY_INCOMPLETE: &str = "StandbyIncomplete";
+
+    pub const STOPPED: &str = "Stopped";
+    pub const STILL_RUNNING: &str = "StillRunning";
+}
