@@ -1,0 +1,109 @@
+//! DisasterConfig: a pair of clusters and the bucket between them.
+
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition};
+
+/// Pairs two Clusters through a StorageRepository. Which of them is primary at a time is said by each instance.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "DisasterConfig",
+    plural = "disasterconfigs",
+    shortname = "dc",
+    status = "DisasterConfigStatus",
+    derive = "PartialEq",
+    printcolumn(name = "SourceCluster", type_ = "string", json_path = ".spec.sourceCluster"),
+    printcolumn(name = "TargetCluster", type_ = "string", json_path = ".spec.targetCluster"),
+    printcolumn(name = "Status", type_ = "string", json_path = ".status.status"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("self.sourceCluster != self.targetCluster", "sourceCluster and targetCluster must be two clusters"))]
+#[x_kube(validation = ("self.sourceCluster == oldSelf.sourceCluster && self.targetCluster == oldSelf.targetCluster", "the clusters cannot be changed: a failover swaps their roles, and another pair needs another DisasterConfig"))]
+#[x_kube(validation = ("!has(self.dataSyncType) || self.dataSyncType in ['', 'fsb']", "only fsb, Velero's file-system backup, is implemented"))]
+#[x_kube(validation = ("!has(self.imageRewrite) || !self.imageRewrite.enabled", "imageRewrite is not implemented: rewrite images in the instance's restorePolicy"))]
+pub struct DisasterConfigSpec {
+    /// The Cluster on which applications run at first.
+    #[schemars(length(min = 1, max = 253))]
+    pub source_cluster: String,
+    /// The Cluster that is their standby at first.
+    #[schemars(length(min = 1, max = 253))]
+    pub target_cluster: String,
+    /// The StorageRepository; `default` when empty.
+    #[serde(default)]
+    pub storage_repository: String,
+    /// DisasterPolicy of type DataSync, for instances that name none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_sync_policy: Option<String>,
+    /// DisasterPolicy of type ResourceSync, for instances that name none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource_sync_policy: Option<String>,
+    /// How data is copied: `fsb`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_sync_type: Option<String>,
+    /// Cannot be enabled: images are rewritten by an instance's restorePolicy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_rewrite: Option<ImageRewrite>,
+    /// Deprecated, without effect: use dataSyncPolicy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_sync_interval: Option<i64>,
+    /// Deprecated, without effect: use resourceSyncPolicy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources_sync_interval: Option<i64>,
+    /// Deprecated, without effect: use resourceSyncPolicy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources_sync_policy: Option<i64>,
+}
+
+impl DisasterConfigSpec {
+    /// Name of the StorageRepository.
+    pub fn repository(&self) -> &str {
+        match self.storage_repository.as_str() {
+            "" => "default",
+            name => name,
+        }
+    }
+}
+
+/// The older way to rewrite images.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+pub struct ImageRewrite {
+    /// Must be false.
+    #[serde(default)]
+    pub enabled: bool,
+}
+
+/// Whether syncs can run between the two.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterConfigStatus {
+    /// NotReady passes when a cluster or the store is back; Error needs a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<ConfigPhase>,
+    /// Why it is not Ready, in CamelCase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Why, and what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Ready.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+string_enum! {
+    /// State of a DisasterConfig.
+    pub enum ConfigPhase { Pending = "Pending", Ready = "Ready", NotReady = "NotReady", Error = "Error" }
+}
+
+impl DisasterConfig {
+    /// Whether both clusters work and can read the bucket.
+    pub fn is_ready(&self) -> bool {
+        self.status.as_ref().and_then(|s| s.status) == Some(ConfigPhase::Ready)
+    }
+}

@@ -1,0 +1,33 @@
+//! The CustomResourceDefinitions of Testudo. They are installed on the hub alone.
+
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::CustomResourceExt;
+use schemars::{Schema, SchemaGenerator, json_schema};
+
+/// Every CRD of Testudo.
+pub fn all() -> Vec<CustomResourceDefinition> {
+    vec![
+        super::Cluster::crd(),
+        super::StorageRepository::crd(),
+        super::DisasterConfig::crd(),
+        super::DisasterPolicy::crd(),
+        super::DisasterInstance::crd(),
+        super::DataSync::crd(),
+        super::ResourceSync::crd(),
+        super::AppBackup::crd(),
+        super::AppRestore::crd(),
+        super::DisasterOperation::crd(),
+        super::DisasterDrill::crd(),
+        super::DisasterGroup::crd(),
+        super::BackupRestoreStatistics::crd(),
+        super::OperatorRuntimeConfig::crd(),
+        super::legacy::BackupPolicy::crd(),
+        super::legacy::DisasterBackup::crd(),
+        super::legacy::DisasterJob::crd(),
+    ]
+}
+
+/// Schema of an object that is kept as it is written.
+pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
+}

@@ -1,0 +1,101 @@
+//! Kinds of the first generation. They can be stored, so that old manifests apply; nothing acts on them.
+
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Time};
+use serde_json::Value;
+
+/// Deprecated, without effect: use a DisasterPolicy of type AutoBackup.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "BackupPolicy",
+    plural = "backuppolicies",
+    namespaced,
+    status = "LegacyStatus",
+    deprecated = "BackupPolicy is deprecated and has no effect; use a DisasterPolicy of type AutoBackup",
+    derive = "PartialEq",
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupPolicySpec {
+    /// Cron expression.
+    pub schedule: String,
+    /// Beginning of the schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<Time>,
+    /// How long backups were kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<String>,
+}
+
+/// Deprecated, without effect: use a DisasterInstance.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "DisasterBackup",
+    plural = "disasterbackups",
+    namespaced,
+    status = "LegacyStatus",
+    deprecated = "DisasterBackup is deprecated and protects nothing; use a DisasterInstance",
+    derive = "PartialEq",
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterBackupSpec {
+    /// The DisasterConfig.
+    pub disaster_config: String,
+    /// Namespace on the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// Objects in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub label_selector: Option<Value>,
+    /// Namespace on the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_namespace: Option<String>,
+    /// StorageClass on the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_storage_name: Option<String>,
+}
+
+/// Deprecated, without effect: use a DisasterOperation.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "DisasterJob",
+    plural = "disasterjobs",
+    namespaced,
+    status = "LegacyStatus",
+    deprecated = "DisasterJob is deprecated and is not run; use a DisasterOperation",
+    derive = "PartialEq",
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterJobSpec {
+    /// The DisasterBackup.
+    pub disaster_backup: String,
+    /// When it ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule_type: Option<String>,
+    /// What it copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sync_type: Option<String>,
+}
+
+/// What an earlier operator wrote.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+pub struct LegacyStatus {
+    /// Its last phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<String>,
+}

@@ -1,0 +1,98 @@
+//! DisasterPolicy: a schedule that syncs and backups share.
+
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Time};
+
+/// A schedule for DataSyncs, ResourceSyncs or AppBackups.
+#[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "DisasterPolicy",
+    plural = "disasterpolicies",
+    namespaced,
+    status = "DisasterPolicyStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Type", type_ = "string", json_path = ".spec.type"),
+    printcolumn(name = "Schedule", type_ = "string", json_path = ".spec.schedule"),
+    printcolumn(name = "State", type_ = "string", json_path = ".spec.state"),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(name = "LastExecution", type_ = "date", json_path = ".status.lastExecutionTime"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterPolicySpec {
+    /// What it schedules.
+    #[serde(rename = "type")]
+    pub type_: PolicyType,
+    /// Five-field cron expression.
+    #[schemars(length(min = 1, max = 253))]
+    pub schedule: String,
+    /// IANA time zone of the schedule, such as Europe/Berlin; UTC when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// Disabled schedules nothing.
+    pub state: PolicyState,
+    /// Nothing is scheduled before this moment.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_time: Option<Time>,
+    /// How long backups are kept, such as 72h. For AutoBackup only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = super::DURATION))]
+    pub ttl: Option<String>,
+    /// For people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+}
+
+impl DisasterPolicySpec {
+    /// The schedule, if the policy is enabled and has begun.
+    pub fn schedule_at(&self, now: jiff::Timestamp) -> Option<&str> {
+        let begun = self.start_time.as_ref().is_none_or(|start| start.0 <= now);
+        (begun && self.state == PolicyState::Enabled).then_some(&self.schedule)
+    }
+}
+
+string_enum! {
+    /// What a policy schedules.
+    pub enum PolicyType { AutoBackup = "AutoBackup", DataSync = "DataSync", ResourceSync = "ResourceSync" }
+}
+
+string_enum! {
+    /// Whether a policy is in force.
+    pub enum PolicyState { Enabled = "Enabled", Disabled = "Disabled" }
+}
+
+string_enum! {
+    /// State of a DisasterPolicy.
+    pub enum PolicyPhase { Active = "Active", Deleting = "Deleting" }
+}
+
+/// Whether the schedule is valid, and its ticks.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DisasterPolicyStatus {
+    /// Absent while the schedule is invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<PolicyPhase>,
+    /// Whether it is in force: Disabled also before startTime.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_state: Option<PolicyState>,
+    /// The last tick.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_execution_time: Option<Time>,
+    /// The next tick.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_execution_time: Option<Time>,
+    /// InvalidSchedule or DeletionBlocked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// What is wrong, and what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The generation that was checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+}

@@ -1,0 +1,68 @@
+//! OperatorRuntimeConfig: limits and intervals, changed without a restart.
+
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition};
+use serde_json::Value;
+
+/// Limits and intervals of the operator. Durations are written like 90s or 2h and lie between 1s and 24h.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "testudo.softcdata.com",
+    version = "v1",
+    kind = "OperatorRuntimeConfig",
+    plural = "operatorruntimeconfigs",
+    namespaced,
+    shortname = "orc",
+    validation = ("self.metadata.name == 'default'", "there is one OperatorRuntimeConfig, named default"),
+    status = "OperatorRuntimeConfigStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status"),
+    printcolumn(name = "Invalid", type_ = "string", json_path = ".status.conditions[?(@.type=='Invalid')].status"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+)]
+#[serde(rename_all = "camelCase")]
+pub struct OperatorRuntimeConfigSpec {
+    /// inProgressMaxWait (2h), unknownMaxWait (10m).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub backup: Option<Value>,
+    /// inProgressMaxWait (1h), podVolumeRestorePendingMaxWait (10m).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub restore: Option<Value>,
+    /// defaultTimeoutMinutes (60), stepRunningRequeue (5s), defaultRetryInterval (5s).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub operation: Option<Value>,
+    /// transitionWatchdogTimeout (2m), steadyRequeue (1m).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub instance: Option<Value>,
+    /// historyRetention (20).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub sync: Option<Value>,
+    /// requeueInterval (10s).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub storage: Option<Value>,
+    /// reconcileInterval (1m).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub cluster: Option<Value>,
+}
+
+/// Whether the settings are in force.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OperatorRuntimeConfigStatus {
+    /// The last valid spec, which stays in force while the present one is invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "super::crds::any_object")]
+    pub active: Option<Value>,
+    /// Ready and Invalid; SettingsIgnored names those without effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
