@@ -1,1 +1,60 @@
-//! Process `testudo-operator`.
+//! Process `testudo-operator`: pilot-light disaster recovery over Velero [S3]. It runs on the hub, serves the objects of
+//! its own namespace, and calls the workload clusters and the object store.
+//!
+//! Each kind has a module with a function `reconcile`; `frame` is what they share.
+
+mod frame;
+mod location;
+mod store;
+
+use farshore_runtime::controller::{ReconcileError, Requeue};
+use farshore_runtime::metrics::{self, Figures, Metrics};
+use farshore_runtime::{Process, ProcessError, beside, leader};
+use futures::future::BoxFuture;
+
+use frame::{Context, Controller, Remote};
+
+/// Lease of the process in its own namespace.
+const LEASE: &str = "testudo-operator";
+
+type Result<T, E = ReconcileError> = std::result::Result<T, E>;
+
+fn controllers() -> Vec<Controller> {
+    vec![
+        // What everything else stands on.
+        Controller::new(|cx, object| Box::pin(runtime_config::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(cluster::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(storage::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(config::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(policy::reconcile(cx, object))),
+        // What copies resources and data.
+        Controller::new(|cx, object| Box::pin(app_backup::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(statistics::reconcile(cx, object))),
+        // What people protect and operate.
+    ]
+}
+
+/// Runs the process until it is shut down or loses its Lease.
+///
+/// The future is boxed so that the process is compiled here, once, and not in whatever starts it.
+pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
+    Box::pin(async move {
+        let (cx, watches) = Context::new(&process);
+        let asked = cx.clone();
+        let told = metrics::serve(&process, Metrics::new(move || figures(asked.clone())));
+        let led = Box::pin(leader::lead(&process, LEASE, async {
+            runtime_config::load(&cx).await;
+            frame::run(&cx, watches, controllers()).await;
+            Ok(())
+        }));
+        beside(told, led).await
+    })
+}
+
+async fn figures(cx: Context) -> Result<Figures> {
+    let mut figures = Figures::default();
+    cluster::figures(&cx.hub().list("").await?, &mut figures);
+    storage::figures(&cx.hub().list("").await?, &mut figures);
+    statistics::figures(&cx.hub().list("").await?, &mut figures);
+    Ok(figures)
+}

@@ -1,10 +1,12 @@
 //! AppBackup: Velero Backups of one template on one cluster [S3].
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Time};
 use serde_json::Value;
+
+use super::velero;
 
 /// Takes Velero Backups on a cluster, on request or on a schedule. Deleting it deletes them.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -17,10 +19,22 @@ use serde_json::Value;
     status = "AppBackupStatus",
     derive = "PartialEq",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.cluster"),
-    printcolumn(name = "TotalBackups", type_ = "integer", json_path = ".status.totalBackups"),
+    printcolumn(
+        name = "TotalBackups",
+        type_ = "integer",
+        json_path = ".status.totalBackups"
+    ),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.status"),
-    printcolumn(name = "LatestBackupStatus", type_ = "string", json_path = ".status.latestBackupStatus"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "LatestBackupStatus",
+        type_ = "string",
+        json_path = ".status.latestBackupStatus"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 pub struct AppBackupSpec {
@@ -33,8 +47,7 @@ pub struct AppBackupSpec {
     pub schedule: String,
     /// The spec of a Velero Backup. Its storageLocation names a StorageRepository. includedNamespaces is required;
     /// ["*"] means all.
-    #[schemars(schema_with = "super::crds::any_object")]
-    pub template: Value,
+    pub template: velero::BackupSpec,
     /// Carried out once, when it differs from status.lastAction and is not older.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<BackupAction>,
@@ -109,11 +122,10 @@ pub struct AppBackupStatus {
     pub history: Vec<BackupRecord>,
     /// Status of the newest Velero Backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
-    pub backup_status: Option<Value>,
+    pub backup_status: Option<velero::Status>,
     /// Status of the Velero Schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub schedule_status: Option<Value>,
     /// Clusters on which something was made, to be removed with this object.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -159,8 +171,7 @@ pub struct BackupRecord {
     pub warnings: Option<i64>,
     /// Velero's progress and hookStatus, once it has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
-    pub velero_status: Option<Value>,
+    pub velero_status: Option<velero::Status>,
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
@@ -169,6 +180,10 @@ pub struct BackupRecord {
 impl AppBackup {
     /// The entry of a Velero Backup in the history.
     pub fn record(&self, backup: &str) -> Option<&BackupRecord> {
-        self.status.as_ref()?.history.iter().find(|r| r.name == backup)
+        self.status
+            .as_ref()?
+            .history
+            .iter()
+            .find(|r| r.name == backup)
     }
 }

@@ -1,9 +1,9 @@
 //! Cluster: a workload cluster that the operator may use.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::LocalRef;
 
@@ -21,7 +21,11 @@ use crate::LocalRef;
     printcolumn(name = "Velero", type_ = "string", json_path = ".status.veleroVersion"),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.k8sVersion"),
     printcolumn(name = "Endpoint", type_ = "string", json_path = ".status.endpoint"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.kubeConfigSecretRef) || has(self.kubeConfig) || (has(self.token) && has(self.endpoint))", "set kubeConfigSecretRef.name to a Secret in the operator's namespace that holds the cluster's kubeconfig"))]
@@ -38,9 +42,6 @@ pub struct ClusterSpec {
     /// URL of the API server. The operator's system must trust its certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// Where Velero runs; `velero` when absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub velero_namespace: Option<String>,
     /// Without effect: images are rewritten by an instance's restorePolicy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_sources: Vec<ImageSource>,
@@ -112,7 +113,11 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_image: Option<String>,
     /// UID of the namespace kube-system, which tells clusters apart.
-    #[serde(rename = "clusterUID", default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        rename = "clusterUID",
+        default,
+        skip_serializing_if = "Option::is_none"
+    )]
     pub cluster_uid: Option<String>,
     /// Number of nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

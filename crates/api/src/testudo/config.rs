@@ -1,9 +1,9 @@
 //! DisasterConfig: a pair of clusters and the bucket between them.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition};
 
 /// Pairs two Clusters through a StorageRepository. Which of them is primary at a time is said by each instance.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -15,10 +15,22 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition};
     shortname = "dc",
     status = "DisasterConfigStatus",
     derive = "PartialEq",
-    printcolumn(name = "SourceCluster", type_ = "string", json_path = ".spec.sourceCluster"),
-    printcolumn(name = "TargetCluster", type_ = "string", json_path = ".spec.targetCluster"),
+    printcolumn(
+        name = "SourceCluster",
+        type_ = "string",
+        json_path = ".spec.sourceCluster"
+    ),
+    printcolumn(
+        name = "TargetCluster",
+        type_ = "string",
+        json_path = ".spec.targetCluster"
+    ),
     printcolumn(name = "Status", type_ = "string", json_path = ".status.status"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("self.sourceCluster != self.targetCluster", "sourceCluster and targetCluster must be two clusters"))]

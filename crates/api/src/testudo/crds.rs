@@ -2,7 +2,6 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
-use schemars::{Schema, SchemaGenerator, json_schema};
 
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
@@ -25,9 +24,4 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         super::legacy::DisasterBackup::crd(),
         super::legacy::DisasterJob::crd(),
     ]
-}
-
-/// Schema of an object that is kept as it is written.
-pub(crate) fn any_object(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }

@@ -1,9 +1,9 @@
 //! Kinds of the first generation. They can be stored, so that old manifests apply; nothing acts on them.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Time};
 use serde_json::Value;
 
 /// Deprecated, without effect: use a DisasterPolicy of type AutoBackup.
@@ -17,7 +17,11 @@ use serde_json::Value;
     status = "LegacyStatus",
     deprecated = "BackupPolicy is deprecated and has no effect; use a DisasterPolicy of type AutoBackup",
     derive = "PartialEq",
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 pub struct BackupPolicySpec {
@@ -43,7 +47,11 @@ pub struct BackupPolicySpec {
     deprecated = "DisasterBackup is deprecated and protects nothing; use a DisasterInstance",
     derive = "PartialEq",
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterBackupSpec {
@@ -54,7 +62,7 @@ pub struct DisasterBackupSpec {
     pub namespace: Option<String>,
     /// Objects in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub label_selector: Option<Value>,
     /// Namespace on the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,7 +84,11 @@ pub struct DisasterBackupSpec {
     deprecated = "DisasterJob is deprecated and is not run; use a DisasterOperation",
     derive = "PartialEq",
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterJobSpec {

@@ -2,8 +2,6 @@
 
 /// Where the operator is installed, unless told otherwise. Its namespaced objects live beside it.
 pub const NAMESPACE: &str = "disaster-system";
-/// Where Velero runs on a workload cluster, unless the Cluster says otherwise.
-pub const VELERO_NAMESPACE: &str = "velero";
 /// Field manager of everything that the operator writes, and value of the `managed-by` labels.
 pub const MANAGER: &str = "disaster-operator";
 /// The operator's image, without a tag.

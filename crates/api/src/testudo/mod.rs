@@ -1,3 +1,42 @@
 //! The kinds of Testudo: pilot-light disaster recovery over Velero [S3].
 
+pub mod app_backup;
+pub mod app_restore;
+pub mod cluster;
+pub mod config;
+pub mod crds;
+pub mod drill;
+pub mod group;
+pub mod instance;
+pub mod legacy;
+pub mod meta;
+pub mod names;
+pub mod operation;
+pub mod policy;
 pub mod restore_policy;
+pub mod runtime_config;
+pub mod statistics;
+pub mod storage;
+pub mod sync;
+pub mod velero;
+
+pub use app_backup::AppBackup;
+pub use app_restore::AppRestore;
+pub use cluster::Cluster;
+pub use config::DisasterConfig;
+pub use drill::DisasterDrill;
+pub use group::DisasterGroup;
+pub use instance::DisasterInstance;
+pub use operation::DisasterOperation;
+pub use policy::DisasterPolicy;
+pub use runtime_config::OperatorRuntimeConfig;
+pub use statistics::BackupRestoreStatistics;
+pub use storage::StorageRepository;
+pub use sync::{DataSync, ResourceSync};
+
+/// API group of every kind.
+pub const GROUP: &str = "testudo.softcdata.com";
+/// Their `apiVersion`.
+pub const API_VERSION: &str = "testudo.softcdata.com/v1";
+/// Pattern of a duration: `90s`, `1h30m`.
+const DURATION: &str = "^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?$";

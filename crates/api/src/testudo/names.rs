@@ -66,7 +66,11 @@ fn shortened(name: &str, limit: usize) -> String {
 
 /// Velero Backup that answers the request of this second.
 pub fn backup(app_backup: &str, request_at: Timestamp) -> String {
-    format!("bak-{}-{:x}", shortened(app_backup, 40), request_at.as_second())
+    format!(
+        "bak-{}-{:x}",
+        shortened(app_backup, 40),
+        request_at.as_second()
+    )
 }
 
 /// Velero Schedule of an AppBackup. Its Backups have 15 characters more.

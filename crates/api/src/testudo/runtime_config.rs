@@ -1,9 +1,9 @@
 //! OperatorRuntimeConfig: limits and intervals, changed without a restart.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition};
 use serde_json::Value;
 
 /// Limits and intervals of the operator. Durations are written like 90s or 2h and lie between 1s and 24h.
@@ -26,31 +26,31 @@ use serde_json::Value;
 pub struct OperatorRuntimeConfigSpec {
     /// inProgressMaxWait (2h), unknownMaxWait (10m).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub backup: Option<Value>,
     /// inProgressMaxWait (1h), podVolumeRestorePendingMaxWait (10m).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub restore: Option<Value>,
     /// defaultTimeoutMinutes (60), stepRunningRequeue (5s), defaultRetryInterval (5s).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub operation: Option<Value>,
     /// transitionWatchdogTimeout (2m), steadyRequeue (1m).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub instance: Option<Value>,
     /// historyRetention (20).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub sync: Option<Value>,
     /// requeueInterval (10s).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub storage: Option<Value>,
     /// reconcileInterval (1m).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub cluster: Option<Value>,
 }
 
@@ -60,7 +60,7 @@ pub struct OperatorRuntimeConfigSpec {
 pub struct OperatorRuntimeConfigStatus {
     /// The last valid spec, which stays in force while the present one is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "super::crds::any_object")]
+    #[schemars(schema_with = "super::velero::opaque")]
     pub active: Option<Value>,
     /// Ready and Invalid; SettingsIgnored names those without effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -1,9 +1,9 @@
 //! BackupRestoreStatistics: how many runs ended how.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Time};
 
 /// Counts runs by outcome. The operator keeps one for each DataSync and ResourceSync.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -16,11 +16,31 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Time};
     status = "BackupRestoreStatisticsStatus",
     derive = "PartialEq",
     printcolumn(name = "ScopeType", type_ = "string", json_path = ".spec.scopeType"),
-    printcolumn(name = "Total", type_ = "integer", json_path = ".status.statistics.total"),
-    printcolumn(name = "InProgress", type_ = "integer", json_path = ".status.statistics.inProgress"),
-    printcolumn(name = "Completed", type_ = "integer", json_path = ".status.statistics.completed"),
-    printcolumn(name = "Failed", type_ = "integer", json_path = ".status.statistics.failed"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "Total",
+        type_ = "integer",
+        json_path = ".status.statistics.total"
+    ),
+    printcolumn(
+        name = "InProgress",
+        type_ = "integer",
+        json_path = ".status.statistics.inProgress"
+    ),
+    printcolumn(
+        name = "Completed",
+        type_ = "integer",
+        json_path = ".status.statistics.completed"
+    ),
+    printcolumn(
+        name = "Failed",
+        type_ = "integer",
+        json_path = ".status.statistics.failed"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("self.scopeRef.kind in ['DataSync', 'ResourceSync', 'AppBackup']", "runs are counted for a DataSync, a ResourceSync or an AppBackup; add these up for a wider scope"))]

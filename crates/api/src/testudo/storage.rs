@@ -1,9 +1,9 @@
 //! StorageRepository: the bucket through which backups travel.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::LocalRef;
 
@@ -19,7 +19,11 @@ use crate::LocalRef;
     derive = "PartialEq",
     printcolumn(name = "Status", type_ = "string", json_path = ".status.status"),
     printcolumn(name = "Bucket", type_ = "string", json_path = ".spec.bucket"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.credentialSecretRef) || (has(self.accessKey) && has(self.secretKey))", "set credentialSecretRef.name to a Secret with the keys accessKey and secretKey"))]

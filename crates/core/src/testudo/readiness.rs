@@ -17,7 +17,10 @@ pub struct Fault {
 impl Fault {
     /// A fault of this reason.
     pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into() }
+        Self {
+            reason,
+            message: message.into(),
+        }
     }
 }
 
@@ -31,13 +34,29 @@ pub(super) struct Report<'a> {
 
 impl<'a> Report<'a> {
     pub fn new(conditions: &'a mut Vec<Condition>, of: &ObjectMeta, now: Timestamp) -> Self {
-        Self { conditions, generation: of.generation, now, notes: Vec::new() }
+        Self {
+            conditions,
+            generation: of.generation,
+            now,
+            notes: Vec::new(),
+        }
     }
 
     /// Returns whether the reason is new.
     pub fn set(&mut self, type_: &str, holds: bool, reason: &str, message: &str) -> bool {
-        let known = self.conditions.iter().any(|c| c.type_ == type_ && c.reason == reason);
-        conditions::set(self.conditions, type_, holds.into(), reason, message, self.generation, self.now);
+        let known = self
+            .conditions
+            .iter()
+            .any(|c| c.type_ == type_ && c.reason == reason);
+        conditions::set(
+            self.conditions,
+            type_,
+            holds.into(),
+            reason,
+            message,
+            self.generation,
+            self.now,
+        );
         !known
     }
 

@@ -88,7 +88,9 @@ impl Settings {
             "backup.unknownMaxWait" => self.backup_unknown_max_wait = time()?,
             "restore.inProgressMaxWait" => self.restore_max_wait = time()?,
             "restore.podVolumeRestorePendingMaxWait" => self.volume_restore_max_wait = time()?,
-            "operation.defaultTimeoutMinutes" => self.operation_timeout = Duration::from_mins(number(1440)?),
+            "operation.defaultTimeoutMinutes" => {
+                self.operation_timeout = Duration::from_mins(number(1440)?)
+            }
             "operation.stepRunningRequeue" => self.step_interval = time()?,
             "operation.defaultRetryInterval" => self.retry_interval = time()?,
             "instance.transitionWatchdogTimeout" => self.transition_watchdog = time()?,
@@ -103,24 +105,36 @@ impl Settings {
 }
 
 /// The settings in force, and the status that says so. An invalid spec leaves the last valid one in force.
-pub fn decide(config: &OperatorRuntimeConfig, now: Timestamp) -> (Settings, OperatorRuntimeConfigStatus) {
+pub fn decide(
+    config: &OperatorRuntimeConfig,
+    now: Timestamp,
+) -> (Settings, OperatorRuntimeConfigStatus) {
     let mut status = config.status.clone().unwrap_or_default();
     let spec = json!(config.spec);
     let invalid = Settings::read(&spec).err();
     if invalid.is_none() {
         status.active = Some(spec);
     }
-    let active = status.active.as_ref().and_then(|spec| Settings::read(spec).ok());
+    let active = status
+        .active
+        .as_ref()
+        .and_then(|spec| Settings::read(spec).ok());
     let (settings, ignored) = active.unwrap_or_default();
     let mut report = Report::new(&mut status.conditions, &config.metadata, now);
     let (reason, message) = match &invalid {
-        Some(why) => ("InvalidSpec", format!("{why}. Until then the last valid settings hold.")),
+        Some(why) => (
+            "InvalidSpec",
+            format!("{why}. Until then the last valid settings hold."),
+        ),
         None => ("Applied", String::new()),
     };
     report.set("Ready", invalid.is_none(), reason, &message);
     report.set("Invalid", invalid.is_some(), reason, &message);
     let ignored = (!ignored.is_empty()).then(|| {
-        format!("Without effect: {}. The settings are listed by: kubectl explain orc.spec", ignored.join(", "))
+        format!(
+            "Without effect: {}. The settings are listed by: kubectl explain orc.spec",
+            ignored.join(", ")
+        )
     });
     report.warn("SettingsIgnored", ignored);
     (settings, status)

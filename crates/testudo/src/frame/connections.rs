@@ -1,0 +1,181 @@
+//! Clients of the registered clusters, and how long their answers are waited for.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_api::testudo::Cluster;
+use farshore_runtime::CancellationToken;
+use futures::future::BoxFuture;
+use kube::{Client, ResourceExt};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::context::{Context, lock};
+
+/// How long a client is used before its credential is read again.
+const TRUSTED_FOR: Duration = Duration::from_secs(10);
+/// Time for one answer of an API server.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+/// How long a server that has gone silent is not asked. Without this, hundreds of reconciles would each wait out a lost
+/// cluster, with the failover queued behind them.
+const SPARED_FOR: Duration = Duration::from_secs(5);
+
+/// The way to one API server.
+pub(super) struct Connection {
+    pub client: Client,
+    /// Cancelled when the cluster has got another credential.
+    pub replaced: CancellationToken,
+    health: Mutex<Health>,
+}
+
+#[derive(Default)]
+struct Health {
+    answered: Option<Instant>,
+    spared_until: Option<Instant>,
+}
+
+impl Connection {
+    pub fn new(client: Client) -> Arc<Self> {
+        Arc::new(Self {
+            client,
+            replaced: CancellationToken::new(),
+            health: Mutex::default(),
+        })
+    }
+
+    /// Awaits a request, unless the server is silent. Then one request at a time finds out whether it is back.
+    pub async fn ask<T>(&self, request: BoxFuture<'_, kube::Result<T>>) -> kube::Result<T> {
+        let silent = || {
+            kube::Error::Service(format!("no answer within {} s", ANSWER_LIMIT.as_secs()).into())
+        };
+        let began = Instant::now();
+        if let Some(until) = &mut lock(&self.health).spared_until {
+            if began < *until {
+                return Err(silent());
+            }
+            *until = began + ANSWER_LIMIT;
+        }
+        let answer = tokio::time::timeout(ANSWER_LIMIT, request).await;
+        let mut health = lock(&self.health);
+        match &answer {
+            Ok(Ok(_) | Err(kube::Error::Api(_))) => {
+                *health = Health {
+                    answered: Some(Instant::now()),
+                    spared_until: None,
+                }
+            }
+            // A refused connection costs no time; one that times out does.
+            _ if began.elapsed() < Duration::from_secs(1) => health.spared_until = None,
+            _ => {
+                if health.answered <= Some(began) {
+                    health.spared_until = Some(Instant::now() + SPARED_FOR);
+                }
+                return Err(silent());
+            }
+        }
+        answer.unwrap_or_else(|_| Err(silent()))
+    }
+}
+
+/// A connection and what it was made from.
+pub(super) struct Cached {
+    kubeconfig: Vec<u8>,
+    connection: Arc<Connection>,
+    read: Instant,
+}
+
+/// A kubeconfig of one server and one user.
+pub(crate) fn kubeconfig(cluster: &Value, user: &Value) -> Vec<u8> {
+    let file = json!({
+        "apiVersion": "v1", "kind": "Config", "current-context": "it",
+        "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
+        "clusters": [{"name": "it", "cluster": cluster}],
+        "users": [{"name": "it", "user": user}],
+    });
+    file.to_string().into_bytes()
+}
+
+impl Context {
+    /// The kubeconfig of a cluster, from wherever its spec has it. An error is a sentence.
+    pub async fn kubeconfig_of(&self, cluster: &Cluster) -> Result<Vec<u8>, String> {
+        let spec = &cluster.spec;
+        if let Some(secret) = &spec.kube_config_secret_ref {
+            let [file] = self
+                .secret(
+                    &secret.name,
+                    [secret.key.as_deref().unwrap_or("kubeconfig")],
+                )
+                .await?;
+            return Ok(file);
+        }
+        match spec.kube_config.as_deref().map(str::trim) {
+            None | Some("") => Ok(kubeconfig(
+                &json!({"server": spec.endpoint}),
+                &json!({"token": spec.token}),
+            )),
+            Some(text) => BASE64_STANDARD.decode(text.replace('\n', "")).map_err(|_| {
+                format!(
+                    "spec.kubeConfig of Cluster {} is not base64; use kubeConfigSecretRef",
+                    cluster.name_any()
+                )
+            }),
+        }
+    }
+
+    pub(super) async fn connection(&self, name: &str) -> Result<Arc<Connection>, String> {
+        if let Some(cached) = lock(&self.shared.connections).get(name)
+            && cached.read.elapsed() < TRUSTED_FOR
+        {
+            return Ok(cached.connection.clone());
+        }
+        let cluster = self.unwatched().hub::<Cluster>().require(name).await;
+        let kubeconfig = self
+            .kubeconfig_of(&cluster.map_err(|e| e.to_string())?)
+            .await?;
+        self.connect(name, kubeconfig).await
+    }
+
+    pub(super) async fn connect(
+        &self,
+        name: &str,
+        kubeconfig: Vec<u8>,
+    ) -> Result<Arc<Connection>, String> {
+        let read = Instant::now();
+        if let Some(cached) = lock(&self.shared.connections).get_mut(name)
+            && cached.kubeconfig == kubeconfig
+        {
+            cached.read = read;
+            return Ok(cached.connection.clone());
+        }
+        let connection = Connection::new(self.client(&kubeconfig).await?);
+        let cached = Cached {
+            kubeconfig,
+            connection: connection.clone(),
+            read,
+        };
+        if let Some(old) = lock(&self.shared.connections).insert(name.into(), cached) {
+            old.connection.replaced.cancel();
+        }
+        Ok(connection)
+    }
+
+    /// Ends the watches of a cluster that is no longer registered, and forgets its credential.
+    pub fn disconnect(&self, name: &str) {
+        if let Some(old) = lock(&self.shared.connections).remove(name) {
+            old.connection.replaced.cancel();
+        }
+    }
+
+    /// A new client of the server in a kubeconfig.
+    pub fn client<'a>(&'a self, kubeconfig: &'a [u8]) -> BoxFuture<'a, Result<Client, String>> {
+        let process = self.process();
+        Box::pin(async {
+            process
+                .connector
+                .connect(kubeconfig, &process.name)
+                .await
+                .map_err(|e| e.to_string())
+        })
+    }
+}

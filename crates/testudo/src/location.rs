@@ -1,0 +1,70 @@
+//! Gives a cluster's Velero access to a StorageRepository.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_api::testudo::{Cluster, StorageRepository, names};
+use farshore_core::testudo::{kinds, location};
+use futures::future::BoxFuture;
+use serde_json::{Value, json};
+
+use crate::store::Access;
+use crate::{Context, ReconcileError, Remote, Result};
+
+impl Context {
+    /// Makes the BackupStorageLocation on cluster `on` for the backups of `source`, with the credential of the day.
+    /// Ok once Velero finds it Available; an error is a sentence, and the reconcile is woken when it may have passed.
+    pub fn ensure_location<'a>(
+        &'a self,
+        on: &'a Remote,
+        repository: &'a str,
+        source: &'a str,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            let name = names::location(repository, source);
+            match ensure(self, on, repository, source).await {
+                Ok(None) => Ok(()),
+                Ok(Some(why)) => Err(format!(
+                    "BackupStorageLocation velero/{name} (cluster {}) cannot be used: {why}",
+                    on.name
+                )),
+                Err(error) => Err(error.to_string()),
+            }
+        })
+    }
+}
+
+/// Returns why the location cannot be used yet.
+async fn ensure(cx: &Context, on: &Remote, name: &str, source: &str) -> Result<Option<String>> {
+    let repository = cx.hub::<StorageRepository>().require(name).await?;
+    let cluster = cx.hub::<Cluster>().require(&on.name).await?;
+    let access = Access::read(cx, &repository)
+        .await
+        .map_err(ReconcileError::new)?;
+    let wanted = location::manifest(&repository, access.ca.as_deref(), &cluster, source);
+    let locations = on.velero::<Value>(kinds::BACKUP_STORAGE_LOCATION);
+    let live = locations.get(&names::location(name, source)).await?;
+    if let Some(why) = live
+        .as_ref()
+        .and_then(|live| location::taken(live, &wanted))
+    {
+        return Ok(Some(why));
+    }
+    credential(on, name, &access).await?;
+    locations.ensure(&wanted).await?;
+    Ok(location::unavailable(&live.unwrap_or_default()))
+}
+
+/// Keeps one repository's key in the Secret that all share.
+async fn credential(on: &Remote, repository: &str, access: &Access) -> Result<()> {
+    let file = BASE64_STANDARD.encode(access.credentials_file());
+    let (secrets, name) = (on.velero::<Value>(kinds::SECRET), names::CREDENTIALS_SECRET);
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": {repository: file}});
+    let done = match secrets.get(name).await? {
+        Some(live) => live["data"][repository] == file,
+        None => secrets.create(&secret).await?,
+    };
+    if done {
+        Ok(())
+    } else {
+        secrets.merge(name, &secret).await
+    }
+}
