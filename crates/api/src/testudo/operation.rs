@@ -280,6 +280,9 @@ pub struct DisasterOperationStatus {
     /// Whether the schedules were paused when it began. A rollback then leaves them so.
     #[serde(default)]
     pub schedules_were_paused: bool,
+    /// Whether it carries on what an earlier failover left halfway. Such a failover is not rolled back.
+    #[serde(default)]
+    pub resumed: bool,
     /// The application starts with what was written before this moment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point: Option<Time>,
