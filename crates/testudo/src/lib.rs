@@ -3,8 +3,17 @@
 //!
 //! Each kind has a module with a function `reconcile`; `frame` is what they share.
 
+mod app_backup;
+mod cluster;
+mod config;
 mod frame;
+mod in_use;
 mod location;
+mod policy;
+mod probe;
+mod runtime_config;
+mod statistics;
+mod storage;
 mod store;
 
 use farshore_runtime::controller::{ReconcileError, Requeue};

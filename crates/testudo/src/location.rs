@@ -40,7 +40,10 @@ async fn ensure(cx: &Context, on: &Remote, name: &str, source: &str) -> Result<O
         .await
         .map_err(ReconcileError::new)?;
     let wanted = location::manifest(&repository, access.ca.as_deref(), &cluster, source);
-    let locations = on.velero::<Value>(kinds::BACKUP_STORAGE_LOCATION);
+    // Velero writes to a location every few seconds: only who waits for it is woken by that.
+    let locations = on
+        .unwatched()
+        .velero::<Value>(kinds::BACKUP_STORAGE_LOCATION);
     let live = locations.get(&names::location(name, source)).await?;
     if let Some(why) = live
         .as_ref()
@@ -50,7 +53,13 @@ async fn ensure(cx: &Context, on: &Remote, name: &str, source: &str) -> Result<O
     }
     credential(on, name, &access).await?;
     locations.ensure(&wanted).await?;
-    Ok(location::unavailable(&live.unwrap_or_default()))
+    if location::unavailable(&live.unwrap_or_default()).is_none() {
+        return Ok(None);
+    }
+    let watched = on.velero(kinds::BACKUP_STORAGE_LOCATION);
+    Ok(location::unavailable(
+        &watched.require(&names::location(name, source)).await?,
+    ))
 }
 
 /// Keeps one repository's key in the Secret that all share.

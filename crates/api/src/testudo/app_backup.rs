@@ -37,6 +37,7 @@ use super::velero;
     )
 )]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("self.cluster == oldSelf.cluster || (oldSelf.schedule in ['', '@manual'] && !has(oldSelf.disasterPolicy))", "the cluster of a scheduled AppBackup cannot be changed: create another"))]
 pub struct AppBackupSpec {
     /// The Cluster to back up.
     #[schemars(length(min = 1, max = 253))]
@@ -127,6 +128,9 @@ pub struct AppBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub schedule_status: Option<Value>,
+    /// Since when Velero cannot be reached or cannot work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stalled_since: Option<Time>,
     /// Clusters on which something was made, to be removed with this object.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<String>,

@@ -1,8 +1,14 @@
 //! The decisions of Testudo [S3].
 
-pub mod modifiers;
+pub mod app_backup;
+pub mod cluster;
+pub mod config;
 pub mod kinds;
 pub mod location;
+pub mod modifiers;
+pub mod policy;
 pub mod readiness;
 pub mod schedule;
 pub mod settings;
+pub mod statistics;
+pub mod storage;

@@ -1,5 +1,6 @@
 //! How Clusters, StorageRepositories and DisasterConfigs say whether they can be used.
 
+use farshore_api::testudo::meta::annotations::FORCE_DELETE;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
@@ -22,6 +23,12 @@ impl Fault {
             message: message.into(),
         }
     }
+}
+
+/// Why an object that is being deleted stays, given who uses it as `Kind name`. It works as before meanwhile.
+pub(super) fn deletion_blocked(users: &[String]) -> Option<String> {
+    let named = crate::words::list(users);
+    (!users.is_empty()).then(|| format!("It is deleted once it is no longer used by {named}. To delete it at once, annotate it with {FORCE_DELETE}=true."))
 }
 
 /// Sets the conditions of one object and notes what changes.

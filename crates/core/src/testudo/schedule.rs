@@ -79,6 +79,11 @@ pub fn until(at: Timestamp, now: Timestamp) -> Duration {
 
 /// A duration as Kubernetes and Velero write it: `90s`, `1h30m`. None if it is none, or negative.
 pub fn duration(text: &str) -> Option<Duration> {
+    // jiff also reads `2 hours` and `PT2H`, which Go does not.
+    let mut units = text.split(|c: char| c.is_ascii_digit() || c == '.');
+    if !units.all(|unit| ["", "h", "m", "s", "ms"].contains(&unit)) {
+        return None;
+    }
     text.parse::<SignedDuration>().ok()?.try_into().ok()
 }
 
@@ -140,7 +145,7 @@ mod tests {
     #[test]
     fn durations_are_read_as_go_writes_them() {
         let read =
-            ["720h0m0s", "1.5h", "-1s", "3d"].map(|text| duration(text).map(|d| d.as_secs()));
+            ["720h0m0s", "1.5h", "-1s", "2 hours"].map(|text| duration(text).map(|d| d.as_secs()));
         assert_eq!(read, [Some(2_592_000), Some(5400), None, None]);
     }
 }

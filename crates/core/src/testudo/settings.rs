@@ -12,9 +12,9 @@ use super::schedule;
 /// What holds where an object's own spec says nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// Longest time of a backup that Velero has begun.
+    /// Longest time of a backup that Velero has begun, and of its wait in Velero's queue.
     pub backup_max_wait: Duration,
-    /// Longest time in which a backup cannot be created or seen, or waits while Velero does nothing.
+    /// Longest time in which a backup cannot be created or seen, or Velero does not run.
     pub backup_unknown_max_wait: Duration,
     /// Longest time of a restore that Velero has begun.
     pub restore_max_wait: Duration,

@@ -1,0 +1,77 @@
+{{- if .Values.admissionPolicies }}
+# The API server checks these itself: no webhook has to be up for a failover to be requested.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: testudo-namespace
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: ["testudo.softcdata.com"]
+        apiVersions: ["v1"]
+        resources: ["*"]
+        operations: ["CREATE"]
+        scope: Namespaced
+  validations:
+    - expression: >-
+        request.namespace == '{{ .Release.Namespace }}'
+      message: the operator serves only the namespace {{ .Release.Namespace }}; create the object there
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: testudo-namespace
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+spec:
+  policyName: testudo-namespace
+  validationActions: ["Deny"]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: testudo-warnings
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: ["testudo.softcdata.com"]
+        apiVersions: ["v1"]
+        resources: ["clusters", "storagerepositories", "disasterconfigs", "disasterpolicies"]
+        operations: ["CREATE", "UPDATE"]
+  validations:
+    - expression: >-
+        !has(object.spec.kubeConfig) && !has(object.spec.token)
+      message: whoever may read Clusters can read this credential; move it to a Secret and set kubeConfigSecretRef
+    - expression: >-
+        !has(object.spec.secretKey)
+      message: whoever may read StorageRepositories can read these keys; move them to a Secret and set credentialSecretRef
+    - expression: >-
+        !has(object.spec.imageSources)
+      message: imageSources has no effect; rewrite images in the instance's restorePolicy
+    - expression: >-
+        !has(object.spec.veleroInstall)
+        || !(has(object.spec.veleroInstall.imageRegistry) || has(object.spec.veleroInstall.registryCredentialSecretRef))
+      message: the registry in veleroInstall has no effect; install Velero yourself, and set trafficlessConfig.image in the DataSync
+    - expression: >-
+        !has(object.spec.dataSyncInterval) && !has(object.spec.resourcesSyncInterval) && !has(object.spec.resourcesSyncPolicy)
+      message: intervals schedule nothing; name DisasterPolicies in dataSyncPolicy and resourceSyncPolicy
+    - expression: >-
+        !has(object.spec.ttl) || object.spec.type == 'AutoBackup'
+      message: ttl has no effect on syncs, which keep backups by their own retention
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: testudo-warnings
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+spec:
+  policyName: testudo-warnings
+  validationActions: ["Warn"]
+{{- end }}

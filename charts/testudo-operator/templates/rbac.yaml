@@ -1,0 +1,132 @@
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: testudo-operator
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["testudo.softcdata.com"]
+    resources: ["clusters", "disasterconfigs"]
+    verbs: ["get", "list", "watch", "patch"]
+  - apiGroups: ["testudo.softcdata.com"]
+    resources: ["clusters/status", "disasterconfigs/status"]
+    verbs: ["update"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: testudo-operator
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: testudo-operator
+subjects:
+  - kind: ServiceAccount
+    name: testudo-operator
+    namespace: {{ .Release.Namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: testudo-operator
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["testudo.softcdata.com"]
+    resources:
+      - storagerepositories
+      - disasterpolicies
+      - disasterinstances
+      - datasyncs
+      - resourcesyncs
+      - appbackups
+      - apprestores
+      - disasteroperations
+      - disasterdrills
+      - disastergroups
+      - backuprestorestatisticses
+      - operatorruntimeconfigs
+    verbs: ["get", "list", "watch", "patch"]
+  - apiGroups: ["testudo.softcdata.com"]
+    resources:
+      - storagerepositories/status
+      - disasterpolicies/status
+      - disasterinstances/status
+      - datasyncs/status
+      - resourcesyncs/status
+      - appbackups/status
+      - apprestores/status
+      - disasteroperations/status
+      - disasterdrills/status
+      - disastergroups/status
+      - backuprestorestatisticses/status
+      - operatorruntimeconfigs/status
+    verbs: ["update"]
+  - apiGroups: ["testudo.softcdata.com"]
+    resources: ["datasyncs", "resourcesyncs", "appbackups", "apprestores", "disasteroperations"]
+    verbs: ["create", "delete"]
+  - apiGroups: ["testudo.softcdata.com"]
+    resources: ["backuprestorestatisticses"]
+    verbs: ["create"]
+  # Kubeconfigs and the keys of object stores.
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get"]
+  # The replicas that each workload has on its primary.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    verbs: ["get", "create", "patch"]
+  - apiGroups: [""]
+    resources: ["events"]
+    verbs: ["create", "patch"]
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    verbs: ["get", "create", "update"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: testudo-operator
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: testudo-operator
+subjects:
+  - kind: ServiceAccount
+    name: testudo-operator
+    namespace: {{ .Release.Namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: testudo-operator-events
+  namespace: default
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+rules:
+  # Kubernetes keeps the events of cluster-scoped objects in this namespace.
+  - apiGroups: [""]
+    resources: ["events"]
+    verbs: ["create", "patch"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: testudo-operator-events
+  namespace: default
+  labels:
+    {{- include "testudo.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: testudo-operator-events
+subjects:
+  - kind: ServiceAccount
+    name: testudo-operator
+    namespace: {{ .Release.Namespace }}

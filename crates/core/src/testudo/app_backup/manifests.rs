@@ -1,0 +1,184 @@
+//! What is created for an AppBackup.
+
+use farshore_api::testudo::meta::labels;
+use farshore_api::testudo::policy::PolicyType;
+use farshore_api::testudo::{API_VERSION, AppBackup, names, velero};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::{Backup, Observed, history, is_scheduled, name_of, policy_of, repository_of};
+use crate::testudo::schedule::{self, Schedule};
+
+/// Selects the Backups that an AppBackup took of a cluster. Velero copies those of the other cluster there too.
+pub fn selector(app: &AppBackup, cluster: &str) -> String {
+    let uid = app.metadata.uid.as_deref().unwrap_or_default();
+    format!(
+        "{}={},{}={uid}",
+        labels::APP_BACKUP_CLUSTER,
+        names::label(cluster),
+        labels::APP_BACKUP_UID
+    )
+}
+
+/// Refuses what Velero would take, and do harm with.
+pub(super) fn validate(app: &AppBackup) -> Result<(), String> {
+    let template = &app.spec.template;
+    if template.included_namespaces.is_empty() {
+        return Err(
+            "template.includedNamespaces is empty; name the namespaces, or \"*\" for all".into(),
+        );
+    }
+    // Velero's schema takes any text here, and one Backup that it cannot decode keeps it from listing all others.
+    let durations = [
+        &template.ttl,
+        &template.csi_snapshot_timeout,
+        &template.item_operation_timeout,
+    ];
+    match durations
+        .into_iter()
+        .flatten()
+        .find(|text| schedule::duration(text).is_none())
+    {
+        Some(text) => Err(format!(
+            "{text:?} in the template is no duration; write it like 72h or 30m"
+        )),
+        None => Ok(()),
+    }
+}
+
+fn labels_of(app: &AppBackup, type_: &str) -> Value {
+    let template = &app.spec.template;
+    let given = template
+        .metadata
+        .as_ref()
+        .and_then(|m| m["labels"].as_object());
+    let plain = |name: &&str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+    let namespaces: Vec<&str> = template
+        .included_namespaces
+        .iter()
+        .map(String::as_str)
+        .filter(plain)
+        .collect();
+    let mut all = given.cloned().unwrap_or_default();
+    for (key, value) in [
+        (labels::APP_BACKUP_NAME, name_of(app)),
+        (
+            labels::APP_BACKUP_UID,
+            app.metadata.uid.as_deref().unwrap_or_default(),
+        ),
+        (labels::APP_BACKUP_NAMESPACES, &namespaces.join(".")),
+        (labels::APP_BACKUP_CLUSTER, &app.spec.cluster),
+        (labels::APP_BACKUP_TYPE, type_),
+    ] {
+        all.insert(key.into(), names::label(value).into());
+    }
+    all.into()
+}
+
+fn spec(seen: &Observed) -> velero::BackupSpec {
+    let mut spec = seen.app.spec.template.clone();
+    spec.storage_location = Some(names::location(
+        repository_of(&seen.app),
+        &seen.app.spec.cluster,
+    ));
+    spec.ttl = seen
+        .policy
+        .as_ref()
+        .and_then(|p| p.spec.ttl.clone())
+        .filter(|ttl| !ttl.is_empty())
+        .or(spec.ttl);
+    spec
+}
+
+fn object(kind: &str, name: &str, labels: &Value, spec: &Value) -> Value {
+    let metadata = json!({"name": name, "namespace": velero::NAMESPACE, "labels": labels});
+    json!({"apiVersion": velero::API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
+}
+
+/// Velero's own limit for volumes, 4 h, is put just behind ours.
+fn with_timeout(mut object: Value, seen: &Observed) -> Value {
+    let limit = format!("{}s", history::timeout(seen).as_secs() + 60);
+    object["metadata"]["annotations"] = json!({velero::POD_VOLUME_TIMEOUT: limit});
+    object
+}
+
+pub(super) fn backup(seen: &Observed, name: &str) -> Value {
+    with_timeout(
+        object(
+            "Backup",
+            name,
+            &labels_of(&seen.app, "Manual"),
+            &json!(spec(seen)),
+        ),
+        seen,
+    )
+}
+
+/// The Schedule, if there shall be one. An error says what is wrong with the spec.
+pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>, String> {
+    let app = &seen.app;
+    let policy = seen
+        .policy
+        .as_ref()
+        .map(|p| &p.spec)
+        .filter(|p| p.type_ == PolicyType::AutoBackup);
+    if let (Some(name), None) = (policy_of(app), policy) {
+        return Err(format!(
+            "there is no DisasterPolicy {name} of type AutoBackup; create it"
+        ));
+    }
+    if !is_scheduled(app) {
+        return Ok(None);
+    }
+    let expression = policy.map_or(&app.spec.schedule, |p| &p.schedule);
+    let zone = policy
+        .and_then(|p| p.time_zone.as_deref())
+        .filter(|zone| !zone.is_empty());
+    Schedule::parse(expression, zone)?;
+    let paused =
+        app.spec.paused == Some(true) || policy.is_some_and(|p| p.schedule_at(now).is_none());
+    // Velero resets this when it has skipped; set again and again, it would skip every backup.
+    let skip = match seen.schedule.present().map(|live| &live["spec"]) {
+        Some(live) if paused || live["paused"] != true => live["skipImmediately"].as_bool(),
+        _ => app.spec.skip_immediately,
+    };
+    let labels = labels_of(app, "Schedule");
+    let spec = json!({
+        "schedule": zone.map_or_else(|| expression.clone(), |zone| format!("CRON_TZ={zone} {expression}")),
+        "template": velero::BackupSpec { metadata: Some(json!({"labels": labels})), ..spec(seen) },
+        "paused": paused,
+        "skipImmediately": skip,
+        "useOwnerReferencesInBackup": app.spec.use_owner_references_in_backup,
+    });
+    Ok(Some(with_timeout(
+        object("Schedule", &names::schedule(name_of(app)), &labels, &spec),
+        seen,
+    )))
+}
+
+pub(super) fn delete_request(backup: &Backup) -> Value {
+    let labels = json!({velero::BACKUP_NAME: names::label(backup.name()), "velero.io/backup-uid": backup.metadata.uid});
+    object(
+        "DeleteBackupRequest",
+        backup.name(),
+        &labels,
+        &json!({"backupName": backup.name()}),
+    )
+}
+
+/// The BackupRestoreStatistics of the sync that the AppBackup belongs to, else of itself.
+pub fn statistics(app: &AppBackup) -> Value {
+    let label = |key| app.metadata.labels.as_ref()?.get(key).map(String::as_str);
+    let (kind, name) = match (label(labels::OWNER_KIND), label(labels::OWNER_NAME)) {
+        (Some("datasync"), Some(name)) => ("DataSync", name),
+        (Some("resourcesync"), Some(name)) => ("ResourceSync", name),
+        _ => ("AppBackup", name_of(app)),
+    };
+    let owner = json!({"apiVersion": API_VERSION, "kind": "AppBackup", "name": name_of(app), "uid": app.metadata.uid});
+    json!({
+        "apiVersion": API_VERSION,
+        "kind": "BackupRestoreStatistics",
+        "metadata": {"name": names::statistics(name_of(app)), "ownerReferences": [owner]},
+        "spec": {"scopeType": "app", "scopeRef": {"apiVersion": API_VERSION, "kind": kind, "name": name}},
+    })
+}

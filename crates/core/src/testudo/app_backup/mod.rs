@@ -1,0 +1,335 @@
+//! An AppBackup [S3]. A request becomes an entry of the history before anything is created, and every entry ends: whoever
+//! asked waits for that alone.
+
+mod history;
+pub mod manifests;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_backup::{
+    AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
+    BackupState,
+};
+use farshore_api::testudo::{DisasterPolicy, names, velero};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use self::history::{CANCELED, REQUESTED, TIMED_OUT};
+use super::schedule;
+use super::settings::Settings;
+use crate::{Note, Seen};
+
+/// Time between looks while something is being removed, or a schedule is kept.
+const POLL: Duration = Duration::from_secs(30);
+
+/// What is read of a Velero Backup.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Backup {
+    /// Its metadata.
+    pub metadata: ObjectMeta,
+    /// Its status.
+    #[serde(default)]
+    pub status: velero::Status,
+}
+
+impl Backup {
+    fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    /// The next step towards removing it with its data. Deleting the object alone would leave the data, from which Velero
+    /// makes the object anew.
+    pub fn removal(&self) -> Step {
+        match self.status.phase() {
+            "FailedValidation" => Step::Withdraw(self.name().into()),
+            phase if history::is_queued(phase) => Step::Withdraw(self.name().into()),
+            phase if velero::has_ended(phase) || phase == "Deleting" => {
+                Step::Delete(manifests::delete_request(self))
+            }
+            _ => Step::CancelVolumes(self.name().into()),
+        }
+    }
+}
+
+/// An AppBackup and what it has on its cluster.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    /// The AppBackup.
+    pub app: AppBackup,
+    /// The policy that it names, if that exists.
+    pub policy: Option<DisasterPolicy>,
+    /// Its Backups.
+    pub backups: Seen<Vec<Backup>>,
+    /// Its Schedule.
+    pub schedule: Seen<Value>,
+    /// Why Velero cannot take a backup now: it does not run, or the location cannot be used.
+    pub obstacle: Option<String>,
+    /// The operator's limits.
+    pub settings: Settings,
+}
+
+/// A write to Velero's namespace.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// Creates this Backup.
+    Create(Value),
+    /// Deletes a Backup that has stored nothing.
+    Withdraw(String),
+    /// Cancels the PodVolumeBackups of a running Backup, which then ends and frees Velero's queue.
+    CancelVolumes(String),
+    /// Creates this DeleteBackupRequest, again if Velero has refused it.
+    Delete(Value),
+    /// Applies this Schedule.
+    Schedule(Value),
+    /// Deletes the Schedule of this name.
+    Unschedule(String),
+}
+
+/// What to do. The status is written before the steps.
+#[derive(Clone, Debug, Default)]
+pub struct Decision {
+    /// The status.
+    pub status: AppBackupStatus,
+    /// The steps.
+    pub steps: Vec<Step>,
+    /// Events.
+    pub notes: Vec<Note>,
+    /// When to look again if nothing changes.
+    pub requeue: Option<Duration>,
+}
+
+/// Whether Velero takes its backups on a schedule.
+pub fn is_scheduled(app: &AppBackup) -> bool {
+    policy_of(app).is_some() || !matches!(app.spec.schedule.as_str(), "" | "@manual")
+}
+
+/// Name of its DisasterPolicy.
+pub fn policy_of(app: &AppBackup) -> Option<&str> {
+    app.spec
+        .disaster_policy
+        .as_deref()
+        .filter(|name| !name.is_empty())
+}
+
+/// Name of its StorageRepository.
+pub fn repository_of(app: &AppBackup) -> &str {
+    app.spec
+        .template
+        .storage_location
+        .as_deref()
+        .unwrap_or("default")
+}
+
+/// Whether something may be created that needs a BackupStorageLocation.
+pub fn needs_location(app: &AppBackup) -> bool {
+    let mut history = app.status.iter().flat_map(|s| &s.history);
+    is_scheduled(app) || new_action(app).is_some() || history.any(|r| r.phase == REQUESTED)
+}
+
+fn name_of(app: &AppBackup) -> &str {
+    app.metadata.name.as_deref().unwrap_or_default()
+}
+
+/// The action that has not been taken on; without any, the one backup of an object that has no schedule.
+fn new_action(app: &AppBackup) -> Option<BackupAction> {
+    let last = app.status.as_ref().and_then(|s| s.last_action.as_ref());
+    if let Some(action) = &app.spec.action {
+        // Status keeps whole seconds.
+        let key = |a: &BackupAction| (a.request_at.0.as_second(), a.type_, a.target_backup.clone());
+        let new = last.is_none_or(|last| key(last) != key(action) && key(last).0 <= key(action).0);
+        return new.then(|| action.clone());
+    }
+    let has_run = app
+        .status
+        .as_ref()
+        .is_some_and(|s| s.has_run_initial_backup);
+    let initial = BackupAction {
+        type_: BackupActionType::Backup,
+        request_at: app.metadata.creation_timestamp.clone()?,
+        target_backup: None,
+    };
+    (!has_run && !is_scheduled(app) && app.spec.skip_immediately != Some(true)).then_some(initial)
+}
+
+/// Decides about an AppBackup that is not being deleted.
+pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
+    let app = &seen.app;
+    let mut decision = Decision {
+        status: app.status.clone().unwrap_or_default(),
+        ..Decision::default()
+    };
+    let obstacle = seen.backups.unknown().or(seen.obstacle.as_deref());
+    let wanted = manifests::validate(app).and_then(|()| manifests::schedule(seen, now));
+
+    let status = &mut decision.status;
+    status.stalled_since = obstacle.map(|_| status.stalled_since.take().unwrap_or(Time(now)));
+    history::follow(status, seen, now);
+    if let Some(action) = new_action(app) {
+        decision.notes.extend(take_on(action, status, seen, now));
+    }
+    if let Err(why) = &wanted {
+        for record in status.history.iter_mut().filter(|r| r.phase == REQUESTED) {
+            history::end(record, "FailedValidation", why, now);
+        }
+    }
+    let deadline = history::expire(status, seen, obstacle, now);
+    history::trim(status);
+    decision.notes.extend(history::failures(app, status));
+    summarize(status, seen, wanted.as_ref().err(), obstacle);
+
+    decision.steps = removals(status, seen);
+    let polled = is_scheduled(app) || obstacle.is_some() || !decision.steps.is_empty();
+    decision.requeue = deadline
+        .map(|at| schedule::until(at, now))
+        .into_iter()
+        .chain(polled.then_some(POLL))
+        .min();
+    if let Ok(wanted) = wanted {
+        decision.steps.extend(keep_schedule(status, seen, wanted));
+    }
+    if obstacle.is_none() {
+        let requested = status.history.iter().filter(|r| r.phase == REQUESTED);
+        decision
+            .steps
+            .extend(requested.map(|r| Step::Create(manifests::backup(seen, &r.name))));
+    }
+    if !decision.steps.is_empty() && !status.clusters.contains(&app.spec.cluster) {
+        status.clusters.push(app.spec.cluster.clone());
+    }
+    decision
+}
+
+/// Puts an action into the status. A note says that it has nothing to act on.
+fn take_on(
+    action: BackupAction,
+    status: &mut AppBackupStatus,
+    seen: &Observed,
+    now: Timestamp,
+) -> Option<Note> {
+    let (app, target) = (&seen.app, action.target_backup.as_deref());
+    if app.spec.action.is_some() {
+        status.last_action = Some(action.clone());
+    }
+    if matches!(
+        action.type_,
+        BackupActionType::Backup | BackupActionType::Retry
+    ) {
+        let name = names::backup(name_of(app), action.request_at.0);
+        if status.history.iter().all(|r| r.name != name) {
+            // Requests that pile up in an outage would all back up the same moment.
+            for record in status.history.iter_mut().filter(|r| r.phase == REQUESTED) {
+                history::end(record, CANCELED, "a newer request has taken its place", now);
+            }
+            status
+                .history
+                .insert(0, history::requested(&name, app, now));
+        }
+        return None;
+    }
+    let cancels = action.type_ == BackupActionType::Cancel;
+    let mut hit = !cancels
+        && seen
+            .backups
+            .present()
+            .is_none_or(|all| all.iter().any(|b| Some(b.name()) == target));
+    for record in history::running(status).filter(|r| target.map_or(cancels, |name| name == r.name))
+    {
+        history::end(record, CANCELED, "spec.action asked for it", now);
+        hit = true;
+    }
+    let message = format!(
+        "{} finds no backup of this AppBackup on cluster {} to act on. Check action.targetBackup.",
+        action.type_, app.spec.cluster
+    );
+    (!hit).then(|| Note::warning("ActionIgnored", message))
+}
+
+/// Steps that remove the backups that were given up, or whose deletion was asked for.
+fn removals(status: &AppBackupStatus, seen: &Observed) -> Vec<Step> {
+    let delete = status
+        .last_action
+        .as_ref()
+        .filter(|a| a.type_ == BackupActionType::Delete);
+    let given_up = |r: &&BackupRecord| [CANCELED, TIMED_OUT].contains(&r.phase.as_str());
+    let mut unwanted: Vec<&str> = status
+        .history
+        .iter()
+        .filter(given_up)
+        .map(|r| r.name.as_str())
+        .collect();
+    unwanted.extend(delete.and_then(|a| a.target_backup.as_deref()));
+    let backups = seen.backups.present().into_iter().flatten();
+    backups
+        .filter(|b| unwanted.contains(&b.name()))
+        .map(Backup::removal)
+        .collect()
+}
+
+/// `scheduleStatus` is there from before the Schedule is created until it is seen gone, so none is forgotten.
+fn keep_schedule(
+    status: &mut AppBackupStatus,
+    seen: &Observed,
+    wanted: Option<Value>,
+) -> Option<Step> {
+    if seen.schedule.unknown().is_some() {
+        return None;
+    }
+    let live = seen.schedule.present();
+    let told = live.and_then(|live| live.get("status")).cloned();
+    status.schedule_status =
+        (live.is_some() || wanted.is_some()).then(|| told.unwrap_or(json!({})));
+    match wanted {
+        Some(wanted) => {
+            (live.is_some() || seen.obstacle.is_none()).then_some(Step::Schedule(wanted))
+        }
+        None => live.map(|_| Step::Unschedule(names::schedule(name_of(&seen.app)))),
+    }
+}
+
+fn summarize(
+    status: &mut AppBackupStatus,
+    seen: &Observed,
+    invalid: Option<&String>,
+    obstacle: Option<&str>,
+) {
+    let latest = status.history.first();
+    status.has_run_initial_backup |= latest.is_some() || is_scheduled(&seen.app);
+    status.latest_backup_status = latest.map(|r| r.managed_status);
+    if let Some(backups) = seen.backups.present() {
+        status.total_backups = backups.len() as i64;
+        status.backup_status = latest
+            .and_then(|r| backups.iter().find(|b| b.name() == r.name))
+            .map(|b| b.status.clone());
+    }
+    let refused = seen
+        .schedule
+        .present()
+        .map(|live| &live["status"])
+        .filter(|s| s["phase"] == "FailedValidation");
+    let refused = refused.map(|s| {
+        format!(
+            "Velero refuses the schedule: {}; correct it",
+            s["validationErrors"]
+        )
+    });
+    let failed = latest
+        .filter(|r| r.managed_status == BackupState::Failed)
+        .map(history::failure);
+    let (phase, told) = match (invalid.cloned().or(refused), obstacle) {
+        (Some(why), _) => (AppBackupPhase::Failed, Some(("InvalidSpec".into(), why))),
+        (None, Some(why)) => (
+            AppBackupPhase::Pending,
+            Some(("ReconcileError".into(), why.into())),
+        ),
+        (None, None) => (
+            AppBackupPhase::Ready,
+            failed.map(|note| (note.reason, note.message)),
+        ),
+    };
+    status.status = Some(phase);
+    (status.reason, status.message) = told.unzip();
+}

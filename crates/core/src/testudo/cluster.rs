@@ -1,0 +1,276 @@
+//! Whether a registered cluster and its Velero can take backups and restore them.
+
+use farshore_api::testudo::cluster::{Cluster, ClusterPhase, ClusterStatus};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::Value;
+
+use super::readiness::{Fault, Report, deletion_blocked};
+use super::{kinds, location};
+use crate::{Note, words};
+
+/// The Velero releases whose behavior the operator is written for. Older ones pin restored PVCs to the source's nodes.
+const KNOWN: std::ops::Range<[u32; 3]> = [1, 17, 0]..[1, 19, 0];
+/// How long before a token expires that is said.
+const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);
+/// Reason while Velero has not said its version.
+const VERSION_PENDING: &str = "VeleroStatusSyncPending";
+
+/// What is known of a cluster.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    /// The server in its kubeconfig.
+    pub endpoint: Option<String>,
+    /// When the token in its kubeconfig expires.
+    pub token_expires: Option<Timestamp>,
+    /// Its answers, or why there are none.
+    pub answers: Result<Answers, Fault>,
+}
+
+/// What a cluster says of itself.
+#[derive(Clone, Debug, Default)]
+pub struct Answers {
+    /// Version of Kubernetes.
+    pub version: Option<String>,
+    /// UID of kube-system.
+    pub uid: Option<String>,
+    /// Number of nodes.
+    pub nodes: i64,
+    /// Number of namespaces.
+    pub namespaces: i64,
+    /// Discovery of `velero.io/v1`; null if it is not served.
+    pub discovery: Value,
+    /// Deployment `velero`, or null.
+    pub server: Value,
+    /// DaemonSet `node-agent`, or null.
+    pub agents: Value,
+    /// The version that Velero has just reported.
+    pub velero_version: Option<String>,
+}
+
+fn count(workload: &Value, field: &str) -> i64 {
+    workload["status"][field].as_i64().unwrap_or_default()
+}
+
+impl Answers {
+    fn image(&self) -> Option<&str> {
+        self.server["spec"]["template"]["spec"]["containers"][0]["image"].as_str()
+    }
+
+    /// Whether to ask Velero for its version. Asking is a write, so it is done once for each image, when that alone runs.
+    pub fn version_wanted(&self, cluster: &Cluster) -> bool {
+        let known = cluster
+            .status
+            .as_ref()
+            .and_then(|s| s.velero_image.as_deref());
+        let rolled_out = self.server["metadata"]["generation"]
+            == self.server["status"]["observedGeneration"]
+            && count(&self.server, "updatedReplicas") == count(&self.server, "replicas");
+        self.missing_kinds().is_empty() && self.image() != known && (known.is_none() || rolled_out)
+    }
+
+    fn missing_kinds(&self) -> Vec<&'static str> {
+        let served = || self.discovery["resources"].as_array().into_iter().flatten();
+        let needed = [
+            kinds::BACKUP,
+            kinds::RESTORE,
+            kinds::BACKUP_STORAGE_LOCATION,
+            kinds::SERVER_STATUS_REQUEST,
+            kinds::POD_VOLUME_BACKUP,
+            kinds::POD_VOLUME_RESTORE,
+            kinds::DELETE_BACKUP_REQUEST,
+        ];
+        let plurals = needed.into_iter().map(|kind| kind.plural);
+        plurals
+            .filter(|plural| !served().any(|r| r["name"] == *plural))
+            .collect()
+    }
+
+    fn fault(&self, name: &str, version: Option<&str>) -> Option<Fault> {
+        let look = format!("Look with: kubectl --context {name} -n velero get pods");
+        let install =
+            "Install Velero 1.17 or 1.18 with its node agent, as docs/testudo/velero.md says";
+        let missing = self.missing_kinds();
+        let (reason, what) = if !missing.is_empty() {
+            (
+                "VeleroCRDVersionIncompatible",
+                format!("velero.io/v1 lacks {}. {install}", words::list(&missing)),
+            )
+        } else if count(&self.server, "readyReplicas") == 0 {
+            (
+                "VeleroRuntimeNotReady",
+                format!("Deployment velero/velero has no ready pod. {look}"),
+            )
+        } else if self.agents.is_null() {
+            (
+                "VeleroRuntimeNotReady",
+                format!("DaemonSet velero/node-agent does not exist. {install}"),
+            )
+        } else if count(&self.agents, "numberReady") == 0 {
+            (
+                "VeleroRuntimeNotReady",
+                format!("DaemonSet velero/node-agent has no ready pod. {look}"),
+            )
+        } else if let Some(version) = version {
+            location::version(version).filter(|v| *v < KNOWN.start)?;
+            (
+                "VeleroVersionIncompatible",
+                format!("Velero is {version}. {install}"),
+            )
+        } else {
+            (
+                VERSION_PENDING,
+                format!("Velero has not reported its version. {look}"),
+            )
+        };
+        Some(Fault::new(reason, format!("On cluster {name}, {what}")))
+    }
+}
+
+/// The status of a cluster. `users` keep it from being deleted.
+pub fn decide(
+    cluster: &Cluster,
+    seen: &Observed,
+    users: &[String],
+    now: Timestamp,
+) -> (ClusterStatus, Vec<Note>) {
+    let name = cluster.metadata.name.as_deref().unwrap_or_default();
+    let before = cluster.status.clone().unwrap_or_default();
+    let mut status = before.clone();
+    let mut report = Report::new(&mut status.conditions, &cluster.metadata, now);
+    let expiry = |at| {
+        format!(
+            "The token of cluster {name} is valid until {}. Store a kubeconfig with a new one.",
+            words::moment(at)
+        )
+    };
+    let fault = match (&seen.answers, seen.token_expires) {
+        (Err(_), Some(at)) if at <= now => Some(Fault::new("TokenExpired", expiry(at))),
+        (Err(fault), _) => Some(fault.clone()),
+        (Ok(answers), _) => {
+            if before.cluster_uid.is_some() && before.cluster_uid != answers.uid {
+                let message = "The kubeconfig opens another cluster than before. It holds no standby until each instance has synced again.";
+                report.notes.push(Note::warning("ClusterReplaced", message));
+            }
+            status.cluster_uid = answers.uid.clone();
+            status.k8s_version = answers.version.clone();
+            status.node_count = Some(answers.nodes);
+            status.namespace_count = Some(answers.namespaces);
+            if answers.velero_version.is_some() {
+                status.velero_version = answers.velero_version.clone();
+                status.velero_image = answers.image().map(Into::into);
+            }
+            // One node that is away must not stop the protection of what runs on the others.
+            let [ready, all] = ["numberReady", "desiredNumberScheduled"]
+                .map(|field| count(&answers.agents, field));
+            let degraded = format!(
+                "{ready} of {all} node agents are ready. Volumes on the other nodes cannot be copied."
+            );
+            report.warn(
+                "NodeAgentDegraded",
+                (1..all).contains(&ready).then_some(degraded),
+            );
+            answers.fault(name, status.velero_version.as_deref())
+        }
+    };
+    let phase = match &fault {
+        None => ClusterPhase::Ready,
+        Some(fault) if fault.reason == VERSION_PENDING => ClusterPhase::Pending,
+        Some(_) => ClusterPhase::NotReady,
+    };
+    report.ready(fault.as_ref(), "The cluster answers and Velero runs.");
+    let untested = status
+        .velero_version
+        .as_ref()
+        .filter(|v| location::version(v).is_none_or(|v| v >= KNOWN.end));
+    report.warn(
+        "VeleroVersionUntested",
+        untested
+            .map(|v| format!("Velero {v} is not 1.17 or 1.18. Run a drill before you rely on it.")),
+    );
+    report.warn(
+        "TokenExpiring",
+        seen.token_expires
+            .filter(|at| at.duration_since(now) < EXPIRY_NOTICE)
+            .map(expiry),
+    );
+    report.warn("DeletionBlocked", deletion_blocked(users));
+    let mut notes = report.notes;
+    notes.retain(|note| note.reason != VERSION_PENDING);
+
+    status.status = Some(phase);
+    status.endpoint = seen.endpoint.clone().or(status.endpoint);
+    status.token_expiration = seen.token_expires.map(Time);
+    status.ready_timestamp = fault
+        .is_none()
+        .then(|| before.ready_timestamp.clone().unwrap_or(Time(now)));
+    (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.message)).unzip();
+    status.observed_generation = cluster.metadata.generation;
+    if status != before {
+        status.last_check_time = Some(Time(now));
+    }
+    (status, notes)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn status_with(change: impl FnOnce(&mut Answers)) -> ClusterStatus {
+        let served: Vec<_> = Answers::default()
+            .missing_kinds()
+            .iter()
+            .map(|name| json!({"name": name}))
+            .collect();
+        let mut answers = Answers {
+            discovery: json!({"resources": served}),
+            server: json!({"status": {"readyReplicas": 1}}),
+            agents: json!({"status": {"numberReady": 3, "desiredNumberScheduled": 3}}),
+            velero_version: Some("v1.17.0".into()),
+            ..Answers::default()
+        };
+        change(&mut answers);
+        let seen = Observed {
+            endpoint: None,
+            token_expires: None,
+            answers: Ok(answers),
+        };
+        decide(
+            &Cluster::new("east", Default::default()),
+            &seen,
+            &[],
+            Timestamp::UNIX_EPOCH,
+        )
+        .0
+    }
+
+    #[test]
+    fn what_velero_lacks_is_named() {
+        assert_eq!(status_with(|_| {}).reason, None);
+        let reason = |change: fn(&mut Answers)| status_with(change).reason.unwrap();
+        assert_eq!(
+            reason(|a| a.discovery = Value::Null),
+            "VeleroCRDVersionIncompatible"
+        );
+        assert_eq!(reason(|a| a.agents = Value::Null), "VeleroRuntimeNotReady");
+        assert_eq!(
+            reason(|a| a.velero_version = Some("v1.16.2".into())),
+            "VeleroVersionIncompatible"
+        );
+    }
+
+    #[test]
+    fn a_newer_velero_and_a_lost_node_are_warnings() {
+        let status = status_with(|a| {
+            a.velero_version = Some("v1.19.0".into());
+            a.agents["status"]["numberReady"] = json!(2);
+        });
+        let holding = status.conditions.iter().filter(|c| c.status == "True");
+        assert_eq!(
+            holding.map(|c| &c.type_).collect::<Vec<_>>(),
+            ["NodeAgentDegraded", "Ready", "VeleroVersionUntested"]
+        );
+    }
+}

@@ -1,0 +1,110 @@
+//! Whether syncs can run between the two clusters of a DisasterConfig.
+
+use farshore_api::testudo::config::{ConfigPhase, DisasterConfig, DisasterConfigStatus};
+use farshore_api::testudo::{Cluster, StorageRepository};
+use jiff::Timestamp;
+
+use super::readiness::{Fault, Report, deletion_blocked};
+use crate::Note;
+
+/// Why a config is not Ready.
+pub type Unready = (ConfigPhase, Fault);
+
+/// Checks what a config names; each is None if it does not exist.
+pub fn check(
+    config: &DisasterConfig,
+    source: Option<&Cluster>,
+    target: Option<&Cluster>,
+    repository: Option<&StorageRepository>,
+) -> Result<(), Unready> {
+    let spec = &config.spec;
+    let missing = |reason, kind: &str, name: &str| {
+        (
+            ConfigPhase::Error,
+            Fault::new(reason, format!("{kind} {name} does not exist. Create it.")),
+        )
+    };
+    let source =
+        source.ok_or_else(|| missing("SourceClusterNotFound", "Cluster", &spec.source_cluster))?;
+    let target =
+        target.ok_or_else(|| missing("TargetClusterNotFound", "Cluster", &spec.target_cluster))?;
+    let repository = repository.ok_or_else(|| {
+        missing(
+            "StorageRepositoryNotFound",
+            "StorageRepository",
+            spec.repository(),
+        )
+    })?;
+    let uid = |cluster: &Cluster| cluster.status.as_ref().and_then(|s| s.cluster_uid.clone());
+    if uid(source).is_some() && uid(source) == uid(target) {
+        let message = format!(
+            "The kubeconfigs of {} and {} open the same cluster. Correct one of them.",
+            spec.source_cluster, spec.target_cluster
+        );
+        return Err((ConfigPhase::Error, Fault::new("SameCluster", message)));
+    }
+    let unready = |reason, what: String, why: Option<&String>| match why {
+        Some(why) => (
+            ConfigPhase::NotReady,
+            Fault::new(reason, format!("{what} cannot be used. {why}")),
+        ),
+        None => (
+            ConfigPhase::Pending,
+            Fault::new(reason, format!("{what} is being probed.")),
+        ),
+    };
+    for (name, cluster) in [
+        (&spec.source_cluster, source),
+        (&spec.target_cluster, target),
+    ] {
+        if !cluster.is_ready() {
+            let why = cluster.status.as_ref().and_then(|s| s.message.as_ref());
+            return Err(unready("ClusterNotReady", format!("Cluster {name}"), why));
+        }
+    }
+    if !repository.is_available() {
+        let why = repository.status.as_ref().and_then(|s| s.message.as_ref());
+        return Err(unready(
+            "StorageUnavailable",
+            format!("StorageRepository {}", spec.repository()),
+            why,
+        ));
+    }
+    Ok(())
+}
+
+/// A cluster's Velero cannot use the repository, for this reason.
+pub fn without_location(cluster: &str, why: &str) -> Unready {
+    let message = format!(
+        "{why}. Look with: kubectl --context {cluster} -n velero describe backupstoragelocations"
+    );
+    (
+        ConfigPhase::NotReady,
+        Fault::new("ApplyStorageRepositoryFailed", message),
+    )
+}
+
+/// The status of a config. `users` keep it from being deleted.
+pub fn decide(
+    config: &DisasterConfig,
+    unready: Option<Unready>,
+    users: &[String],
+    now: Timestamp,
+) -> (DisasterConfigStatus, Vec<Note>) {
+    let mut status = config.status.clone().unwrap_or_default();
+    let (phase, fault) = unready.unzip();
+    let mut report = Report::new(&mut status.conditions, &config.metadata, now);
+    report.ready(
+        fault.as_ref(),
+        "Both clusters run Velero and can read the bucket.",
+    );
+    if fault.is_some() && !config.is_ready() {
+        // A new config passes through several reasons in its first seconds; none is worth a warning.
+        report.notes.clear();
+    }
+    report.warn("DeletionBlocked", deletion_blocked(users));
+    let notes = report.notes;
+    status.status = phase.or(Some(ConfigPhase::Ready));
+    (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.message)).unzip();
+    (status, notes)
+}

@@ -1,0 +1,95 @@
+//! Whether a StorageRepository can be read.
+
+use farshore_api::testudo::storage::{StoragePhase, StorageRepository, StorageRepositoryStatus};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::readiness::{Fault, Report, deletion_blocked};
+use crate::{Note, words};
+
+/// What a bucket holds.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    /// Size of all objects.
+    pub bytes: i64,
+    /// Number of Velero's backups.
+    pub backups: i64,
+}
+
+/// What the store has said.
+#[derive(Clone, Debug)]
+pub enum Observed {
+    /// The bucket cannot be read, for this reason.
+    Unreadable(String),
+    /// It can be read.
+    Readable,
+    /// It can be read and holds this; None if that is too much to count.
+    Counted(Option<Usage>),
+}
+
+/// Whether a missing bucket is created. One that was there has lost the backups, which a new one would hide.
+pub fn may_create(repository: &StorageRepository) -> bool {
+    let status = repository.status.as_ref();
+    status.is_none_or(|s| {
+        s.ready_timestamp.is_none() || s.observed_generation != repository.metadata.generation
+    })
+}
+
+/// The status of a repository. `users` keep it from being deleted.
+pub fn decide(
+    repository: &StorageRepository,
+    seen: &Observed,
+    users: &[String],
+    now: Timestamp,
+) -> (StorageRepositoryStatus, Vec<Note>) {
+    let (spec, before) = (
+        &repository.spec,
+        repository.status.clone().unwrap_or_default(),
+    );
+    let mut status = before.clone();
+    let mut fault = None;
+    match seen {
+        Observed::Unreadable(why) => {
+            let message = format!(
+                "Bucket {} at {} cannot be read: {why}. No sync runs until it can; a failover without a final sync does not need it.",
+                spec.bucket, spec.endpoint
+            );
+            fault = Some(Fault::new("ValidationFailed", message));
+        }
+        Observed::Readable => {}
+        Observed::Counted(usage) => {
+            (status.used_space_bytes, status.total_backup_count) =
+                usage.map(|u| (u.bytes, u.backups)).unzip()
+        }
+    }
+    let mut report = Report::new(&mut status.conditions, &repository.metadata, now);
+    report.ready(fault.as_ref(), "The bucket can be read.");
+    let exceeded = spec
+        .quota_bytes
+        .filter(|quota| *quota > 0 && status.used_space_bytes > Some(*quota));
+    let advice = |quota| {
+        format!(
+            "The bucket holds more than {}. Keep fewer backups, or raise quotaBytes.",
+            words::bytes(quota)
+        )
+    };
+    report.warn("QuotaExceeded", exceeded.map(advice));
+    report.warn("DeletionBlocked", deletion_blocked(users));
+    let notes = report.notes;
+
+    if fault.is_none() && !repository.is_available() {
+        status.ready_timestamp = Some(Time(now));
+    }
+    status.status = Some(if fault.is_none() {
+        StoragePhase::Available
+    } else {
+        StoragePhase::Unavailable
+    });
+    status.reason = Some(fault.as_ref().map_or("Available", |f| f.reason).into());
+    status.message = fault.map(|f| f.message);
+    status.observed_generation = repository.metadata.generation;
+    if status != before {
+        status.last_check_time = Some(Time(now));
+    }
+    (status, notes)
+}

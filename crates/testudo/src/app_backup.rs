@@ -1,0 +1,196 @@
+//! The reconciler of AppBackups.
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_backup::AppBackupPhase;
+use farshore_api::testudo::meta::annotations::FORCE_DELETE;
+use farshore_api::testudo::meta::finalizers;
+use farshore_api::testudo::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
+use farshore_core::testudo::app_backup::{self, Backup, Observed, Step, manifests};
+use farshore_core::testudo::kinds;
+use farshore_core::{Note, Seen, words};
+use jiff::{SignedDuration, Timestamp};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::{Context, ReconcileError, Remote, Requeue, Result, in_use};
+
+/// How long a deleted AppBackup waits for its backups to go. A lost cluster must not hold it for ever.
+const DELETION_LIMIT: SignedDuration = SignedDuration::from_mins(10);
+/// Time between looks meanwhile.
+const DELETION_POLL: Duration = Duration::from_secs(5);
+
+pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeue> {
+    if let Some(deleted) = app.metadata.deletion_timestamp.clone() {
+        return finalize(&cx.unwatched(), app, deleted.0 + DELETION_LIMIT).await;
+    }
+    cx.add_finalizer(&mut app, finalizers::COMMON).await?;
+    if app.status.is_none() {
+        cx.hub::<BackupRestoreStatistics>()
+            .create(&manifests::statistics(&app))
+            .await?;
+    }
+    let remote = cx.cluster(&app.spec.cluster).await;
+    let mut seen = observe(cx, &remote, app).await?;
+    let decision = app_backup::decide(&seen, cx.now());
+    cx.write_status(&mut seen.app, &decision.status).await?;
+    cx.publish(&seen.app, &decision.notes).await;
+    // An old backup that cannot be removed does not hold up a new one.
+    let mut outcome = Ok(decision.requeue.into());
+    for step in &decision.steps {
+        if let Err(error) = act(&remote.unwatched(), step).await {
+            cx.publish(
+                &seen.app,
+                &[Note::warning("ReconcileError", error.to_string())],
+            )
+            .await;
+            outcome = Err(error);
+        }
+    }
+    outcome
+}
+
+fn may_have_schedule(app: &AppBackup) -> bool {
+    app_backup::is_scheduled(app)
+        || app
+            .status
+            .as_ref()
+            .is_some_and(|s| s.schedule_status.is_some())
+}
+
+async fn observe(cx: &Context, remote: &Remote, app: AppBackup) -> Result<Observed> {
+    let backups = remote
+        .velero(kinds::BACKUP)
+        .look_all(&manifests::selector(&app, &remote.name))
+        .await;
+    let policy = match app_backup::policy_of(&app) {
+        Some(name) => cx.hub().get(name).await?,
+        None => None,
+    };
+    let schedule = if may_have_schedule(&app) {
+        remote
+            .velero(kinds::SCHEDULE)
+            .look(&names::schedule(&app.name_any()))
+            .await
+    } else {
+        Seen::Absent
+    };
+    let cluster = cx.hub::<Cluster>().get(&remote.name).await?;
+    let obstacle = if !cluster.is_some_and(|cluster| cluster.is_ready()) {
+        Some(format!(
+            "Cluster {0} is not Ready. Look with: kubectl describe clusters.testudo.softcdata.com {0}",
+            remote.name
+        ))
+    } else if backups.present().is_some() && app_backup::needs_location(&app) {
+        cx.ensure_location(remote, app_backup::repository_of(&app), &remote.name)
+            .await
+            .err()
+    } else {
+        None
+    };
+    Ok(Observed {
+        app,
+        policy,
+        backups,
+        schedule,
+        obstacle,
+        settings: cx.settings(),
+    })
+}
+
+fn name_of(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+async fn act(remote: &Remote, step: &Step) -> Result<()> {
+    let objects = |kind| remote.velero::<Value>(kind);
+    match step {
+        Step::Create(backup) => objects(kinds::BACKUP).create(backup).await.map(drop),
+        Step::Withdraw(name) => objects(kinds::BACKUP).delete(name).await,
+        Step::Schedule(schedule) => objects(kinds::SCHEDULE).ensure(schedule).await,
+        Step::Unschedule(name) => objects(kinds::SCHEDULE).delete(name).await,
+        Step::CancelVolumes(backup) => {
+            let volumes = objects(kinds::POD_VOLUME_BACKUP);
+            for volume in volumes
+                .list(&format!("{}={}", velero::BACKUP_NAME, names::label(backup)))
+                .await?
+            {
+                let ended = volume["status"]["phase"]
+                    .as_str()
+                    .is_some_and(velero::has_ended);
+                if !ended && volume["spec"]["cancel"] != true {
+                    volumes
+                        .merge(name_of(&volume), &json!({"spec": {"cancel": true}}))
+                        .await?;
+                }
+            }
+            Ok(())
+        }
+        Step::Delete(request) => {
+            let requests = objects(kinds::DELETE_BACKUP_REQUEST);
+            let Some(live) = requests.get(name_of(request)).await? else {
+                return requests.create(request).await.map(drop);
+            };
+            let Some(why) = live["status"]["errors"][0].as_str() else {
+                return Ok(());
+            };
+            requests.delete(name_of(request)).await?;
+            Err(ReconcileError::new(format!(
+                "Velero did not delete Backup {}: {why}; it is asked again",
+                name_of(request)
+            )))
+        }
+    }
+}
+
+async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Result<Requeue> {
+    let mut status = app.status.clone().unwrap_or_default();
+    let mut left = Vec::new();
+    if !in_use::is_forced(&app.metadata) {
+        for name in &status.clusters {
+            let cleared = clear(&cx.cluster(name).await, &app).await;
+            if !cleared
+                .inspect_err(|error| tracing::warn!(%error, "backups are not deleted yet"))
+                .unwrap_or(false)
+            {
+                left.push(name.clone());
+            }
+        }
+    }
+    let clusters = words::list(&left);
+    if !left.is_empty() && cx.now() < deadline {
+        status.status = Some(AppBackupPhase::Deleting);
+        status.message = Some(format!(
+            "Velero on cluster {clusters} has until {} to delete the backups. To leave them, annotate this AppBackup with {FORCE_DELETE}=true.",
+            words::moment(deadline)
+        ));
+        cx.write_status(&mut app, &status).await?;
+        return Ok(Requeue::After(DELETION_POLL));
+    }
+    if !left.is_empty() {
+        let message = format!(
+            "Backups remain on cluster {clusters} until their ttl ends. If there is a Schedule, delete it by hand."
+        );
+        cx.publish(&app, &[Note::warning("CleanupIncomplete", message)])
+            .await;
+    }
+    cx.remove_finalizer(&mut app, finalizers::COMMON).await?;
+    Ok(Requeue::Change)
+}
+
+/// Removes what an AppBackup has on a cluster. Returns whether all is gone.
+async fn clear(remote: &Remote, app: &AppBackup) -> Result<bool> {
+    let backups = remote
+        .velero::<Backup>(kinds::BACKUP)
+        .list(&manifests::selector(app, &remote.name))
+        .await?;
+    // A Schedule that owns its Backups would take the objects with it and leave their data.
+    let owns = app.spec.use_owner_references_in_backup == Some(true) && !backups.is_empty();
+    if may_have_schedule(app) && !owns {
+        act(remote, &Step::Unschedule(names::schedule(&app.name_any()))).await?;
+    }
+    for backup in &backups {
+        act(remote, &backup.removal()).await?;
+    }
+    Ok(backups.is_empty())
+}

@@ -1,0 +1,203 @@
+//! The reconciler of Clusters: probes each, and its Velero.
+
+use std::time::Duration;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use farshore_api::testudo::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
+use farshore_api::testudo::meta::finalizers;
+use farshore_api::testudo::{Cluster, velero};
+use farshore_core::testudo::cluster::{Answers, Observed, decide};
+use farshore_core::testudo::kinds;
+use farshore_core::testudo::readiness::Fault;
+use farshore_runtime::metrics::{Figures, labels};
+use jiff::Timestamp;
+use kube::ResourceExt;
+use kube::config::Kubeconfig;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+
+use crate::{Context, ReconcileError, Remote, Requeue, Result, in_use, probe};
+
+/// Longest time between probes while somebody waits for a change.
+const SOON: Duration = Duration::from_secs(10);
+/// The ServerStatusRequest by which Velero is asked.
+const VERSION_REQUEST: &str = "testudo-version";
+
+pub(crate) async fn reconcile(cx: &Context, mut cluster: Cluster) -> Result<Requeue> {
+    let Some(users) = in_use::hold(cx, &mut cluster, finalizers::COMMON).await? else {
+        cx.remove_finalizer(&mut cluster, finalizers::COMMON)
+            .await?;
+        cx.disconnect(&cluster.name_any());
+        return Ok(Requeue::Change);
+    };
+    let seen = observe(cx, &cluster).await;
+    let (status, notes) = decide(&cluster, &seen, &users, cx.now());
+    cx.write_status(&mut cluster, &status).await?;
+    cx.publish(&cluster, &notes).await;
+    let interval = cx.settings().cluster_interval;
+    if !cluster.is_ready() || !users.is_empty() {
+        return Ok(Requeue::After(interval.min(SOON)));
+    }
+    ensure_storage(cx, &cluster).await?;
+    Ok(Requeue::After(interval))
+}
+
+async fn observe(cx: &Context, cluster: &Cluster) -> Observed {
+    let name = cluster.name_any();
+    let kubeconfig = probe::confirmed(cluster.is_ready(), || cx.kubeconfig_of(cluster)).await;
+    let (endpoint, token_expires) = kubeconfig
+        .as_deref()
+        .ok()
+        .and_then(credential)
+        .unwrap_or_default();
+    let answers = async {
+        let unusable = |why| Fault::new("ConfigError", why);
+        let remote = cx
+            .cluster_with(&name, kubeconfig.map_err(unusable)?)
+            .await
+            .map_err(unusable)?;
+        let answers = probe::confirmed(cluster.is_ready(), || ask(&remote, cluster)).await;
+        answers.map_err(|why| {
+            let advice = "Check that the cluster is up, that its kubeconfig is valid, and that charts/testudo-access.yaml is applied there";
+            Fault::new("ClientError", format!("The probe failed: {why}. {advice}."))
+        })
+    };
+    Observed {
+        endpoint,
+        token_expires,
+        answers: answers.await,
+    }
+}
+
+fn text(value: &Value) -> Option<String> {
+    value.as_str().map(Into::into)
+}
+
+/// The server of a kubeconfig's current context, and when its token expires.
+fn credential(kubeconfig: &[u8]) -> Option<(Option<String>, Option<Timestamp>)> {
+    let file = json!(Kubeconfig::from_yaml(str::from_utf8(kubeconfig).ok()?).ok()?);
+    let named = |list: &str, name: &Value| {
+        file[list]
+            .as_array()?
+            .iter()
+            .find(|entry| entry["name"] == *name)
+    };
+    let context = &named("contexts", &file["current-context"])?["context"];
+    let server = text(&named("clusters", &context["cluster"])?["cluster"]["server"]);
+    let token = named("users", &context["user"]).and_then(|user| user["user"]["token"].as_str());
+    Some((server, token.and_then(expiry)))
+}
+
+fn expiry(token: &str) -> Option<Timestamp> {
+    let claims = BASE64_URL_SAFE_NO_PAD
+        .decode(token.split('.').nth(1)?)
+        .ok()?;
+    Timestamp::from_second(serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_i64()?).ok()
+}
+
+async fn ask(remote: &Remote, cluster: &Cluster) -> Result<Answers> {
+    let system = remote
+        .json(kinds::NAMESPACE, "")
+        .require("kube-system")
+        .await?;
+    let mut answers = Answers {
+        version: text(&remote.at("/version").await?.unwrap_or_default()["gitVersion"]),
+        uid: text(&system["metadata"]["uid"]),
+        nodes: remote
+            .view::<IgnoredAny>(kinds::NODE, "")
+            .list("")
+            .await?
+            .len() as i64,
+        namespaces: remote
+            .view::<IgnoredAny>(kinds::NAMESPACE, "")
+            .list("")
+            .await?
+            .len() as i64,
+        discovery: discovery(remote).await?,
+        server: remote
+            .velero(kinds::DEPLOYMENT)
+            .get("velero")
+            .await?
+            .unwrap_or_default(),
+        agents: remote
+            .velero(kinds::DAEMON_SET)
+            .get("node-agent")
+            .await?
+            .unwrap_or_default(),
+        velero_version: None,
+    };
+    if answers.version_wanted(cluster) {
+        answers.velero_version = velero_version(remote).await?;
+    }
+    Ok(answers)
+}
+
+/// The resources of Velero's API. The groups are asked first: one that is not served answers like a broken proxy.
+async fn discovery(remote: &Remote) -> Result<Value> {
+    let groups = remote.at("/apis").await?.unwrap_or_default();
+    if !groups["groups"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .any(|group| group["name"] == "velero.io")
+    {
+        return Ok(Value::Null);
+    }
+    Ok(remote.at("/apis/velero.io/v1").await?.unwrap_or_default())
+}
+
+/// Asks Velero for its version, or collects the answer.
+async fn velero_version(remote: &Remote) -> Result<Option<String>> {
+    let requests = remote.velero::<Value>(kinds::SERVER_STATUS_REQUEST);
+    match requests.get(VERSION_REQUEST).await? {
+        Some(request) if request["status"]["phase"] == "Processed" => {
+            requests.delete(VERSION_REQUEST).await?;
+            Ok(text(&request["status"]["serverVersion"]).or(Some("unknown".into())))
+        }
+        Some(_) => Ok(None),
+        None => {
+            let metadata = json!({"name": VERSION_REQUEST});
+            let request = json!({"apiVersion": velero::API_VERSION, "kind": "ServerStatusRequest", "metadata": metadata, "spec": {}});
+            requests.create(&request).await.map(|_| None)
+        }
+    }
+}
+
+/// Makes the location that an annotation asks for.
+async fn ensure_storage(cx: &Context, cluster: &Cluster) -> Result<()> {
+    let Some(repository) = cluster.annotations().get(ENSURE_STORAGE) else {
+        return Ok(());
+    };
+    let name = cluster.name_any();
+    let source = cluster
+        .annotations()
+        .get(ENSURE_STORAGE_SOURCE)
+        .unwrap_or(&name);
+    cx.ensure_location(&cx.cluster(&name).await, repository, source)
+        .await
+        .map_err(ReconcileError::new)?;
+    let annotations = json!({ENSURE_STORAGE: null, ENSURE_STORAGE_SOURCE: null});
+    let done = json!({"metadata": {"annotations": annotations, "resourceVersion": cluster.resource_version()}});
+    cx.hub::<Cluster>().merge(&name, &done).await
+}
+
+pub(crate) fn figures(clusters: &[Cluster], figures: &mut Figures) {
+    let of = |cluster: &Cluster| labels([("cluster", &cluster.name_any())]);
+    let ready = clusters.iter().map(|c| (of(c), c.is_ready().into()));
+    figures.gauge(
+        "testudo_cluster_ready",
+        "Whether the cluster answers and its Velero runs",
+        ready,
+    );
+    let expiry = |c: &Cluster| {
+        Some((
+            of(c),
+            c.status.as_ref()?.token_expiration.as_ref()?.0.as_second(),
+        ))
+    };
+    figures.gauge(
+        "testudo_cluster_token_expiry_timestamp_seconds",
+        "When the cluster's token expires",
+        clusters.iter().filter_map(expiry),
+    );
+}

@@ -1,0 +1,39 @@
+//! The reconciler of the OperatorRuntimeConfig.
+
+use std::time::Duration;
+
+use farshore_api::testudo::meta::finalizers;
+use farshore_api::testudo::{OperatorRuntimeConfig, names};
+use farshore_core::testudo::settings::{Settings, decide};
+
+use crate::{Context, Requeue, Result};
+
+/// Pause after the settings could not be read.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// Reads the settings before anything is judged by them: with the defaults, a restart would time out a long backup.
+pub(crate) async fn load(cx: &Context) {
+    while !cx.process().shutdown.is_cancelled() {
+        match cx.hub().get(names::RUNTIME_CONFIG).await {
+            Ok(Some(config)) => return cx.set_settings(decide(&config, cx.now()).0),
+            Ok(None) => return,
+            Err(error) => {
+                tracing::warn!(%error, "nothing is reconciled until the settings can be read; are the CRDs installed?")
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+pub(crate) async fn reconcile(cx: &Context, mut config: OperatorRuntimeConfig) -> Result<Requeue> {
+    if config.metadata.deletion_timestamp.is_some() {
+        cx.set_settings(Settings::default());
+        cx.remove_finalizer(&mut config, finalizers::COMMON).await?;
+        return Ok(Requeue::Change);
+    }
+    cx.add_finalizer(&mut config, finalizers::COMMON).await?;
+    let (settings, status) = decide(&config, cx.now());
+    cx.set_settings(settings);
+    cx.write_status(&mut config, &status).await?;
+    Ok(Requeue::Change)
+}

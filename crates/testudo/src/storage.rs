@@ -1,0 +1,123 @@
+//! The reconciler of StorageRepositories: probes each bucket.
+
+use std::time::Duration;
+
+use farshore_api::testudo::meta::{self, finalizers};
+use farshore_api::testudo::{Cluster, StorageRepository, names};
+use farshore_core::Note;
+use farshore_core::testudo::kinds;
+use farshore_core::testudo::storage::{Observed, decide, may_create};
+use farshore_runtime::metrics::{Figures, labels};
+use kube::ResourceExt;
+use serde_json::{Value, json};
+use tokio::time::{Instant, timeout};
+
+use crate::{Context, Remote, Requeue, Result, in_use, probe};
+
+/// Time between two counts of what a bucket holds.
+const COUNT_EVERY: Duration = Duration::from_mins(10);
+/// Time for one count.
+const COUNT_LIMIT: Duration = Duration::from_secs(30);
+
+pub(crate) async fn reconcile(cx: &Context, mut repository: StorageRepository) -> Result<Requeue> {
+    let Some(users) = in_use::hold(cx, &mut repository, finalizers::STORAGE).await? else {
+        withdraw(&cx.unwatched(), &repository).await?;
+        cx.remove_finalizer(&mut repository, finalizers::STORAGE)
+            .await?;
+        return Ok(Requeue::Change);
+    };
+    let seen = probe::confirmed(repository.is_available(), || observe(cx, &repository)).await;
+    let (status, notes) = decide(
+        &repository,
+        &seen.unwrap_or_else(Observed::Unreadable),
+        &users,
+        cx.now(),
+    );
+    cx.write_status(&mut repository, &status).await?;
+    cx.publish(&repository, &notes).await;
+    Ok(Requeue::After(cx.settings().storage_interval))
+}
+
+async fn observe(cx: &Context, repository: &StorageRepository) -> Result<Observed, String> {
+    let store = cx.store(repository).await?;
+    if !store.exists().await? {
+        if !may_create(repository) {
+            return Err("it no longer exists, and its backups are lost; create it again".into());
+        }
+        store.create().await.map_err(|why| {
+            format!("it does not exist, and when asked to create it, {why}; create it yourself")
+        })?;
+    }
+    let name = repository.name_any();
+    if cx
+        .stores()
+        .counted
+        .get(&name)
+        .is_some_and(|at| at.elapsed() < COUNT_EVERY)
+    {
+        return Ok(Observed::Readable);
+    }
+    cx.stores().counted.insert(name, Instant::now());
+    let usage = timeout(COUNT_LIMIT, store.usage())
+        .await
+        .unwrap_or(Ok(None));
+    Ok(usage.map_or(Observed::Readable, Observed::Counted))
+}
+
+/// Takes the repository's locations and keys from the clusters that answer. The bucket stays as it is.
+async fn withdraw(cx: &Context, repository: &StorageRepository) -> Result<()> {
+    let name = repository.name_any();
+    for cluster in cx.hub::<Cluster>().list("").await? {
+        if let Err(why) = withdraw_from(&cx.cluster(&cluster.name_any()).await, &name).await {
+            let message = format!(
+                "Its BackupStorageLocations and its key in Secret velero/{} may remain: {why}. Remove them by hand.",
+                names::CREDENTIALS_SECRET
+            );
+            cx.publish(repository, &[Note::warning("CleanupIncomplete", message)])
+                .await;
+        }
+    }
+    cx.stores().open.remove(&name);
+    cx.stores().counted.remove(&name);
+    Ok(())
+}
+
+async fn withdraw_from(cluster: &Remote, repository: &str) -> Result<()> {
+    let locations = cluster.velero::<Value>(kinds::BACKUP_STORAGE_LOCATION);
+    let selector = format!(
+        "{}={}",
+        meta::labels::STORAGE_REPOSITORY,
+        names::label(repository)
+    );
+    for location in locations.list(&selector).await? {
+        locations
+            .delete(location["metadata"]["name"].as_str().unwrap_or_default())
+            .await?;
+    }
+    let secrets = cluster.velero::<Value>(kinds::SECRET);
+    if secrets.get(names::CREDENTIALS_SECRET).await?.is_some() {
+        secrets
+            .merge(
+                names::CREDENTIALS_SECRET,
+                &json!({"data": {repository: null}}),
+            )
+            .await?;
+    }
+    Ok(())
+}
+
+pub(crate) fn figures(repositories: &[StorageRepository], figures: &mut Figures) {
+    let of = |repository: &StorageRepository| labels([("repository", &repository.name_any())]);
+    let available = repositories
+        .iter()
+        .map(|r| (of(r), r.is_available().into()));
+    figures.gauge(
+        "testudo_storage_available",
+        "Whether the bucket can be read",
+        available,
+    );
+    let used = repositories
+        .iter()
+        .filter_map(|r| Some((of(r), r.status.as_ref()?.used_space_bytes?)));
+    figures.gauge("testudo_storage_used_bytes", "Size of the bucket", used);
+}
