@@ -1,0 +1,130 @@
+//! The files of a volume, and how a node agent reaches them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use sha2::{Digest, Sha256};
+
+/// The directory in which a finished restore leaves a file named after the Restore's uid.
+pub const DONE_DIRECTORY: &str = ".velero/";
+
+/// A regular file. Directories exist only as parts of paths.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct File {
+    /// Its bytes.
+    pub content: Bytes,
+    /// Time of the last modification. A restore preserves it.
+    pub mtime: Timestamp,
+    /// Time of the last change of the inode. A restore cannot preserve it.
+    pub ctime: Timestamp,
+    /// Its owner.
+    pub uid: u32,
+    /// Its group.
+    pub gid: u32,
+    /// Its permission bits.
+    pub mode: u32,
+}
+
+impl File {
+    /// A file that root has written at `now`.
+    pub fn new(content: impl Into<Bytes>, now: Timestamp) -> Self {
+        Self {
+            content: content.into(),
+            mtime: now,
+            ctime: now,
+            uid: 0,
+            gid: 0,
+            mode: 0o644,
+        }
+    }
+}
+
+/// Files by their path in the volume, without a leading slash.
+pub type Tree = BTreeMap<String, File>;
+
+/// The size of all files, in bytes.
+pub fn size(tree: &Tree) -> u64 {
+    tree.values().map(|file| file.content.len() as u64).sum()
+}
+
+/// SHA-256 over paths and contents, in hexadecimal. Velero's done files do not count.
+pub fn checksum(tree: &Tree) -> String {
+    let mut hash = Sha256::new();
+    for (path, file) in tree
+        .iter()
+        .filter(|(path, _)| !path.starts_with(DONE_DIRECTORY))
+    {
+        hash.update(format!("{path}\0{}\0", file.content.len()));
+        hash.update(&file.content);
+    }
+    format!("{:x}", hash.finalize())
+}
+
+/// A file system. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Volume(Arc<Mutex<Tree>>);
+
+impl Volume {
+    /// Reads or changes the files in one step.
+    pub fn with<T>(&self, use_files: impl FnOnce(&mut Tree) -> T) -> T {
+        use_files(&mut self.0.lock().expect("no panic while held"))
+    }
+
+    /// A copy of the files as they are now.
+    pub fn tree(&self) -> Tree {
+        self.with(|tree| tree.clone())
+    }
+
+    /// Creates or replaces a file.
+    pub fn write(&self, path: &str, content: impl Into<Bytes>, now: Timestamp) {
+        self.with(|tree| tree.insert(path.to_owned(), File::new(content, now)));
+    }
+
+    /// Whether the Restore with this uid has left its done file: what `restore-wait` waits for.
+    pub fn is_restored(&self, restore_uid: &str) -> bool {
+        self.with(|tree| tree.contains_key(&format!("{DONE_DIRECTORY}{restore_uid}")))
+    }
+}
+
+/// A volume of a pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodVolume {
+    /// The pod's node.
+    pub node: String,
+    /// The pod's namespace.
+    pub namespace: String,
+    /// The pod's name.
+    pub pod: String,
+    /// The pod's uid.
+    pub pod_uid: String,
+    /// The volume's name in the pod.
+    pub volume: String,
+    /// The PersistentVolumeClaim, if the volume has one.
+    pub claim: Option<String>,
+    /// The PersistentVolume that the claim is bound to.
+    pub persistent_volume: Option<String>,
+}
+
+/// What Velero needs from the nodes of its cluster.
+pub trait Nodes: Send + Sync {
+    /// The files of a volume, or `None` if the node cannot reach them. Asked again for each file, so a node that loses
+    /// power fails the copy halfway.
+    fn volume(&self, volume: &PodVolume) -> Option<Volume>;
+
+    /// Runs the command of a hook in a container. The error is what the command printed. Unless this is overridden,
+    /// `false` fails and every other command succeeds without effect.
+    fn exec(
+        &self,
+        _namespace: &str,
+        _pod: &str,
+        _container: &str,
+        command: &[&str],
+    ) -> Result<(), String> {
+        match command.last() {
+            Some(&("false" | "/bin/false")) => Err("command terminated with exit code 1".into()),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! What follows the creation of pods: their PodVolumeRestores, and the work of the phase Finalizing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::items::{CREATED, RESOURCE_TIMEOUT, Run};
+use crate::api::{self, Result, unless};
+use crate::archive::Id;
+use crate::discovery::{CLAIMS, PODS, VOLUMES};
+use crate::object::{
+    Object, PVC_UID, RESTORE_NAME, duration, label_value, named, owned_by, pod_reference,
+};
+use crate::process::{RESTORED_PODS, VOLUME_RESTORES};
+use crate::results::VELERO;
+use crate::{Version, agent, hooks, repository};
+
+impl Run<'_> {
+    /// The PodVolumeBackups of a pod that have a snapshot. A volume that was empty has none.
+    pub fn snapshots_of(&self, pod: &Id) -> Vec<Arc<Value>> {
+        let belongs = |copy: &&Arc<Value>| {
+            copy.text("spec.pod.name") == pod.name
+                && copy.text("spec.pod.namespace") == pod.namespace
+                && !copy.text("status.snapshotID").is_empty()
+        };
+        self.volume_backups
+            .iter()
+            .filter(belongs)
+            .cloned()
+            .collect()
+    }
+
+    /// `source` is the pod's namespace in the backup.
+    pub async fn start_volumes(&mut self, source: &str, pod: &Value) -> Result {
+        let (server, restore) = (self.server, self.restore);
+        for backup in self.snapshots_of(&Id::new(PODS, source, pod.name())) {
+            let volume = named(pod.list("spec.volumes"), backup.text("spec.volume"));
+            if volume.has("projected") || volume.has("downwardAPI") {
+                continue;
+            }
+            if !self
+                .volume_restores
+                .iter()
+                .any(|copy| copy.text("spec.sourceNamespace") == source)
+            {
+                repository::ensure(server, &self.location, source).await?;
+            }
+            let mut labels = json!({RESTORE_NAME: label_value(restore.name()), "velero.io/restore-uid": restore.uid(), "velero.io/pod-uid": pod.uid()});
+            if let Some(claim) = volume.at("persistentVolumeClaim.claimName").as_str() {
+                labels[PVC_UID] = server
+                    .api
+                    .get(&api::core(pod.namespace(), CLAIMS), claim)
+                    .await?
+                    .uid()
+                    .into();
+            }
+            let metadata = json!({"generateName": format!("{}-", restore.name()), "ownerReferences": owned_by(restore), "finalizers": [agent::FINALIZER], "labels": labels});
+            let mut spec = json!({
+                "pod": pod_reference(pod), "volume": backup.at("spec.volume"), "snapshotID": backup.at("status.snapshotID"), "sourceNamespace": source,
+                "backupStorageLocation": self.location, "repoIdentifier": "", "uploaderType": "kopia",
+            });
+            if server.switches().version > Version::V1_17 {
+                spec["snapshotSize"] = backup.at("status.progress.totalBytes").clone();
+            }
+            let copy = server
+                .api
+                .add(&api::new("PodVolumeRestore", metadata, spec))
+                .await?;
+            server.remember(VOLUME_RESTORES, &copy);
+            self.volume_restores.push(copy);
+        }
+        Ok(())
+    }
+
+    /// A pod that is gone or never starts is waited for until the deadline. Giving up cancels nothing.
+    pub async fn await_volumes(&mut self) {
+        let server = self.server;
+        for copy in &self.volume_restores {
+            let node_without_agent = || {
+                let pod = server.cached(RESTORED_PODS, copy.text("spec.pod.uid"))?;
+                let node = pod.text("spec.nodeName");
+                (!node.is_empty()
+                    && agent::current(server, copy).is_new()
+                    && !server.has_agent(node))
+                .then(|| node.to_owned())
+            };
+            let settled = || {
+                agent::has_ended(&agent::current(server, copy)) || node_without_agent().is_some()
+            };
+            let failure = if !server.before(self.deadline, &settled).await {
+                Some("timed out waiting for all PodVolumeRestores to complete".into())
+            } else if let Some(node) = node_without_agent() {
+                Some(format!("node-agent pod is not running in node {node}"))
+            } else {
+                agent::failure(server, &agent::current(server, copy))
+            };
+            if let Some(failure) = failure {
+                self.results.error(VELERO, failure);
+            }
+        }
+    }
+
+    /// The restore's file `volumeinfo.json`.
+    pub fn restored_volumes(&self) -> Value {
+        let describe = |copy: &Value| {
+            let spec = &copy["spec"];
+            json!({
+                "restoreMethod": "PodVolumeRestore",
+                "pvrInfo": {"snapshotHandle": spec["snapshotID"], "uploaderType": "kopia", "volumeName": spec["volume"], "podName": spec["pod"]["name"], "podNamespace": spec["pod"]["namespace"]},
+            })
+        };
+        self.volume_restores.iter().map(describe).collect()
+    }
+
+    /// Gives newly provisioned volumes the reclaim policy and the labels of the source's.
+    pub async fn patch_provisioned_volumes(&mut self) {
+        let deadline = Instant::now() + RESOURCE_TIMEOUT;
+        for info in self.volume_info.list("") {
+            let id = Id::new(CLAIMS, info.text("pvcNamespace"), info.text("pvcName"));
+            if info["backupMethod"] == "PodVolumeBackup"
+                && self.outcomes.get(&id) == Some(&CREATED)
+                && let Err(error) =
+                    unless(404, self.patch_volume(&id, &info["pvInfo"], deadline).await)
+            {
+                self.results.error(
+                    self.target(&id.namespace),
+                    format!("fail to patch dynamic PV of PVC {}: {error}", id.name),
+                );
+            }
+        }
+    }
+
+    async fn patch_volume(&self, id: &Id, source: &Value, deadline: Instant) -> Result {
+        let api = &self.server.api;
+        while Instant::now() <= deadline {
+            let claim = api
+                .get(&api::core(self.target(&id.namespace), CLAIMS), &id.name)
+                .await?;
+            if claim.phase() == "Bound" {
+                let mut patch = json!({});
+                json_patch::merge(
+                    &mut patch,
+                    &json!({"metadata": {"labels": source["labels"]}, "spec": {"persistentVolumeReclaimPolicy": source["reclaimPolicy"]}}),
+                );
+                return api
+                    .patch(
+                        &api::core("", VOLUMES),
+                        claim.text("spec.volumeName"),
+                        &patch,
+                    )
+                    .await
+                    .map(drop);
+            }
+            let class = api
+                .get(
+                    "/apis/storage.k8s.io/v1/storageclasses",
+                    claim.text("spec.storageClassName"),
+                )
+                .await;
+            if class.is_ok_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer") {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_secs(10)).await;
+        }
+        Err("context deadline exceeded".to_owned().into())
+    }
+
+    /// Exec hooks are matched against the pod as it was created, so after the modifiers.
+    pub async fn run_hooks(&mut self) {
+        let server = self.server;
+        for pod in &self.pods {
+            for hook in hooks::of(&self.restore["spec"], pod, "postHooks", "post.hook.restore") {
+                let container = hooks::container(&hook, pod);
+                let current = || server.cached(RESTORED_PODS, pod.uid());
+                let settled = || {
+                    named(pod.list("spec.containers"), container).is_null()
+                        || current().is_none_or(|pod| {
+                            let status = named(pod.list("status.containerStatuses"), container);
+                            matches!(pod.phase(), "Succeeded" | "Failed")
+                                || status.has("state.running")
+                                    && (hook["waitForReady"] != true || status["ready"] == true)
+                        })
+                };
+                match duration(hook.text("waitTimeout")).filter(|limit| !limit.is_zero()) {
+                    Some(limit) => _ = server.before(Instant::now() + limit, &settled).await,
+                    None => server.until(&settled).await,
+                }
+                let running = current().filter(|pod| pod.phase() == "Running");
+                if !hooks::run(
+                    server,
+                    std::slice::from_ref(&hook),
+                    running.as_deref().unwrap_or(pod),
+                    &mut self.results,
+                ) {
+                    break;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! What a test can choose: the version, how long things take, and what goes wrong.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A release of Velero.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Version {
+    /// Has no backup queue: a Backup goes from New to InProgress.
+    V1_17,
+    /// Adds the phases Queued and ReadyToStart.
+    V1_18_0,
+    /// Can always open a repository through a read-only location.
+    #[default]
+    V1_18_2,
+}
+
+impl Version {
+    /// The version as the server reports it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::V1_17 => "v1.17.0",
+            Self::V1_18_0 => "v1.18.0",
+            Self::V1_18_2 => "v1.18.2",
+        }
+    }
+
+    /// The image of the server, the node agent and `restore-wait`.
+    pub fn image(self) -> String {
+        format!("velero/velero:{}", self.as_str())
+    }
+}
+
+/// How long things take.
+#[derive(Clone, Debug)]
+pub struct Timings {
+    /// How long each intermediate phase lasts.
+    pub phase: Duration,
+    /// The time to copy one file. What the application writes meanwhile gets into a backup in part.
+    pub file: Duration,
+    /// `--store-validation-frequency`, for locations that name none.
+    pub validation: Duration,
+    /// `--backup-sync-period`, for locations that name none.
+    pub backup_sync: Duration,
+    /// `--garbage-collection-frequency`.
+    pub garbage_collection: Duration,
+    /// `--fs-backup-timeout`.
+    pub pod_volume_timeout: Duration,
+}
+
+impl Default for Timings {
+    fn default() -> Self {
+        Self {
+            phase: Duration::from_millis(50),
+            file: Duration::from_millis(2),
+            validation: Duration::from_secs(60),
+            backup_sync: Duration::from_secs(60),
+            garbage_collection: Duration::from_secs(3600),
+            pod_volume_timeout: Duration::from_secs(4 * 3600),
+        }
+    }
+}
+
+/// Settings and faults of one Velero; all can be changed while it runs. By default nothing goes wrong.
+///
+/// A set of volumes holds names of claims, of pods or of a pod's volumes, or `*` for all.
+#[derive(Clone, Debug, Default)]
+pub struct Switches {
+    /// Which release to behave like.
+    pub version: Version,
+    /// Reported in place of the release's version.
+    pub reported_version: Option<String>,
+    /// How long things take.
+    pub timings: Timings,
+    /// Every location fails its validation.
+    pub locations_unavailable: bool,
+    /// Backups stay in this phase when they reach it. One that Velero does not have follows InProgress.
+    pub hold_backups_in: Option<String>,
+    /// The same for Restores.
+    pub hold_restores_in: Option<String>,
+    /// Backup sync does not run.
+    pub sync_paused: bool,
+    /// From a synced Backup to each of its PodVolumeBackups.
+    pub sync_volume_delay: Duration,
+    /// Backup sync fails to create the PodVolumeBackups of these volumes, and never tries again.
+    pub sync_loses_volumes: BTreeSet<String>,
+    /// An empty volume gets a snapshot too, as with recent releases of the Kopia uploader. Otherwise it has no snapshot
+    /// ID, and a restore ignores it.
+    pub snapshot_empty_volumes: bool,
+    /// The backup of these volumes fails.
+    pub fail_volume_backups: BTreeSet<String>,
+    /// The restore of these volumes fails after half of the files, as on a full disk.
+    pub fail_volume_restores: BTreeSet<String>,
+    /// The restore of these volumes makes no progress after half of the files.
+    pub stall_volume_restores: BTreeSet<String>,
+    /// Failed volumes do not count as errors of their Backup or Restore, as in old releases.
+    pub ignore_volume_failures: bool,
+    /// Volume restores complete, but `restore-wait` never sees the done file.
+    pub lose_done_files: bool,
+    /// The node agents' `prepareQueueLength` is used up: new copies wait with an empty phase.
+    pub prepare_queue_full: bool,
+    /// Nodes that count as having no node agent, whatever runs there.
+    pub nodes_without_agent: BTreeSet<String>,
+    /// Before 1.18.1, a repository is not recognized through a read-only location.
+    pub read_only_repository_fails: bool,
+    /// A restored claim keeps the source's `selected-node` annotation, as before 1.17.
+    pub keep_selected_node: bool,
+    /// A service mesh puts an init container of this name first in restored pods that do not carry the label or
+    /// annotation `sidecar.istio.io/inject: "false"`.
+    pub inject_init_container: Option<String>,
+    /// The update of an existing object of these resources (`replicasets.apps`) finds it deleted, and is an error.
+    pub vanish_before_update: BTreeSet<String>,
+}
+
+/// Whether a set of volumes holds one that goes by these names.
+pub(crate) fn names_any(set: &BTreeSet<String>, names: [&str; 3]) -> bool {
+    set.contains("*") || names.iter().any(|name| set.contains(*name))
+}
