@@ -39,6 +39,10 @@ rules:
   - apiGroups: [""]
     resources: ["nodes", "persistentvolumeclaims"]
     verbs: ["list"]
+  # Whether a standby volume is the source's own storage.
+  - apiGroups: [""]
+    resources: ["persistentvolumes"]
+    verbs: ["get"]
   # Only trafficless pods are deleted.
   - apiGroups: [""]
     resources: ["pods"]
@@ -58,7 +62,7 @@ rules:
     resources: ["storageclasses"]
     verbs: ["list"]
   - apiGroups: ["networking.k8s.io"]
-    resources: ["ingressclasses"]
+    resources: ["ingressclasses", "ingresses"]
     verbs: ["list"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

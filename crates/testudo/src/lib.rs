@@ -4,6 +4,7 @@
 //! Each kind has a module with a function `reconcile`; `frame` is what they share.
 
 mod app_backup;
+mod app_restore;
 mod cluster;
 mod config;
 mod frame;
@@ -15,7 +16,9 @@ mod runtime_config;
 mod statistics;
 mod storage;
 mod store;
+mod sync;
 
+use farshore_api::testudo::{DataSync, ResourceSync};
 use farshore_runtime::controller::{ReconcileError, Requeue};
 use farshore_runtime::metrics::{self, Figures, Metrics};
 use farshore_runtime::{Process, ProcessError, beside, leader};
@@ -38,6 +41,9 @@ fn controllers() -> Vec<Controller> {
         Controller::new(|cx, object| Box::pin(policy::reconcile(cx, object))),
         // What copies resources and data.
         Controller::new(|cx, object| Box::pin(app_backup::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(app_restore::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(sync::reconcile::<DataSync>(cx, object))),
+        Controller::new(|cx, object| Box::pin(sync::reconcile::<ResourceSync>(cx, object))),
         Controller::new(|cx, object| Box::pin(statistics::reconcile(cx, object))),
         // What people protect and operate.
     ]

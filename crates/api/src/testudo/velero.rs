@@ -17,6 +17,8 @@ pub const NAMESPACE: &str = "velero";
 pub const BACKUP_NAME: &str = "velero.io/backup-name";
 /// Label on PodVolumeRestores and on restored objects.
 pub const RESTORE_NAME: &str = "velero.io/restore-name";
+/// Label on PodVolumeRestores.
+pub const RESTORE_UID: &str = "velero.io/restore-uid";
 /// Annotation of a Backup or Restore: how long Velero waits for all its volumes.
 pub const POD_VOLUME_TIMEOUT: &str = "velero.io/pod-volume-timeout";
 /// The phase of a Backup, a Restore or one of their volumes that ended well.

@@ -3,6 +3,8 @@
 pub mod app_backup;
 pub mod cluster;
 pub mod config;
+pub mod app_restore;
+pub mod sync;
 pub mod kinds;
 pub mod location;
 pub mod modifiers;

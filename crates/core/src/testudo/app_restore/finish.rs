@@ -1,0 +1,128 @@
+//! From the outcome to the phase. Whoever sees a restore ended may start the application: so by then Velero writes no more,
+//! and no trafficless pod holds a volume or a StatefulSet's name.
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_restore::{RestorePhase, reason};
+use farshore_api::testudo::velero::{COMPLETED, has_ended};
+use serde_json::Value;
+
+use super::object::{is_deleted, name, path, phase};
+use super::{Pass, Step, Target, is_active, is_queued};
+use crate::{Note, words};
+
+/// How long the clean-up may delay the end. It goes on afterwards.
+const LIMIT: Duration = Duration::from_mins(10);
+
+impl Pass<'_> {
+    pub(super) fn finish(&mut self) {
+        let observed = self.observed;
+        let left = match &observed.target {
+            _ if observed.restore.phase() == RestorePhase::Pending => Vec::new(),
+            Ok(target) => self.clean(target),
+            Err(why) => vec![words::silent(self.cluster(), why)],
+        };
+        let outcome = self.out.status.outcome.unwrap_or(RestorePhase::Failed);
+        if left.is_empty() {
+            (self.out.status.outcome, self.out.requeue) = (None, None);
+        }
+        if observed.restore.phase().has_ended() {
+            return;
+        }
+        if left.is_empty() {
+            self.end(outcome);
+        } else if self.now >= self.since() + LIMIT {
+            self.assume_written();
+            let status = &mut self.out.status;
+            status.reason.get_or_insert(reason::CLEANUP_TIMEOUT.into());
+            let before = status.message.take().unwrap_or_default();
+            status.message = Some(format!(
+                "The clean-up is overdue and goes on: {}. {before}",
+                words::list(&left)
+            ));
+            self.end(RestorePhase::Failed);
+        }
+    }
+
+    fn end(&mut self, phase: RestorePhase) {
+        self.enter(phase);
+        let status = &mut self.out.status;
+        status
+            .last_action
+            .clone_from(&self.observed.restore.spec.action);
+        let message = status.message.clone().unwrap_or_default();
+        self.out.notes.extend(
+            status
+                .reason
+                .as_ref()
+                .map(|reason| Note::warning(reason, message)),
+        );
+    }
+
+    /// Returns what is not over yet.
+    fn clean(&mut self, target: &Target) -> Vec<String> {
+        self.note_writes(target);
+        let mut left = Vec::new();
+        if let Some(restore) = target
+            .restore
+            .as_ref()
+            .filter(|r| is_queued(r) || is_active(r))
+        {
+            left.push(format!("Velero Restore {} has not ended", name(restore)));
+            if is_queued(restore) && !is_deleted(restore) {
+                // Without its modifiers Velero refuses it, should it get there first.
+                self.out
+                    .steps
+                    .extend([Step::DeleteModifiers, Step::DeleteRestore]);
+            }
+        }
+        for copy in target
+            .volume_restores
+            .iter()
+            .filter(|copy| !has_ended(phase(copy)))
+        {
+            if is_active(copy) {
+                left.push(format!(
+                    "PodVolumeRestore {} is {}",
+                    name(copy),
+                    phase(copy)
+                ));
+            }
+            if copy["spec"]["cancel"] != true {
+                self.out.steps.push(Step::CancelVolume(name(copy).into()));
+            }
+        }
+        for pod in &target.pods {
+            if self.owns(pod) {
+                left.push(format!("trafficless pod {} is still there", path(pod)));
+                self.delete_pod(pod);
+            }
+        }
+        left
+    }
+
+    /// Remembers any sign that a volume was written to. Without one, a failed restore has left the standby as it was.
+    pub(super) fn note_writes(&mut self, target: &Target) {
+        let began = |copy: &Value| {
+            // Velero gives a start time also to a copy that is cancelled before any node has accepted it.
+            let status = &copy["status"];
+            matches!(phase(copy), "InProgress" | COMPLETED)
+                || status["progress"]["bytesDone"]
+                    .as_i64()
+                    .is_some_and(|bytes| bytes > 0)
+                || (status["startTimestamp"].is_string()
+                    && (phase(copy) != "Canceled" || status["acceptedTimestamp"].is_string()))
+        };
+        // The pod alone empties a volume.
+        let empties = self.carried().any(|v| v.snapshot_id.is_none())
+            && target.pods.iter().any(|pod| self.owns(pod));
+        if empties || target.volume_restores.iter().any(began) {
+            self.assume_written();
+        }
+    }
+
+    pub(super) fn assume_written(&mut self) {
+        let any = self.carried().next().is_some();
+        self.out.status.volumes_written = any;
+    }
+}

@@ -1,0 +1,94 @@
+//! Nothing is restored into an application that runs.
+
+use farshore_api::testudo::app_restore::{Volume, reason};
+use farshore_api::testudo::{names, velero};
+use serde_json::Value;
+
+use super::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
+use super::plan::mapped;
+use super::{Pass, Plan, Target, skeleton};
+use crate::testudo::kinds::{self, Kind};
+use crate::testudo::readiness::Fault;
+use crate::words;
+
+impl Pass<'_> {
+    pub(super) fn carried(&self) -> impl Iterator<Item = &Volume> {
+        self.out
+            .status
+            .volumes
+            .iter()
+            .filter(|volume| volume.state.is_carried())
+    }
+
+    /// Names what runs on the target and would be overwritten.
+    pub(super) fn in_use(&self, target: &Target) -> Option<Fault> {
+        let mut users = Vec::new();
+        let recorded = self
+            .out
+            .status
+            .replicas
+            .keys()
+            .filter_map(|key| self.workload(target, key));
+        let mounting = target.workloads.iter().filter(|(_, workload)| {
+            self.carried()
+                .any(|v| v.namespace == namespace(workload) && skeleton::mounts(workload, &v.pvc))
+        });
+        for (kind, workload) in recorded
+            .chain(mounting)
+            .filter(|(kind, w)| skeleton::replicas(*kind, w) > 0)
+        {
+            users.push(format!("{} {} is not stopped", kind.kind, path(workload)));
+        }
+        let own = self.velero_restore().map(|_| names::restore(self.name()));
+        for pod in target
+            .pods
+            .iter()
+            .filter(|pod| Some(label(pod, velero::RESTORE_NAME)) != own.as_deref())
+        {
+            users.extend(
+                self.carried()
+                    .filter(|v| v.namespace == namespace(pod))
+                    .find_map(|v| {
+                        if !has_finished(pod) && volumes_of(pod, &v.pvc).next().is_some() {
+                            return Some(format!("pod {} uses PVC {}", path(pod), v.pvc));
+                        }
+                        // Velero leaves a pod that exists alone, and its volumes too.
+                        (v.pod.as_deref() == Some(name(pod))).then(|| {
+                            format!(
+                                "pod {} has the name that is needed to restore PVC {}",
+                                path(pod),
+                                v.pvc
+                            )
+                        })
+                    }),
+            );
+        }
+        (!users.is_empty()).then(|| Fault::new(reason::TARGET_IN_USE, words::list(&users)))
+    }
+
+    /// The target's workload for a key of `status.replicas`.
+    pub(super) fn workload<'t>(&self, target: &'t Target, key: &str) -> Option<&'t (Kind, Value)> {
+        let (source, rest) = key.split_once('/')?;
+        let (resource, wanted) = rest.split_once('/')?;
+        let there = mapped(&self.observed.restore.spec.template, source);
+        target
+            .workloads
+            .iter()
+            .find(|(kind, w)| kind.plural == resource && namespace(w) == there && name(w) == wanted)
+    }
+
+    /// Velero restores a retained PV without data as it is. To write to that one later is to write to the source.
+    pub(super) fn shared_storage(&self, plan: &Plan, target: &Target) -> Option<Fault> {
+        self.carried().filter(|_| self.is_data()).find_map(|volume| {
+            let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
+            let bound = text(&claim["spec"]["volumeName"]);
+            let here = &find(&target.namesakes, "", bound)?["spec"];
+            let there = &find(plan.contents.of(kinds::PERSISTENT_VOLUME), "", bound)?["spec"];
+            let mut backends = ["csi", "nfs", "iscsi", "fc", "rbd", "cephfs"].into_iter();
+            backends.any(|backend| here[backend].is_object() && here[backend] == there[backend]).then(|| {
+                let why = format!("PVC {} is bound to PV {bound}, which is the source's own storage; give it a volume of its own", path(claim));
+                Fault::new(reason::TARGET_IN_USE, why)
+            })
+        })
+    }
+}

@@ -1,0 +1,391 @@
+//! AppRestore: a Velero Restore that cannot succeed in silence.
+//!
+//! The [`Plan`] says what the stored backup holds. `prepare` waits until Velero on the target knows all of it and nothing
+//! there is in the way; `verdict` compares each volume with the plan; `finish` stops Velero and removes the trafficless
+//! pods before the outcome becomes the phase.
+
+mod finish;
+mod in_use;
+pub(super) mod object;
+mod plan;
+mod prepare;
+pub mod prune;
+pub mod skeleton;
+#[cfg(test)]
+mod tests;
+mod verdict;
+mod watch;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use farshore_api::testudo::app_restore::{
+    AppRestore, AppRestoreStatus, Part, RestorePhase, reason,
+};
+use farshore_api::testudo::meta::labels;
+use farshore_api::testudo::{names, velero};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::Value;
+
+use super::kinds::Kind;
+use super::readiness::Fault;
+use super::schedule;
+use super::settings::Settings;
+use crate::Note;
+use crate::words::{self, Wait};
+
+pub use plan::{Contents, DATA, Plan};
+
+/// Time between looks while pods are waited for, which wake nobody.
+const SOON: Duration = Duration::from_secs(2);
+/// Time between other looks at a restore that has not ended.
+const LATER: Duration = Duration::from_secs(15);
+
+/// What the decision needs.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    /// The AppRestore.
+    pub restore: AppRestore,
+    /// The operator's limits.
+    pub settings: Settings,
+    /// Read only before the Velero Restore exists, and None until the target knows of the backup.
+    pub plan: Result<Option<Plan>, Fault>,
+    /// The target, or why it could not be read.
+    pub target: Result<Target, String>,
+}
+
+/// The cluster that is restored on. Read in the order of the fields, so that what an ended Restore made is seen.
+#[derive(Clone, Debug, Default)]
+pub struct Target {
+    /// The Velero Restore of this name.
+    pub restore: Option<Value>,
+    /// Its PodVolumeRestores.
+    pub volume_restores: Vec<Value>,
+    /// The PodVolumeBackups that Velero here knows of the backup.
+    pub volume_backups: Vec<Value>,
+    /// Pods in the namespaces that are restored into.
+    pub pods: Vec<Value>,
+    /// PVCs there.
+    pub claims: Vec<Value>,
+    /// Workloads there.
+    pub workloads: Vec<(Kind, Value)>,
+    /// PersistentVolumes that are bound there and have the name of one in the backup.
+    pub namesakes: Vec<Value>,
+    /// AppRestores that have trafficless pods there, and have ended or are gone.
+    pub ended_runs: BTreeSet<String>,
+    /// Whether Velero works for somebody else. Read only when [`is_overdue`].
+    pub busy: bool,
+}
+
+/// A write to the target.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// Writes the ConfigMap of modifiers.
+    WriteModifiers(Value),
+    /// Deletes it.
+    DeleteModifiers,
+    /// Creates the Velero Restore.
+    CreateRestore(Value),
+    /// Deletes it.
+    DeleteRestore,
+    /// Deletes the target's Backup object, not the backup: Velero then reads it from the store again.
+    ForgetBackup,
+    /// Cancels the PodVolumeRestore of this name.
+    CancelVolume(String),
+    /// Deletes a trafficless pod, and never one that took its name.
+    DeletePod {
+        /// Its namespace.
+        namespace: String,
+        /// Its name.
+        name: String,
+        /// Its UID.
+        uid: String,
+    },
+}
+
+/// What to do. The status is written before the steps.
+#[derive(Clone, Debug, Default)]
+pub struct Decision {
+    /// The new status.
+    pub status: AppRestoreStatus,
+    /// In order.
+    pub steps: Vec<Step>,
+    /// Events.
+    pub notes: Vec<Note>,
+    /// When to look again at the latest.
+    pub requeue: Option<Duration>,
+}
+
+fn new_action(restore: &AppRestore) -> Option<String> {
+    let followed = restore.status.as_ref().and_then(|s| s.last_action.as_ref());
+    let action = restore
+        .spec
+        .action
+        .as_ref()
+        .filter(|action| Some(*action) != followed)?;
+    Some(action.type_.to_lowercase())
+}
+
+/// Whether the restore has ended, left nothing to clean up and is asked for nothing.
+pub fn is_at_rest(restore: &AppRestore) -> bool {
+    let clean = restore.status.as_ref().is_some_and(|s| s.outcome.is_none());
+    restore.phase().has_ended() && clean && new_action(restore).is_none()
+}
+
+/// Whether a Velero Restore shall be created, if there is none.
+pub fn wants_to_start(restore: &AppRestore) -> bool {
+    matches!(
+        restore.phase(),
+        RestorePhase::Pending | RestorePhase::Initiating
+    ) && restore.status.as_ref().is_none_or(|s| s.outcome.is_none())
+        && restore.metadata.deletion_timestamp.is_none()
+        && !matches!(new_action(restore).as_deref(), Some("cancel" | "withdraw"))
+}
+
+/// Whether nothing has moved for as long as that is allowed.
+pub fn is_overdue(status: &AppRestoreStatus, settings: &Settings, now: Timestamp) -> bool {
+    status
+        .last_progress_time
+        .as_ref()
+        .is_some_and(|at| now >= at.0 + settings.volume_restore_max_wait)
+}
+
+/// The next status and steps of an AppRestore.
+pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
+    let restore = &observed.restore;
+    let status = restore.status.clone().unwrap_or_default();
+    let mut pass = Pass {
+        observed,
+        now: Timestamp::from_second(now.as_second()).unwrap_or(now),
+        out: Decision {
+            status,
+            requeue: Some(LATER),
+            ..Decision::default()
+        },
+    };
+    if pass.out.status.status.is_none() {
+        pass.enter(RestorePhase::Pending);
+    }
+    let requested = pass.velero_restore().is_some();
+    let running = !restore.phase().has_ended() && pass.out.status.outcome.is_none();
+    if running && pass.is_cancelled() {
+        pass.conclude(
+            RestorePhase::Cancelled,
+            Some(reason::CANCELLED),
+            "The restore was cancelled.".into(),
+        );
+    } else if running && (requested || restore.phase() == RestorePhase::Restoring) {
+        pass.watch();
+    } else if running && wants_to_start(restore) {
+        pass.prepare();
+    } else if running {
+        // Withdrawn while the target does not say whether Velero has it.
+        pass.watch();
+    }
+    if pass.out.status.outcome.is_some() {
+        pass.finish();
+    } else if restore.phase().has_ended() {
+        pass.retry();
+    }
+    pass.out
+}
+
+/// One look at an AppRestore.
+struct Pass<'a> {
+    observed: &'a Observed,
+    now: Timestamp,
+    out: Decision,
+}
+
+impl<'a> Pass<'a> {
+    fn name(&self) -> &'a str {
+        self.observed
+            .restore
+            .metadata
+            .name
+            .as_deref()
+            .unwrap_or_default()
+    }
+
+    fn cluster(&self) -> &'a str {
+        &self.observed.restore.spec.cluster
+    }
+
+    fn is_data(&self) -> bool {
+        self.observed.restore.spec.standby == Some(Part::Data)
+    }
+
+    /// The Velero Restore of this attempt. One that is there while Pending is of an earlier one.
+    fn velero_restore(&self) -> Option<&'a Value> {
+        let restore = self.observed.target.as_ref().ok()?.restore.as_ref();
+        restore.filter(|_| self.observed.restore.phase() != RestorePhase::Pending)
+    }
+
+    fn owns(&self, pod: &Value) -> bool {
+        object::label(pod, labels::TRAFFICLESS_RUN) == names::label(self.name())
+    }
+
+    fn is_withdrawn(&self) -> bool {
+        new_action(&self.observed.restore).as_deref() == Some("withdraw")
+    }
+
+    fn is_cancelled(&self) -> bool {
+        let restore = &self.observed.restore;
+        let not_begun = match self.velero_restore() {
+            Some(velero) => is_queued(velero),
+            None if self.observed.target.is_ok() => restore.phase() != RestorePhase::Restoring,
+            None => restore.phase() == RestorePhase::Pending,
+        };
+        restore.metadata.deletion_timestamp.is_some()
+            || new_action(restore).as_deref() == Some("cancel")
+            || (self.is_withdrawn() && not_begun)
+    }
+
+    fn retry(&mut self) {
+        let restore = &self.observed.restore;
+        let asked = matches!(new_action(restore).as_deref(), Some("retry" | "restore"));
+        if asked && restore.spec.standby.is_some() {
+            let why = "This restore belongs to a sync or a drill, and its backup may be outdated. Start another run instead.";
+            self.out.notes.push(Note::warning("RetryRefused", why));
+        } else if asked && restore.phase() != RestorePhase::Succeeded {
+            self.out.status = AppRestoreStatus::default();
+            self.enter(RestorePhase::Pending);
+        }
+        self.out.status.last_action.clone_from(&restore.spec.action);
+    }
+
+    fn enter(&mut self, phase: RestorePhase) {
+        if self.out.status.status.replace(phase) != Some(phase) {
+            self.out.status.since = Some(Time(self.now));
+            self.out.status.last_progress_time = Some(Time(self.now));
+        }
+    }
+
+    fn since(&self) -> Timestamp {
+        self.out.status.since.as_ref().map_or(self.now, |at| at.0)
+    }
+
+    fn last_progress(&self) -> Timestamp {
+        self.out
+            .status
+            .last_progress_time
+            .as_ref()
+            .map_or(self.now, |at| at.0)
+    }
+
+    fn timeout(&self) -> Duration {
+        let own = self
+            .observed
+            .restore
+            .spec
+            .timeout
+            .as_deref()
+            .and_then(schedule::duration);
+        own.unwrap_or(self.observed.settings.restore_max_wait)
+            .min(Duration::from_hours(24 * 365))
+    }
+
+    fn conclude(&mut self, outcome: RestorePhase, reason: Option<&str>, message: String) {
+        let status = &mut self.out.status;
+        (status.outcome, status.reason, status.message) =
+            (Some(outcome), reason.map(Into::into), Some(message));
+        status.since = Some(Time(self.now));
+    }
+
+    fn not_restored(&self) -> String {
+        format!(
+            "Backup {} is not restored on cluster {}",
+            self.observed.restore.spec.backup_source,
+            self.cluster()
+        )
+    }
+
+    fn fail(&mut self, fault: Fault) {
+        let message = format!(
+            "{}: {}. {}",
+            self.not_restored(),
+            fault.message.trim_end_matches('.'),
+            words::advice(&self.command(fault.reason))
+        );
+        self.conclude(RestorePhase::Failed, Some(fault.reason), message);
+    }
+
+    /// Says what is waited for, and fails with it at the deadline.
+    fn wait(&mut self, fault: Fault, since: Timestamp, limit: Duration) {
+        if self.now >= since + limit {
+            return self.fail(fault);
+        }
+        let wait = Wait {
+            what: format!("{} yet", self.not_restored()),
+            by: fault.message.trim_end_matches('.').into(),
+            since: Some(since),
+            next: &format!(
+                "If that stays so, the restore fails at {}",
+                words::moment(since + limit)
+            ),
+            command: self.command(fault.reason),
+        };
+        self.out.status.message = Some(wait.to_string());
+    }
+
+    fn silence(&self, why: &str) -> Fault {
+        Fault::new(
+            reason::CLUSTER_UNREACHABLE,
+            words::silent(self.cluster(), why),
+        )
+    }
+
+    /// The command that shows more about a fault.
+    fn command(&self, fault: &str) -> String {
+        let (cluster, velero) = (self.cluster(), velero::NAMESPACE);
+        let namespace = self
+            .out
+            .status
+            .target_namespaces
+            .first()
+            .map_or(velero, String::as_str);
+        match fault {
+            reason::CLUSTER_UNREACHABLE => {
+                format!("kubectl describe clusters.testudo.softcdata.com {cluster}")
+            }
+            reason::BACKUP_UNAVAILABLE
+            | reason::BACKUP_SYNC_TIMEOUT
+            | reason::STORAGE_UNAVAILABLE => {
+                format!(
+                    "kubectl --context {cluster} -n {velero} get backupstoragelocations,backups"
+                )
+            }
+            reason::TARGET_IN_USE | reason::TARGET_PVC_NOT_READY | reason::SKELETON_INCOMPLETE => {
+                format!("kubectl --context {cluster} -n {namespace} get all,pvc")
+            }
+            _ => format!(
+                "velero --kubecontext {cluster} restore describe {} --details",
+                names::restore(self.name())
+            ),
+        }
+    }
+
+    fn delete_pod(&mut self, pod: &Value) {
+        self.out.requeue = Some(SOON);
+        if !object::is_deleted(pod) {
+            self.out.steps.push(Step::DeletePod {
+                namespace: object::namespace(pod).into(),
+                name: object::name(pod).into(),
+                uid: object::text(&pod["metadata"]["uid"]).into(),
+            });
+        }
+    }
+}
+
+/// Whether Velero has yet to take up a Restore or a PodVolumeRestore.
+fn is_queued(object: &Value) -> bool {
+    matches!(object::phase(object), "" | "New")
+}
+
+/// Whether Velero works on a Restore or on the copy of a volume.
+pub fn is_active(object: &Value) -> bool {
+    let phase = object::phase(object);
+    // Finalizing writes to the object store, for as long as that is down, and no longer to the application.
+    !is_queued(object) && !velero::has_ended(phase) && !phase.starts_with("Finalizing")
+}

@@ -1,0 +1,81 @@
+//! Reading Kubernetes objects that are JSON.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use serde_json::Value;
+
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+pub fn name(object: &Value) -> &str {
+    text(&object["metadata"]["name"])
+}
+
+pub fn namespace(object: &Value) -> &str {
+    text(&object["metadata"]["namespace"])
+}
+
+/// `namespace/name`.
+pub fn path(object: &Value) -> String {
+    format!("{}/{}", namespace(object), name(object))
+}
+
+pub fn label<'a>(object: &'a Value, key: &str) -> &'a str {
+    text(&object["metadata"]["labels"][key])
+}
+
+pub fn phase(object: &Value) -> &str {
+    text(&object["status"]["phase"])
+}
+
+pub fn is_deleted(object: &Value) -> bool {
+    object["metadata"]["deletionTimestamp"].is_string()
+}
+
+pub fn is_owned_by(object: &Value, kind: &str) -> bool {
+    items(&object["metadata"]["ownerReferences"]).any(|owner| owner["kind"] == kind)
+}
+
+pub fn find<'a>(objects: &'a [Value], in_namespace: &str, named: &str) -> Option<&'a Value> {
+    objects
+        .iter()
+        .find(|o| namespace(o) == in_namespace && name(o) == named)
+}
+
+/// Whether a pod has run to its end.
+pub fn has_finished(pod: &Value) -> bool {
+    matches!(phase(pod), "Succeeded" | "Failed")
+}
+
+/// The names that a pod, or a template of one, has for a PVC.
+pub fn volumes_of<'a>(pod: &'a Value, claim: &'a str) -> impl Iterator<Item = &'a str> {
+    items(&pod["spec"]["volumes"])
+        .filter(move |volume| volume["persistentVolumeClaim"]["claimName"] == claim)
+        .map(|volume| text(&volume["name"]))
+}
+
+pub fn matches(selector: &LabelSelector, object: &Value) -> bool {
+    let value = |key: &str| object["metadata"]["labels"][key].as_str();
+    selector
+        .match_labels
+        .iter()
+        .flatten()
+        .all(|(key, wanted)| value(key) == Some(wanted))
+        && selector.match_expressions.iter().flatten().all(|rule| {
+            let listed = rule
+                .values
+                .iter()
+                .flatten()
+                .any(|v| value(&rule.key) == Some(v));
+            match rule.operator.as_str() {
+                "In" => listed,
+                "NotIn" => !listed,
+                "Exists" => value(&rule.key).is_some(),
+                _ => value(&rule.key).is_none(),
+            }
+        })
+}

@@ -1,0 +1,254 @@
+//! What a restore must bring about, from the backup as the object store holds it. Velero's own objects cannot tell: it
+//! reports success for whatever part of a backup it happens to know.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
+use farshore_api::testudo::velero::{COMPLETED, RestoreSpec};
+use serde_json::Value;
+
+use super::object::{
+    self, has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
+};
+use super::skeleton::{self, WORKLOADS};
+use crate::testudo::kinds::{self, Kind};
+
+/// The parts of a stored backup that matter here.
+#[derive(Clone, Debug, Default)]
+pub struct Contents {
+    /// Objects by their resource, such as `pods`.
+    pub objects: BTreeMap<&'static str, Vec<Value>>,
+    /// Its PodVolumeBackups.
+    pub volume_backups: Vec<Value>,
+}
+
+/// What a restore of data is about [S3].
+pub const DATA: [Kind; 3] = [
+    kinds::POD,
+    kinds::PERSISTENT_VOLUME_CLAIM,
+    kinds::PERSISTENT_VOLUME,
+];
+
+impl Contents {
+    /// The resource of a file in a backup's archive, if its object matters here.
+    pub fn resource_of(path: &str) -> Option<&'static str> {
+        let (resource, rest) = path.strip_prefix("resources/")?.split_once('/')?;
+        // Every object is there a second time, under its API version.
+        let first = rest.starts_with("namespaces/") || rest.starts_with("cluster/");
+        let kind = DATA
+            .into_iter()
+            .chain(WORKLOADS)
+            .find(|kind| group_resource(*kind) == resource)?;
+        (first && rest.ends_with(".json")).then_some(kind.plural)
+    }
+
+    /// The objects of a kind.
+    pub fn of(&self, kind: Kind) -> &[Value] {
+        self.objects.get(kind.plural).map_or(&[], Vec::as_slice)
+    }
+}
+
+fn group_resource(kind: Kind) -> String {
+    match kind.api_version.split_once('/') {
+        Some((group, _)) => format!("{}.{group}", kind.plural),
+        None => kind.plural.into(),
+    }
+}
+
+/// What is expected on the target.
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    /// The backup.
+    pub contents: Contents,
+    /// The namespaces on the target.
+    pub namespaces: Vec<String>,
+    /// Every PVC.
+    pub volumes: Vec<Volume>,
+    /// The workloads, as in the status of an AppRestore.
+    pub replicas: BTreeMap<String, i32>,
+}
+
+impl Plan {
+    /// What this restore takes from this backup.
+    pub fn of(spec: &AppRestoreSpec, contents: Contents) -> Self {
+        let template = &spec.template;
+        let claims = contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
+        let mut volumes: Vec<Volume> = claims
+            // The claim of an ephemeral volume goes with its pod.
+            .filter(|claim| {
+                takes_namespace(template, namespace(claim)) && !is_owned_by(claim, "Pod")
+            })
+            .map(|claim| volume(template, &contents, claim))
+            .collect();
+        volumes.sort_by(|a, b| (&a.namespace, &a.pvc).cmp(&(&b.namespace, &b.pvc)));
+        let mut replicas = BTreeMap::new();
+        if spec.standby == Some(Part::Resources) {
+            for kind in WORKLOADS {
+                for workload in contents
+                    .of(kind)
+                    .iter()
+                    .filter(|w| takes(template, kind, w))
+                {
+                    let key = format!("{}/{}/{}", namespace(workload), kind.plural, name(workload));
+                    replicas.extend(skeleton::recorded(kind, workload).map(|n| (key, n)));
+                }
+            }
+        }
+        let named = template.included_namespaces.iter().map(String::as_str);
+        let namespaces: BTreeSet<String> = (contents
+            .objects
+            .values()
+            .flatten()
+            .map(namespace)
+            .chain(named))
+        .filter(|ns| !ns.is_empty() && !ns.contains('*') && takes_namespace(template, ns))
+        .map(|ns| mapped(template, ns).into())
+        .collect();
+        Self {
+            contents,
+            namespaces: namespaces.into_iter().collect(),
+            volumes,
+            replicas,
+        }
+    }
+}
+
+/// The namespace into which one of the backup is restored.
+pub(super) fn mapped<'a>(template: &'a RestoreSpec, namespace: &'a str) -> &'a str {
+    template
+        .namespace_mapping
+        .get(namespace)
+        .map_or(namespace, String::as_str)
+}
+
+fn passes(included: &[String], excluded: &[String], names: &[&str]) -> bool {
+    let listed = |list: &[String]| {
+        list.iter()
+            .any(|pattern| names.iter().any(|name| fits(pattern, name)))
+    };
+    (included.is_empty() || listed(included)) && !listed(excluded)
+}
+
+fn fits(pattern: &str, name: &str) -> bool {
+    match pattern.split_once('*') {
+        None => pattern.eq_ignore_ascii_case(name),
+        Some((head, tail)) => name.strip_prefix(head).is_some_and(|rest| {
+            (0..=rest.len())
+                .filter_map(|at| rest.get(at..))
+                .any(|end| fits(tail, end))
+        }),
+    }
+}
+
+fn takes_namespace(template: &RestoreSpec, namespace: &str) -> bool {
+    passes(
+        &template.included_namespaces,
+        &template.excluded_namespaces,
+        &[namespace],
+    )
+}
+
+fn takes_kind(template: &RestoreSpec, kind: Kind) -> bool {
+    let short = match kind.kind {
+        "Pod" => "po",
+        "PersistentVolumeClaim" => "pvc",
+        "PersistentVolume" => "pv",
+        "Deployment" => "deploy",
+        "StatefulSet" => "sts",
+        "DaemonSet" => "ds",
+        "CronJob" => "cj",
+        other => other,
+    };
+    let names = [kind.plural, kind.kind, short, &group_resource(kind)];
+    passes(
+        &template.included_resources,
+        &template.excluded_resources,
+        &names,
+    )
+}
+
+fn takes(template: &RestoreSpec, kind: Kind, object: &Value) -> bool {
+    let mut selectors = template
+        .label_selector
+        .iter()
+        .chain(&template.or_label_selectors)
+        .peekable();
+    takes_namespace(template, namespace(object))
+        && takes_kind(template, kind)
+        && (selectors.peek().is_none()
+            || selectors.any(|selector| object::matches(selector, object)))
+}
+
+fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume {
+    let users: Vec<(&Value, &str)> = (contents.of(kinds::POD).iter())
+        .filter(|pod| namespace(pod) == namespace(claim) && !has_finished(pod))
+        .flat_map(|pod| volumes_of(pod, name(claim)).map(move |volume| (pod, volume)))
+        .collect();
+    let copy = users.iter().find_map(|(pod, volume)| {
+        let backup = contents
+            .volume_backups
+            .iter()
+            .find(|b| is_about(b, namespace(pod), name(pod), volume))?;
+        Some(((*pod, *volume), backup))
+    });
+    let status = copy.map_or(&Value::Null, |(_, backup)| &backup["status"]);
+    let user = copy.map(|(user, _)| user).or(users.first().copied());
+    // Velero restores files only together with the pod, the PVC and the PV.
+    let taken = |pod| {
+        takes(template, kinds::POD, pod) && DATA.iter().all(|kind| takes_kind(template, *kind))
+    };
+    let state = match copy {
+        Some(((pod, _), _)) if !taken(pod) => VolumeState::Excluded,
+        Some((_, backup)) if phase(backup) == COMPLETED => VolumeState::Pending,
+        Some(_) => VolumeState::Failed,
+        None => why_skipped(&users),
+    };
+    let snapshot_id = Some(text(&status["snapshotID"])).filter(|id| !id.is_empty());
+    Volume {
+        namespace: mapped(template, namespace(claim)).into(),
+        pvc: name(claim).into(),
+        state,
+        pod: user.map(|(pod, _)| name(pod).into()),
+        volume: user.map(|(_, volume)| volume.into()),
+        snapshot_id: snapshot_id.map(Into::into),
+        bytes: snapshot_id
+            .and(status["progress"]["totalBytes"].as_i64())
+            .unwrap_or(0),
+        bytes_done: 0,
+        files: None,
+        removed_files: None,
+        message: (state == VolumeState::Failed)
+            .then(|| format!("its backup did not complete ({})", text(&status["message"]))),
+    }
+}
+
+/// Whether a PodVolumeBackup or PodVolumeRestore is of this volume of this pod.
+pub(super) fn is_about(copy: &Value, namespace: &str, pod: &str, volume: &str) -> bool {
+    let spec = &copy["spec"];
+    spec["pod"]["namespace"] == namespace && spec["pod"]["name"] == pod && spec["volume"] == volume
+}
+
+fn why_skipped(users: &[(&Value, &str)]) -> VolumeState {
+    let opts_out = |(pod, volume): &(&Value, &str)| {
+        let excluded =
+            text(&pod["metadata"]["annotations"]["backup.velero.io/backup-volumes-excludes"]);
+        excluded.split(',').any(|name| name.trim() == *volume)
+    };
+    let mounts = |(pod, volume): &(&Value, &str)| {
+        items(&pod["spec"]["containers"])
+            .flat_map(|c| items(&c["volumeMounts"]).chain(items(&c["volumeDevices"])))
+            .any(|mount| mount["name"] == *volume)
+    };
+    if !users.is_empty() && users.iter().all(opts_out) {
+        VolumeState::Excluded
+    } else if !users.iter().any(mounts) {
+        VolumeState::NotMounted
+    } else if users
+        .iter()
+        .any(|(pod, _)| phase(pod) != "Running" || is_deleted(pod))
+    {
+        VolumeState::PodNotRunning
+    } else {
+        VolumeState::Unsupported
+    }
+}

@@ -1,0 +1,209 @@
+//! Until the Velero Restore exists.
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_restore::{RestorePhase, VolumeState, reason};
+use farshore_api::testudo::meta::{MANAGER, labels};
+use farshore_api::testudo::{names, velero};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::{Value, json};
+
+use super::object::{is_deleted, label, name, namespace};
+use super::plan::mapped;
+use super::{Pass, Plan, SOON, Step, Target, prune};
+use crate::testudo::kinds;
+use crate::testudo::modifiers::system::{patch, rule};
+use crate::testudo::modifiers::{BackedUpPod, Refusal, for_velero};
+use crate::testudo::readiness::Fault;
+use crate::words;
+
+/// How long a restore may be unable to begin.
+const LIMIT: Duration = Duration::from_mins(5);
+/// The same for a target in use: time for pods to stop.
+const IN_USE_LIMIT: Duration = Duration::from_mins(1);
+/// After this time PodVolumeBackups are not late but lost.
+const RESYNC_AFTER: Duration = Duration::from_secs(90);
+
+impl Pass<'_> {
+    pub(super) fn prepare(&mut self) {
+        if let Err(fault) = self.start() {
+            let limit = match fault.reason {
+                reason::BACKUP_UNAVAILABLE | reason::BUILD_RESTORE_SPEC_FAILED => Duration::ZERO,
+                reason::TARGET_IN_USE => IN_USE_LIMIT,
+                _ => LIMIT,
+            };
+            self.wait(fault, self.since(), limit);
+        }
+    }
+
+    fn start(&mut self) -> Result<(), Fault> {
+        let observed = self.observed;
+        let target = observed.target.as_ref().map_err(|why| self.silence(why))?;
+        if let Some(earlier) = &target.restore {
+            self.out
+                .steps
+                .extend((!is_deleted(earlier)).then_some(Step::DeleteRestore));
+            return Err(Fault::new(
+                reason::RESTORE_FAILED,
+                format!(
+                    "Velero has not deleted the earlier Restore {}",
+                    name(earlier)
+                ),
+            ));
+        }
+        let Some(plan) = observed.plan.as_ref().map_err(Clone::clone)? else {
+            return Err(Fault::new(
+                reason::BACKUP_SYNC_TIMEOUT,
+                "Velero there has not found it in the object store",
+            ));
+        };
+        self.await_volume_backups(plan, target)?;
+        let status = &mut self.out.status;
+        status.target_namespaces.clone_from(&plan.namespaces);
+        status.volumes.clone_from(&plan.volumes);
+        status.replicas.clone_from(&plan.replicas);
+        for pod in &target.pods {
+            if self.owns(pod)
+                || target
+                    .ended_runs
+                    .contains(label(pod, labels::TRAFFICLESS_RUN))
+            {
+                self.delete_pod(pod);
+            }
+        }
+        if let Some(fault) = self
+            .in_use(target)
+            .or_else(|| self.shared_storage(plan, target))
+        {
+            return Err(fault);
+        }
+        if observed.restore.phase() == RestorePhase::Initiating && self.now >= self.since() + LIMIT
+        {
+            return Err(Fault::new(
+                reason::RESTORE_FAILED,
+                "the Velero Restore could not be created; the events of this AppRestore say why",
+            ));
+        }
+        let modifiers = self
+            .modifiers(plan)
+            .map_err(|refusal| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, refusal.message))?;
+        self.request(modifiers);
+        Ok(())
+    }
+
+    /// Velero creates a Backup before its PodVolumeBackups, and restores a volume without one as an empty one.
+    fn await_volume_backups(&mut self, plan: &Plan, target: &Target) -> Result<(), Fault> {
+        let is_known = |stored: &Value| {
+            let same = |known: &Value| {
+                name(known) == name(stored)
+                    && known["status"]["snapshotID"] == stored["status"]["snapshotID"]
+            };
+            target.volume_backups.iter().any(same)
+        };
+        let missing: Vec<&str> = plan
+            .contents
+            .volume_backups
+            .iter()
+            .filter(|b| !is_known(b))
+            .map(name)
+            .collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let source = self.observed.restore.spec.source_cluster.as_deref();
+        if source.is_some_and(|source| source != self.cluster())
+            && self.now >= self.last_progress() + RESYNC_AFTER
+        {
+            self.out.status.last_progress_time = Some(Time(self.now));
+            self.out.steps.push(Step::ForgetBackup);
+        }
+        Err(Fault::new(
+            reason::BACKUP_SYNC_TIMEOUT,
+            format!(
+                "Velero there lacks PodVolumeBackup {}",
+                words::list(&missing)
+            ),
+        ))
+    }
+
+    fn modifiers(&self, plan: &Plan) -> Result<Option<String>, Refusal> {
+        let spec = &self.observed.restore.spec;
+        let mut rules = spec.resource_modifier_rules.clone();
+        if self.is_data() {
+            let run = format!(
+                "/metadata/labels/{}",
+                labels::TRAFFICLESS_RUN.replace('/', "~1")
+            );
+            rules.push(rule(
+                "pods",
+                vec![
+                    patch("add", &run, &names::label(self.name())),
+                    // Else each mount gives every file a new ctime, stale or not.
+                    patch(
+                        "add",
+                        "/spec/securityContext/fsGroupChangePolicy",
+                        "OnRootMismatch",
+                    ),
+                ],
+            ));
+        }
+        let with_prune = |pod: &Value| {
+            let there = mapped(&spec.template, namespace(pod));
+            let volumes: Vec<_> = (plan.volumes.iter())
+                .filter(|v| {
+                    v.state == VolumeState::Pending
+                        && v.namespace == there
+                        && v.pod.as_deref() == Some(name(pod))
+                })
+                .collect();
+            let extra = (self.is_data() && !volumes.is_empty()).then(|| prune::container(&volumes));
+            BackedUpPod {
+                pod: pod.clone(),
+                extra,
+            }
+        };
+        let pods: Vec<BackedUpPod> = plan
+            .contents
+            .of(kinds::POD)
+            .iter()
+            .map(with_prune)
+            .collect();
+        for_velero(&rules, &pods)
+    }
+
+    fn request(&mut self, modifiers: Option<String>) {
+        let restore = &self.observed.restore;
+        let uid = restore.metadata.uid.as_deref().unwrap_or_default();
+        let mut template = restore.spec.template.clone();
+        template.backup_name = Some(restore.spec.backup_source.clone());
+        // [S3] prints `None`, which Velero refuses.
+        template.existing_resource_policy = template
+            .existing_resource_policy
+            .map(|policy| policy.to_lowercase());
+        let mut spec = json!(template);
+        if let Some(modifiers) = modifiers {
+            let name = names::modifiers(self.name(), uid);
+            spec["resourceModifier"] = json!({"kind": "ConfigMap", "name": name});
+            self.out.steps.push(Step::WriteModifiers(json!({
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {"name": name, "labels": {labels::MODIFIERS_UID: uid, labels::MANAGED_BY: MANAGER}},
+                "data": {&name: modifiers},
+            })));
+        }
+        self.out.steps.push(Step::CreateRestore(json!({
+            "apiVersion": kinds::RESTORE.api_version,
+            "kind": kinds::RESTORE.kind,
+            "metadata": {
+                "name": names::restore(self.name()),
+                "labels": {labels::APP_RESTORE_NAME: names::label(self.name()), labels::APP_RESTORE_UID: uid},
+                // Velero would wait four hours for a volume, and every other restore with it.
+                "annotations": {velero::POD_VOLUME_TIMEOUT: format!("{}s", self.timeout().as_secs())},
+            },
+            "spec": spec,
+        })));
+        self.enter(RestorePhase::Initiating);
+        self.out.status.message = None;
+        self.out.requeue = Some(SOON);
+    }
+}

@@ -1,0 +1,59 @@
+# Removes from restored volumes what the restore did not write, and counts what it did.
+#
+# $1: the folder with the volumes. $2: a file that is as old as the pod. $3: where the report goes.
+# TESTUDO_VOLUMES: <volume>=<bytes in the backup> for each volume.
+# The kubelet rewrites two dollar signs in a row: do not use them.
+set -u
+started=$(stat -Lc %Y "$2") || exit 1
+
+files() {
+  find . -xdev \( -path ./.velero -o -path ./lost+found ! -executable \) -prune -o ! -type d "$@"
+}
+
+# Prints: fresh files, their bytes, old files, bytes of fresh links, errors.
+count() {
+  { files -exec stat -c '%Z %s %F' {} + || echo error; } | awk -v cutoff="$cutoff" '
+    $1 == "error" { errors++; next }
+    $1 <= cutoff { old++; next }
+    { fresh++; if ($3 == "symbolic") links += $2; else bytes += $2 }
+    END { printf "%.0f %.0f %.0f %.0f %.0f", fresh, bytes, old, links, errors }'
+}
+
+# Names never pass through lines: they may hold any character.
+only_old='times=$(stat -c %Z "$@") || exit 1
+  for time in $times; do
+    [ "$time" -gt "$cutoff" ] || printf "%s\0" "$1"
+    shift
+  done'
+
+# Had the source only lost the file, the restore would have given its folder a new time.
+with_folders='for path; do
+    printf "%s\0" "$path"
+    while path=${path%/*}; [ "$path" != . ] && [ "$(stat -c %Z "$path")" -le "$cutoff" ]; do
+      printf "%s/\0" "$path"
+    done
+  done'
+
+remove='for path; do
+    case $path in */) rmdir "$path" ;; *) rm -f "$path" ;; esac
+  done'
+
+for volume in $TESTUDO_VOLUMES; do (
+  cd "$1/${volume%=*}" || exit 1
+  export cutoff="$started"
+  # A file server has a clock of its own.
+  if probe=$(mktemp .testudo-XXXXXX); then
+    cutoff=$((started + $(stat -c %Z "$probe") - $(date +%s)))
+    rm "$probe"
+  fi
+  set -- $(count)
+  left=$3
+  # Unless all that the backup holds was written just now, the old files may be the only copy.
+  if [ "$3" -gt 0 ] && [ $(($2 + $4)) -ge "${volume#*=}" ]; then
+    # sort lets nothing be removed before all times are read, and puts a folder after its files.
+    files -exec sh -c "$only_old" sh {} + | xargs -0r sh -c "$with_folders" sh |
+      LC_ALL=C sort -zru | xargs -0r sh -c "$remove" sh
+    left=$(count | cut -d ' ' -f 3)
+  fi
+  echo "${volume%=*} $1 $2 $(($3 - left)) $left $4 $5"
+) || exit 1; done >"$3"

@@ -1,0 +1,77 @@
+//! Workloads on a standby: how each kind is held still, and what it had on the source.
+
+use farshore_api::testudo::meta::annotations::ORIGINAL_REPLICAS;
+use farshore_api::testudo::restore_policy::ResourceModifierRule;
+use serde_json::Value;
+
+use super::object::{is_owned_by, items, name, text, volumes_of};
+use crate::testudo::kinds::{self, Kind};
+use crate::testudo::modifiers::system::{patch, rule};
+
+/// The kinds that start pods.
+pub const WORKLOADS: [Kind; 5] = [
+    kinds::DEPLOYMENT,
+    kinds::STATEFUL_SET,
+    kinds::DAEMON_SET,
+    kinds::CRON_JOB,
+    kinds::JOB,
+];
+
+/// A node selector that no node satisfies.
+const NO_NODE: &str = "/spec/template/spec/nodeSelector/testudo.softcdata.com~1standby";
+
+/// The rules under which no workload starts a pod. A HorizontalPodAutoscaler leaves a workload at zero alone.
+pub fn rules() -> Vec<ResourceModifierRule> {
+    [
+        ("deployments.apps", "/spec/replicas", "0"),
+        ("statefulsets.apps", "/spec/replicas", "0"),
+        ("daemonsets.apps", NO_NODE, "true"),
+        ("cronjobs.batch", "/spec/suspend", "true"),
+        ("jobs.batch", "/spec/suspend", "true"),
+    ]
+    .map(|(resource, path, value)| rule(resource, vec![patch("add", path, value)]))
+    .into()
+}
+
+fn has_ended(job: &Value) -> bool {
+    items(&job["status"]["conditions"])
+        .any(|c| matches!(text(&c["type"]), "Complete" | "Failed") && c["status"] == "True")
+}
+
+/// The replicas that a workload asks for; of a kind without any, 1 unless it is held still.
+pub(super) fn replicas(kind: Kind, workload: &Value) -> i32 {
+    match kind.kind {
+        "DaemonSet" => workload.pointer(NO_NODE).is_none().into(),
+        "CronJob" | "Job" => (workload["spec"]["suspend"] != true && !has_ended(workload)).into(),
+        _ => workload["spec"]["replicas"]
+            .as_i64()
+            .and_then(|n| n.try_into().ok())
+            .unwrap_or(1),
+    }
+}
+
+/// What a workload of a backup gets at a failover. None for a Job that must not run again.
+pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<i32> {
+    if kind.kind == "Job" && (has_ended(workload) || is_owned_by(workload, "CronJob")) {
+        return None;
+    }
+    Some(match replicas(kind, workload) {
+        0 => text(&workload["metadata"]["annotations"][ORIGINAL_REPLICAS])
+            .parse()
+            .unwrap_or(0),
+        replicas => replicas,
+    })
+}
+
+/// Whether the pods of a workload mount this PVC of its namespace.
+pub(super) fn mounts(workload: &Value, claim: &str) -> bool {
+    let spec = &workload["spec"];
+    let templates = [&spec["template"], &spec["jobTemplate"]["spec"]["template"]];
+    templates
+        .iter()
+        .any(|pod| volumes_of(pod, claim).next().is_some())
+        || items(&spec["volumeClaimTemplates"]).any(|template| {
+            let ordinal = claim.strip_prefix(&format!("{}-{}-", name(template), name(workload)));
+            ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
+        })
+}

@@ -1,0 +1,360 @@
+use farshore_api::testudo::app_restore::VolumeState;
+use serde_json::{from_value, json};
+
+use super::*;
+use crate::testudo::kinds;
+
+fn pod(name: &str, claim: &str, phase: &str) -> Value {
+    json!({
+        "metadata": {"namespace": "shop", "name": name, "uid": name},
+        "spec": {
+            "containers": [{"name": "app", "volumeMounts": [{"name": "data"}]}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}],
+        },
+        "status": {"phase": phase},
+    })
+}
+
+fn claim(name: &str) -> Value {
+    json!({"metadata": {"namespace": "shop", "name": name}, "spec": {"volumeName": "pv"}, "status": {"phase": "Bound"}})
+}
+
+/// Serves as PodVolumeBackup and as PodVolumeRestore.
+fn copy() -> Value {
+    json!({
+        "metadata": {"name": "copy"},
+        "spec": {"pod": {"namespace": "shop", "name": "db-0", "uid": "db-0"}, "volume": "data", "snapshotID": "s1"},
+        "status": {"phase": "Completed", "snapshotID": "s1", "progress": {"totalBytes": 100, "bytesDone": 100}},
+    })
+}
+
+fn share() -> Value {
+    json!({"metadata": {"name": "pv"}, "spec": {"nfs": {"server": "filer", "path": "/db"}}})
+}
+
+fn contents() -> Contents {
+    let objects = [
+        ("pods", vec![pod("db-0", "data-db-0", "Running")]),
+        ("persistentvolumeclaims", vec![claim("data-db-0")]),
+        ("persistentvolumes", vec![share()]),
+    ];
+    Contents {
+        objects: objects.into(),
+        volume_backups: vec![copy()],
+    }
+}
+
+struct World(Observed);
+
+impl World {
+    fn pending() -> Self {
+        let spec = from_value(json!({"cluster": "west", "sourceCluster": "east", "backupSource": "b", "template": {}, "standby": "Data"})).unwrap();
+        Self(Observed {
+            plan: Ok(Some(Plan::of(&spec, contents()))),
+            restore: AppRestore::new("rec", spec),
+            settings: Settings::default(),
+            target: Ok(Target {
+                volume_backups: vec![copy()],
+                claims: vec![claim("data-db-0")],
+                ..Target::default()
+            }),
+        })
+    }
+
+    fn queued() -> Self {
+        let mut world = Self::pending();
+        let Some(Step::CreateRestore(restore)) = world.at(0).pop() else {
+            panic!("{:?}", world.status())
+        };
+        world.target().restore = Some(restore);
+        world
+    }
+
+    /// Everything has arrived, and Velero is in this phase.
+    fn restored(phase: &str) -> Self {
+        let mut world = Self::queued();
+        let mut pod = pod("db-0", "data-db-0", "Running");
+        pod["metadata"]["labels"] =
+            json!({labels::TRAFFICLESS_RUN: "rec", velero::RESTORE_NAME: "res-rec"});
+        let target = world.target();
+        target.restore.as_mut().unwrap()["status"] = json!({"phase": phase});
+        (target.pods, target.volume_restores) = (vec![pod], vec![copy()]);
+        report(target, "data 3 100 1 0 0 0");
+        world
+    }
+
+    fn copying() -> Self {
+        let mut world = Self::restored("InProgress");
+        world.target().volume_restores[0]["status"]["phase"] = json!("InProgress");
+        world
+    }
+
+    fn target(&mut self) -> &mut Target {
+        self.0.target.as_mut().unwrap()
+    }
+
+    fn at(&mut self, second: i64) -> Vec<Step> {
+        let decision = decide(&self.0, Timestamp::from_second(second).unwrap());
+        self.0.restore.status = Some(decision.status);
+        decision.steps
+    }
+
+    fn status(&self) -> &AppRestoreStatus {
+        self.0.restore.status.as_ref().unwrap()
+    }
+
+    fn reason(&self) -> &str {
+        self.status().reason.as_deref().unwrap_or_default()
+    }
+
+    fn ask(&mut self, action: &str) {
+        self.0.restore.spec.action =
+            from_value(json!({"type": action, "requestAt": "2026-01-01T00:00:00Z"})).unwrap();
+    }
+}
+
+fn report(target: &mut Target, line: &str) {
+    target.pods[0]["status"]["containerStatuses"] =
+        json!([{"name": "testudo-prune", "state": {"terminated": {"message": line}}}]);
+}
+
+type Case = (&'static str, fn(&mut Target));
+
+#[test]
+fn success_is_said_only_when_the_trafficless_pods_are_gone() {
+    let mut world = World::restored("Completed");
+    assert!(matches!(world.at(1)[..], [Step::DeletePod { .. }]));
+    assert_eq!(world.0.restore.phase(), RestorePhase::Restoring);
+    world.target().pods.clear();
+    world.at(2);
+    assert_eq!(world.0.restore.phase(), RestorePhase::Succeeded);
+    assert!(is_at_rest(&world.0.restore));
+}
+
+#[test]
+fn a_completed_restore_fails_without_each_piece_of_evidence() {
+    let cases: [Case; 9] = [
+        ("no PodVolumeRestore", |t| t.volume_restores.clear()),
+        ("is Failed", |t| {
+            t.volume_restores[0]["status"]["phase"] = json!("Failed")
+        }),
+        ("another snapshot", |t| {
+            t.volume_restores[0]["spec"]["snapshotID"] = json!("s0")
+        }),
+        ("60 of 100 bytes", |t| {
+            t.volume_restores[0]["status"]["progress"]["bytesDone"] = json!(60)
+        }),
+        ("missing", |t| t.claims.clear()),
+        ("is not there", |t| t.pods.clear()),
+        ("no report", |t| report(t, "")),
+        ("99 bytes were written", |t| report(t, "data 3 99 0 1 0 0")),
+        ("errors: 1", |t| {
+            t.restore.as_mut().unwrap()["status"]["errors"] = json!(1)
+        }),
+    ];
+    for (said, spoil) in cases {
+        let mut world = World::restored("Completed");
+        spoil(world.target());
+        world.at(1);
+        assert!(
+            !world.reason().is_empty() && world.status().message.as_ref().unwrap().contains(said),
+            "{:?}",
+            world.status()
+        );
+    }
+}
+
+#[test]
+fn stale_files_that_stay_are_reported() {
+    for line in [
+        "data 3 100 0 2 0 0",
+        "data 4 120 0 0 0 0",
+        "data 1 10 0 0 0 1",
+    ] {
+        let mut world = World::restored("Completed");
+        report(world.target(), line);
+        world.at(1);
+        assert_eq!(world.status().outcome, Some(RestorePhase::Succeeded));
+        assert!(world.status().volumes[0].message.is_some(), "{line}");
+    }
+}
+
+#[test]
+fn nothing_is_restored_into_what_is_in_use() {
+    let cases: [Case; 4] = [
+        ("uses PVC", |t| {
+            t.pods.push(pod("other", "data-db-0", "Pending"))
+        }),
+        ("has the name", |t| {
+            t.pods.push(pod("db-0", "other", "Succeeded"))
+        }),
+        ("source's own storage", |t| t.namesakes.push(share())),
+        ("StatefulSet shop/db is not stopped", |t| {
+            let spec =
+                json!({"replicas": 1, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
+            t.workloads.push((
+                kinds::STATEFUL_SET,
+                json!({"metadata": {"namespace": "shop", "name": "db"}, "spec": spec}),
+            ));
+        }),
+    ];
+    for (said, occupy) in cases {
+        let mut world = World::pending();
+        occupy(world.target());
+        assert_eq!([world.at(0), world.at(60)].concat(), []);
+        assert_eq!(
+            (world.reason(), world.status().volumes_written),
+            ("TargetInUse", false)
+        );
+        assert!(
+            world.status().message.as_ref().unwrap().contains(said),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn a_queued_restore_is_taken_back_when_the_application_starts() {
+    let mut world = World::queued();
+    world
+        .target()
+        .pods
+        .push(pod("db-0", "data-db-0", "Running"));
+    assert_eq!(world.at(1), [Step::DeleteModifiers, Step::DeleteRestore]);
+}
+
+#[test]
+fn a_trafficless_pod_is_deleted_only_when_its_restore_has_ended() {
+    let mut world = World::pending();
+    let mut left = pod("db-0", "data-db-0", "Running");
+    left["metadata"]["labels"] = json!({labels::TRAFFICLESS_RUN: "older"});
+    world.target().pods.push(left);
+    assert_eq!(world.at(0), []);
+    world.target().ended_runs.insert("older".into());
+    assert!(matches!(world.at(1)[..], [Step::DeletePod { .. }]));
+}
+
+#[test]
+fn time_in_the_queue_of_a_busy_velero_is_no_stall() {
+    let mut world = World::queued();
+    world.target().busy = true;
+    for second in [1, 700, 7000] {
+        world.at(second);
+    }
+    assert_eq!(world.reason(), "");
+    world.target().busy = false;
+    world.at(7600);
+    assert_eq!(world.reason(), "TimeoutExceeded");
+}
+
+#[test]
+fn a_copy_is_stalled_only_when_no_bytes_move() {
+    let mut world = World::copying();
+    for step in 0..4 {
+        world.target().volume_restores[0]["status"]["progress"]["bytesDone"] = json!(step);
+        assert_eq!(world.at(step * 500), []);
+    }
+    assert!(world.at(2100).contains(&Step::CancelVolume("copy".into())));
+    assert_eq!(
+        (world.reason(), world.status().volumes_written),
+        ("PodVolumeRestoreStalled", true)
+    );
+}
+
+#[test]
+fn an_unknown_phase_is_running_with_a_timeout() {
+    let mut world = World::restored("Polishing");
+    world.at(1);
+    assert_eq!(world.status().outcome, None);
+    world.at(601);
+    assert_eq!(world.reason(), "TimeoutExceeded");
+}
+
+#[test]
+fn a_withdrawn_restore_goes_on_once_begun_and_does_not_wait_for_finalizing() {
+    let cases = [
+        (World::queued(), Some(RestorePhase::Cancelled)),
+        (World::copying(), None),
+        (World::restored("Finalizing"), Some(RestorePhase::Succeeded)),
+    ];
+    for (mut world, outcome) in cases {
+        world.ask("Withdraw");
+        world.at(1);
+        assert_eq!(world.status().outcome, outcome);
+    }
+}
+
+#[test]
+fn a_silent_target_counts_as_written_and_is_cleaned_when_it_returns() {
+    let mut world = World::copying();
+    let target = std::mem::replace(&mut world.0.target, Err("timed out".into()));
+    world.at(600);
+    world.at(1200);
+    assert_eq!(
+        (world.0.restore.phase(), world.status().volumes_written),
+        (RestorePhase::Failed, true)
+    );
+    world.0.target = target;
+    assert!(matches!(
+        world.at(5000)[..],
+        [Step::CancelVolume(_), Step::DeletePod { .. }]
+    ));
+}
+
+#[test]
+fn the_plan_says_why_a_claim_has_no_data() {
+    let mut opted_out = pod("d", "d", "Running");
+    opted_out["metadata"]["annotations"] =
+        json!({"backup.velero.io/backup-volumes-excludes": "cache,data"});
+    let pods = vec![
+        pod("a", "a", "Pending"),
+        pod("b", "b", "Succeeded"),
+        pod("c", "c", "Running"),
+        opted_out,
+    ];
+    let objects = [
+        ("pods", pods),
+        (
+            "persistentvolumeclaims",
+            ["a", "b", "c", "d"].map(claim).into(),
+        ),
+    ];
+    let plan = Plan::of(
+        &World::pending().0.restore.spec,
+        Contents {
+            objects: objects.into(),
+            ..Contents::default()
+        },
+    );
+    let states: Vec<VolumeState> = plan.volumes.iter().map(|v| v.state).collect();
+    assert_eq!(
+        json!(states),
+        json!(["PodNotRunning", "NotMounted", "Unsupported", "Excluded"])
+    );
+}
+
+#[test]
+fn the_plan_follows_the_filters_of_the_template() {
+    for (template, state) in [
+        (
+            json!({"includedNamespaces": ["sh*"], "includedResources": ["po", "pvc", "pv"]}),
+            Some(VolumeState::Pending),
+        ),
+        (
+            json!({"includedResources": ["pvc", "pv"]}),
+            Some(VolumeState::Excluded),
+        ),
+        (
+            json!({"labelSelector": {"matchLabels": {"app": "web"}}}),
+            Some(VolumeState::Excluded),
+        ),
+        (json!({"excludedNamespaces": ["shop"]}), None),
+    ] {
+        let mut spec = World::pending().0.restore.spec;
+        spec.template = from_value(template).unwrap();
+        assert_eq!(
+            Plan::of(&spec, contents()).volumes.first().map(|v| v.state),
+            state
+        );
+    }
+}

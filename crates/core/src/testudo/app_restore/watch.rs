@@ -1,0 +1,206 @@
+//! While the Velero Restore exists.
+
+use farshore_api::testudo::app_restore::{RestorePhase, Volume, VolumeState, reason};
+use farshore_api::testudo::velero;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::object::{name, phase};
+use super::{Pass, SOON, Target, is_overdue, is_queued, prune, verdict};
+use crate::testudo::readiness::Fault;
+use crate::words;
+
+impl Pass<'_> {
+    pub(super) fn watch(&mut self) {
+        let observed = self.observed;
+        let patience = observed.settings.volume_restore_max_wait;
+        let target = match &observed.target {
+            Ok(target) => target,
+            Err(why) => return self.wait(self.silence(why), self.last_progress(), patience),
+        };
+        let Some(restore) = &target.restore else {
+            // What it wrote can no longer be told.
+            self.assume_written();
+            return self.fail(Fault::new(
+                reason::RESTORE_FAILED,
+                "the Velero Restore was deleted",
+            ));
+        };
+        self.enter(RestorePhase::Restoring);
+        let overdue = is_overdue(&self.out.status, &observed.settings, self.now);
+        // Velero cannot finalize without the object store, and a failover does not wait for that.
+        let over = velero::has_ended(phase(restore))
+            || (phase(restore).starts_with("Finalizing") && self.is_withdrawn());
+        let velero = velero::Status::deserialize(&restore["status"]).unwrap_or_default();
+        self.record(&velero, target, over);
+
+        if let Some(fault) = observed
+            .restore
+            .spec
+            .standby
+            .and_then(|_| self.in_use(target))
+        {
+            return self.fail(fault);
+        }
+        if velero.phase().starts_with("Failed") {
+            let why: Vec<&String> = velero
+                .failure_reason
+                .iter()
+                .chain(&velero.validation_errors)
+                .collect();
+            let why = format!(
+                "Velero Restore {} is {} ({})",
+                name(restore),
+                velero.phase(),
+                words::list(&why)
+            );
+            return self.fail(Fault::new(reason::RESTORE_FAILED, why));
+        }
+        if over && self.volumes(VolumeState::Pending).is_empty() {
+            return self.sum_up(&velero, target);
+        }
+        let mut fault = self.awaited(restore, target);
+        if !is_queued(restore) && self.now >= self.since() + self.timeout() {
+            fault.message = format!("after {} s, {}", self.timeout().as_secs(), fault.message);
+            return self.fail(Fault::new(reason::TIMEOUT_EXCEEDED, fault.message));
+        }
+        let queues = is_queued(restore) || fault.reason == reason::POD_VOLUME_RESTORE_STALLED;
+        let prunes = target
+            .pods
+            .iter()
+            .any(|pod| self.owns(pod) && prune::state(pod)["running"].is_object());
+        if overdue && (prunes || (queues && target.busy)) {
+            self.out.status.last_progress_time = Some(Time(self.now));
+        }
+        if over {
+            self.out.requeue = Some(SOON);
+        }
+        self.wait(fault, self.last_progress(), patience);
+    }
+
+    fn record(&mut self, velero: &velero::Status, target: &Target, over: bool) {
+        let mut volumes = self.out.status.volumes.clone();
+        for volume in volumes
+            .iter_mut()
+            .filter(|v| v.state == VolumeState::Pending)
+        {
+            self.judge(volume, target, over);
+        }
+        let status = &mut self.out.status;
+        let before = status
+            .restore_status
+            .replace(velero.clone())
+            .unwrap_or_default();
+        if before != *velero || status.volumes != volumes {
+            status.last_progress_time = Some(Time(self.now));
+        }
+        // The time in Velero's queue does not count.
+        if before.start_timestamp != velero.start_timestamp {
+            status.since = Some(Time(self.now));
+        }
+        status.volumes = volumes;
+        self.note_writes(target);
+    }
+
+    fn volumes(&self, state: VolumeState) -> Vec<&Volume> {
+        self.out
+            .status
+            .volumes
+            .iter()
+            .filter(|v| v.state == state)
+            .collect()
+    }
+
+    fn awaited(&self, restore: &Value, target: &Target) -> Fault {
+        let pending = self.volumes(VolumeState::Pending);
+        if is_queued(restore) {
+            let why = format!(
+                "Velero, which runs one Restore at a time, has not begun {}",
+                name(restore)
+            );
+            return Fault::new(reason::TIMEOUT_EXCEEDED, why);
+        }
+        if pending.is_empty() {
+            return Fault::new(
+                reason::TIMEOUT_EXCEEDED,
+                format!("Velero Restore {} is {}", name(restore), phase(restore)),
+            );
+        }
+        pending
+            .iter()
+            .find_map(|volume| verdict::obstacle(volume, target))
+            .unwrap_or_else(|| {
+                let say = |v: &&Volume| {
+                    format!(
+                        "PVC {}/{} has {} of {}",
+                        v.namespace,
+                        v.pvc,
+                        words::bytes(v.bytes_done),
+                        words::bytes(v.bytes)
+                    )
+                };
+                Fault::new(
+                    reason::POD_VOLUME_RESTORE_STALLED,
+                    words::list_by(&pending, say),
+                )
+            })
+    }
+
+    fn sum_up(&mut self, velero: &velero::Status, target: &Target) {
+        let (failed, verified) = (
+            self.volumes(VolumeState::Failed),
+            self.volumes(VolumeState::Verified),
+        );
+        let workloads = &self.out.status.replicas;
+        let missing: Vec<&String> = workloads
+            .keys()
+            .filter(|key| self.workload(target, key).is_none())
+            .collect();
+        let errors = velero.errors.unwrap_or(0);
+        let fault = if !failed.is_empty() {
+            let say = |v: &&Volume| {
+                format!(
+                    "PVC {}/{}: {}",
+                    v.namespace,
+                    v.pvc,
+                    v.message.as_deref().unwrap_or_default()
+                )
+            };
+            Fault::new(
+                reason::POD_VOLUME_RESTORE_FAILED,
+                words::list_by(&failed, say),
+            )
+        } else if errors > 0 || velero.phase().ends_with("PartiallyFailed") {
+            Fault::new(
+                reason::RESTORE_PARTIALLY_FAILED,
+                format!("Velero is {}, errors: {errors}", velero.phase()),
+            )
+        } else if !missing.is_empty() {
+            Fault::new(
+                reason::SKELETON_INCOMPLETE,
+                format!("it lacks {}", words::list(&missing)),
+            )
+        } else {
+            let shown = match workloads.len() {
+                0 => format!(
+                    "{} with {} verified",
+                    words::count(verified.len(), "volume"),
+                    words::bytes(verified.iter().map(|v| v.bytes).sum())
+                ),
+                n => format!("{} held still", words::count(n, "workload")),
+            };
+            let message = format!(
+                "Backup {} is restored on cluster {}: {shown}.",
+                self.observed.restore.spec.backup_source,
+                self.cluster()
+            );
+            return self.conclude(RestorePhase::Succeeded, None, message);
+        };
+        let partly = failed.is_empty() || !verified.is_empty();
+        self.fail(fault);
+        if partly {
+            self.out.status.outcome = Some(RestorePhase::PartiallyFailed);
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! A run in progress: first its backup, then its restore [S3].
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_backup::{
+    AppBackupSpec, BackupAction, BackupActionType, BackupState,
+};
+use farshore_api::testudo::app_restore::reason::RESTORE_FAILED;
+use farshore_api::testudo::app_restore::{AppRestore, Part};
+use farshore_api::testudo::sync::{Cause, Run, reason};
+
+use super::{Pass, Step, templates};
+use crate::testudo::readiness::Fault;
+use crate::words::Wait;
+
+impl Pass<'_> {
+    pub(super) fn advance(&mut self, mut run: Run) {
+        let observed = self.observed;
+        self.out.requeue = Some(Duration::from_mins(1));
+        let name = observed.sync.app_restore(&run);
+        match &observed.restore {
+            Some(other) if Some(&other.spec.backup_source) != run.backup_name.as_ref() => {
+                self.fail(
+                    run,
+                    RESTORE_FAILED,
+                    &format!("The name of AppRestore {name} is taken by that of another backup."),
+                );
+            }
+            Some(restore) => self.follow(run, name, restore),
+            None if run.restore_name.is_some() => {
+                if observed.sync.part == Part::Data {
+                    self.tear(&run);
+                }
+                self.fail(
+                    run,
+                    RESTORE_FAILED,
+                    &format!("AppRestore {name} was deleted before it had ended."),
+                );
+            }
+            None if self.is_superseded(&run) => self.give_way(run),
+            None => match self.request(&mut run, name) {
+                Ok(()) => self.go_on(run),
+                Err(fault) => self.fail(run, fault.reason, &fault.message),
+            },
+        }
+    }
+
+    /// Whether the standby has been, or is, wanted for something else since the run began.
+    pub(super) fn is_superseded(&self, run: &Run) -> bool {
+        let observed = self.observed;
+        let turned = observed
+            .direction()
+            .is_some_and(|(_, target)| target != run.target_cluster);
+        let unlocked = observed
+            .instance
+            .as_ref()
+            .and_then(|i| i.status.as_ref()?.standby_unlock_time.as_ref());
+        let locked = observed.is_locked() || unlocked.is_some_and(|at| *at > run.start_time);
+        let repair = observed.wants_repair() && observed.sync.status.torn.is_some();
+        turned || (run.trigger != Cause::Repair && (locked || repair))
+    }
+
+    fn request(&mut self, run: &mut Run, name: String) -> Result<(), Fault> {
+        if run.trigger == Cause::Repair || self.is_backed_up(run)? {
+            self.out.step = Some(Step::CreateRestore(
+                name.clone(),
+                Box::new(self.restore_spec(run)?),
+            ));
+            run.restore_name = Some(name);
+        }
+        Ok(())
+    }
+
+    fn is_backed_up(&mut self, run: &Run) -> Result<bool, Fault> {
+        let (observed, sync) = (self.observed, &self.observed.sync);
+        let name = run.backup_name.as_deref().unwrap_or_default();
+        let failed = |why: &str| {
+            let look = sync.describe("appbackup", &sync.app_backup());
+            Fault::new(
+                reason::BACKUP_FAILED,
+                format!(
+                    "Backup {name} on cluster {} {why}. Look with: {look}",
+                    run.source_cluster
+                ),
+            )
+        };
+        match observed
+            .backup
+            .as_ref()
+            .and_then(|backup| backup.record(name))
+        {
+            Some(record) => match (record.managed_status, &record.message) {
+                (BackupState::InProgress, _) => Ok(false),
+                (BackupState::Completed, _) => Ok(true),
+                (_, Some(why)) => Err(Fault::new(reason::BACKUP_FAILED, why)),
+                (_, None) => Err(failed(&format!("is {}", record.phase))),
+            },
+            None if self.now >= run.start_time.0 + observed.settings.backup_unknown_max_wait => {
+                Err(failed("was never begun, or was deleted"))
+            }
+            None => {
+                let (instance, _) = self.parents()?;
+                let action = BackupAction {
+                    type_: BackupActionType::Backup,
+                    request_at: run.backup_time.clone(),
+                    target_backup: None,
+                };
+                self.out.step = Some(Step::RequestBackup(Box::new(AppBackupSpec {
+                    cluster: run.source_cluster.clone(),
+                    template: templates::backup(
+                        sync.part,
+                        instance,
+                        &run.storage_repository,
+                        &sync.excluded,
+                    ),
+                    action: Some(action),
+                    timeout: templates::timeout(instance),
+                    ..AppBackupSpec::default()
+                })));
+                Ok(false)
+            }
+        }
+    }
+
+    fn follow(&mut self, mut run: Run, name: String, restore: &AppRestore) {
+        run.restore_name = Some(name.clone());
+        if let Some(status) = restore
+            .status
+            .as_ref()
+            .filter(|_| restore.phase().has_ended())
+        {
+            let record = self
+                .observed
+                .backup
+                .as_ref()
+                .and_then(|backup| backup.record(&restore.spec.backup_source));
+            let backup = record.and_then(|record| record.velero_status.clone());
+            let (backup, restored) = (
+                backup.unwrap_or_default(),
+                status.restore_status.clone().unwrap_or_default(),
+            );
+            run.backup_resource_count = backup
+                .progress
+                .and_then(|progress| progress.items_backed_up);
+            run.restore_resource_count = restored
+                .progress
+                .and_then(|progress| progress.items_restored);
+            (run.backup_hook_status, run.restore_hook_status) =
+                (backup.hook_status, restored.hook_status);
+            self.out.status.last_restore_name = Some(name);
+            return self.restored(run, status);
+        }
+        if self.is_superseded(&run) && restore.spec.action.is_none() {
+            self.out.step = Some(Step::Withdraw(name));
+        }
+        self.go_on(run);
+    }
+
+    /// Keeps the run, and points to the object that knows the details and the deadline.
+    pub(super) fn go_on(&mut self, run: Run) {
+        let sync = &self.observed.sync;
+        let (kind, name, next) = match &run.restore_name {
+            Some(name) => (
+                "AppRestore",
+                name.clone(),
+                "It ends when the restore is verified, fails or times out",
+            ),
+            None => (
+                "AppBackup",
+                sync.app_backup(),
+                "The restore follows when the backup has completed",
+            ),
+        };
+        let wait = Wait {
+            what: format!(
+                "The run from cluster {} to {} waits for {kind} {name}",
+                run.source_cluster, run.target_cluster
+            ),
+            by: "it is in progress".into(),
+            since: Some(run.start_time.0),
+            next,
+            command: sync.describe(&kind.to_lowercase(), &name),
+        };
+        let status = &mut self.out.status;
+        status.message = Some(wait.to_string());
+        status.last_restore_name = run.restore_name.clone().or(status.last_restore_name.take());
+        status.run = Some(run);
+    }
+}

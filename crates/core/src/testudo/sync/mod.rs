@@ -1,0 +1,250 @@
+//! DataSync and ResourceSync [S3]: when a run starts, and its way through an AppBackup and an AppRestore.
+//!
+//! A run is in status before anything is made for it, and the names of what is made follow from it. So an operator that
+//! dies finds the same backup and the same restore again.
+
+mod advance;
+mod outcome;
+pub mod retention;
+mod start;
+pub mod templates;
+#[cfg(test)]
+mod tests;
+mod trigger;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use farshore_api::testudo::app_backup::{AppBackup, AppBackupSpec};
+use farshore_api::testudo::app_restore::{AppRestore, AppRestoreSpec, Part};
+use farshore_api::testudo::config::DisasterConfigSpec;
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::meta::labels;
+use farshore_api::testudo::names;
+use farshore_api::testudo::sync::{
+    Cause, DataSync, ResourceSync, Run, SyncStatus, TrafficlessConfig, Trigger, condition,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::readiness::{Fault, Report};
+use super::settings::Settings;
+use crate::{Note, conditions};
+
+pub use start::Survey;
+
+/// A DataSync or a ResourceSync.
+#[derive(Clone, Debug)]
+pub struct Subject {
+    /// Which of the two.
+    pub part: Part,
+    /// Its metadata.
+    pub metadata: ObjectMeta,
+    /// Name of its DisasterInstance.
+    pub instance: String,
+    /// Its status.
+    pub status: SyncStatus,
+    trigger: Trigger,
+    paused: bool,
+    keep_backups: Option<i32>,
+    trafficless: Option<TrafficlessConfig>,
+    excluded: Vec<String>,
+}
+
+impl From<DataSync> for Subject {
+    fn from(sync: DataSync) -> Self {
+        Self {
+            part: Part::Data,
+            metadata: sync.metadata,
+            instance: sync.spec.instance,
+            status: sync.status.unwrap_or_default(),
+            trigger: sync.spec.trigger,
+            paused: sync.spec.paused,
+            keep_backups: sync.spec.keep_backups,
+            trafficless: sync.spec.trafficless_config,
+            excluded: Vec::new(),
+        }
+    }
+}
+
+impl From<ResourceSync> for Subject {
+    fn from(sync: ResourceSync) -> Self {
+        Self {
+            part: Part::Resources,
+            metadata: sync.metadata,
+            instance: sync.spec.instance,
+            status: sync.status.unwrap_or_default(),
+            trigger: sync.spec.trigger,
+            paused: sync.spec.paused,
+            keep_backups: sync.spec.keep_backups,
+            trafficless: None,
+            excluded: sync.spec.exclude_resources,
+        }
+    }
+}
+
+impl Subject {
+    /// Its name.
+    pub fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    /// Its kind.
+    pub fn kind(&self) -> &'static str {
+        match self.part {
+            Part::Data => "DataSync",
+            Part::Resources => "ResourceSync",
+        }
+    }
+
+    /// The labels of what it makes [S3].
+    pub fn labels(&self) -> BTreeMap<&'static str, String> {
+        BTreeMap::from([
+            (labels::ORIGIN, labels::ORIGIN_INSTANCE.into()),
+            (labels::OWNER_KIND, self.kind().to_lowercase()),
+            (labels::OWNER_NAME, names::label(self.name())),
+        ])
+    }
+
+    /// Name of its AppBackup.
+    pub fn app_backup(&self) -> String {
+        match self.part {
+            Part::Data => names::data_backup(self.name()),
+            Part::Resources => names::resource_backup(self.name()),
+        }
+    }
+
+    /// Name of the AppRestore of a run, whether or not it exists yet.
+    pub fn app_restore(&self, run: &Run) -> String {
+        let mut backup = run.backup_name.clone().unwrap_or_default();
+        if run.trigger == Cause::Repair {
+            backup += &run.start_time.0.to_string();
+        }
+        match self.part {
+            Part::Data => names::data_restore(self.name(), &backup),
+            Part::Resources => names::resource_restore(self.name(), &backup),
+        }
+    }
+
+    fn describe(&self, kind: &str, name: &str) -> String {
+        format!(
+            "kubectl -n {} describe {kind} {name}",
+            self.metadata.namespace.as_deref().unwrap_or_default()
+        )
+    }
+}
+
+/// What the decision needs.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    /// The sync.
+    pub sync: Subject,
+    /// When it was looked at. What is read depends on what is due, so the decision goes by the same moment.
+    pub now: Timestamp,
+    /// The operator's limits.
+    pub settings: Settings,
+    /// Its instance, if that exists.
+    pub instance: Option<DisasterInstance>,
+    /// The instance's DisasterConfig, if that exists.
+    pub config: Option<DisasterConfigSpec>,
+    /// Its AppBackup, if that exists.
+    pub backup: Option<AppBackup>,
+    /// The AppRestore of the run in progress, if that exists.
+    pub restore: Option<AppRestore>,
+    /// Both clusters, or why no run can begin. Read only when a run with a backup is [`Self::due`].
+    pub survey: Option<Result<Survey, Fault>>,
+}
+
+impl Observed {
+    /// Source and target: the instance's roles, else those of its DisasterConfig [S3].
+    pub fn direction(&self) -> Option<(&str, &str)> {
+        let fallback = self
+            .config
+            .as_ref()
+            .map(|c| (&*c.source_cluster, &*c.target_cluster));
+        self.instance.as_ref()?.roles().or(fallback)
+    }
+
+    /// Whether a failover has taken the standby.
+    pub fn is_locked(&self) -> bool {
+        self.instance
+            .as_ref()
+            .is_some_and(DisasterInstance::standby_locked)
+    }
+}
+
+/// A write to the hub.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// Gives the AppBackup this spec.
+    RequestBackup(Box<AppBackupSpec>),
+    /// Creates the AppRestore of this name.
+    CreateRestore(String, Box<AppRestoreSpec>),
+    /// Cancels the AppRestore of this name, unless Velero has begun it.
+    Withdraw(String),
+    /// Writes the replica record.
+    Record {
+        /// What each workload had on the source.
+        replicas: BTreeMap<String, i32>,
+        /// Whether an earlier record gives way.
+        replace: bool,
+    },
+}
+
+/// What to do. The step comes before the status.
+#[derive(Clone, Debug, Default)]
+pub struct Decision {
+    /// The write, if one is needed.
+    pub step: Option<Step>,
+    /// The new status.
+    pub status: SyncStatus,
+    /// Events.
+    pub notes: Vec<Note>,
+    /// When to look again at the latest.
+    pub requeue: Option<Duration>,
+}
+
+/// The next step and status of a sync.
+pub fn decide(observed: &Observed) -> Decision {
+    let (sync, now) = (&observed.sync, observed.now);
+    let mut pass = Pass {
+        observed,
+        now: Timestamp::from_second(now.as_second()).unwrap_or(now),
+        out: Decision {
+            status: sync.status.clone(),
+            ..Decision::default()
+        },
+    };
+    pass.warn(condition::INVALID_TRIGGER, sync.invalid_trigger());
+    match (sync.status.run.clone(), observed.due()) {
+        (Some(run), _) => pass.advance(run),
+        (None, Some(cause)) => pass.start(cause),
+        (None, None) => {
+            pass.out.requeue = observed
+                .next_run()
+                .map(|(at, _)| super::schedule::until(at, now))
+        }
+    }
+    conditions::observed(&mut pass.out.status.conditions, sync.metadata.generation);
+    pass.out
+}
+
+/// One look at a sync.
+struct Pass<'a> {
+    observed: &'a Observed,
+    now: Timestamp,
+    out: Decision,
+}
+
+impl Pass<'_> {
+    /// A condition that is there only while it has something to say, and an event when it comes.
+    fn warn(&mut self, type_: &str, message: Option<String>) {
+        let mut report = Report::new(
+            &mut self.out.status.conditions,
+            &self.observed.sync.metadata,
+            self.now,
+        );
+        report.warn(type_, message);
+        self.out.notes.extend(report.notes);
+    }
+}

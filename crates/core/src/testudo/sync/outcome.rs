@@ -1,0 +1,300 @@
+//! The end of a run, and what status then says about the standby.
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_restore::{
+    AppRestoreStatus, Part, RestorePhase, Volume, VolumeState,
+};
+use farshore_api::testudo::names;
+use farshore_api::testudo::sync::{Run, RunResult, SyncState, condition, reason};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{Pass, Step};
+use crate::conditions::{self, Truth};
+use crate::{Note, words};
+
+/// Pause after one failure. It doubles with each further one.
+const FIRST_RETRY: Duration = Duration::from_secs(30);
+const LONGEST_RETRY: Duration = Duration::from_mins(15);
+
+impl Pass<'_> {
+    /// Ends a run whose AppRestore has ended.
+    pub(super) fn restored(&mut self, mut run: Run, restore: &AppRestoreStatus) {
+        if restore.status != Some(RestorePhase::Succeeded) {
+            if restore.volumes_written {
+                self.take_volumes(&run, &restore.volumes);
+                self.tear(&run);
+            } else if restore.status == Some(RestorePhase::Cancelled) && self.is_superseded(&run) {
+                return self.give_way(run);
+            }
+            let reason = restore
+                .reason
+                .as_deref()
+                .unwrap_or(condition::RESTORE_FAILED);
+            return self.fail(run, reason, restore.message.as_deref().unwrap_or_default());
+        }
+        if self.observed.sync.part == Part::Resources {
+            self.record_skeleton(&run, restore);
+            return self.succeed(run, RunResult::Completed);
+        }
+        run.bytes = Some(restore.volumes.iter().map(|volume| volume.bytes).sum());
+        match self.record_volumes(&run, &restore.volumes) {
+            Ok(()) => self.succeed(run, RunResult::Completed),
+            Err(why) => self.fail(run, reason::VOLUMES_NOT_BACKED_UP, &why),
+        }
+    }
+
+    fn record_skeleton(&mut self, run: &Run, restore: &AppRestoreStatus) {
+        // A source that was stopped for a while says nothing of what the application needs.
+        let scales =
+            |key: &str| matches!(key.split('/').nth(1), Some("deployments" | "statefulsets"));
+        let most = restore
+            .replicas
+            .iter()
+            .filter(|(key, _)| scales(key))
+            .map(|(_, n)| *n)
+            .max();
+        self.out.step = Some(Step::Record {
+            replicas: restore.replicas.clone(),
+            replace: most != Some(0),
+        });
+        let warnings = restore
+            .restore_status
+            .as_ref()
+            .and_then(|velero| velero.warnings)
+            .filter(|n| *n > 0);
+        let name = names::restore(run.restore_name.as_deref().unwrap_or_default());
+        self.warn(condition::RESTORE_WARNINGS, warnings.map(|n| {
+            format!("Objects on cluster {0} may be outdated; warnings of Velero: {n}. Look with: velero --kubecontext {0} restore describe {name}", run.target_cluster)
+        }));
+    }
+
+    /// Takes over the volumes of a restore that succeeded. An error names those without which it is no restore point.
+    fn record_volumes(&mut self, run: &Run, volumes: &[Volume]) -> Result<(), String> {
+        let before = &self.observed.sync.status.volumes;
+        let whole = self.take_volumes(run, volumes);
+        let earlier = |volume: &Volume| {
+            before
+                .iter()
+                .find(|v| v.namespace == volume.namespace && v.pvc == volume.pvc)
+        };
+        let skipped: Vec<&Volume> = volumes.iter().filter(|v| is_skipped(v)).collect();
+        let lacks = |volumes: &[&Volume]| {
+            format!(
+                "The backup has no data of {}. Velero reads a volume through a running pod: start one, or label the PVC velero.io/exclude-from-backup=true. Look with: kubectl --context {} -n {} get pods,pvc",
+                words::list_by(volumes, |volume| why_skipped(volume)),
+                run.source_cluster,
+                volumes[0].namespace
+            )
+        };
+        self.warn(
+            condition::VOLUMES_SKIPPED,
+            (!skipped.is_empty()).then(|| lacks(&skipped)),
+        );
+        let stale: Vec<String> = volumes
+            .iter()
+            .filter_map(|v| {
+                Some(format!(
+                    "PVC {}/{} ({})",
+                    v.namespace,
+                    v.pvc,
+                    v.message.as_ref()?
+                ))
+            })
+            .collect();
+        self.warn(
+            condition::STALE_FILES,
+            (!stale.is_empty()).then(|| {
+                format!(
+                    "Cluster {} may hold files that the source has deleted, in {}.",
+                    run.target_cluster,
+                    words::list(&stale)
+                )
+            }),
+        );
+
+        if whole {
+            self.out.status.torn = None;
+            self.warn(condition::STANDBY_TORN, None);
+        }
+
+        // A PVC that nothing uses, as a StatefulSet leaves when it shrinks, must not end the protection of the others. But
+        // one that had a pod a run ago may be between two pods, and fails this run.
+        let nothing_copied = !volumes.iter().any(|volume| volume.state.is_carried());
+        let is_missed = |v: &&Volume| {
+            v.state != VolumeState::NotMounted
+                || nothing_copied
+                || earlier(v).is_some_and(|was| was.state != VolumeState::NotMounted)
+        };
+        let missed: Vec<&Volume> = skipped.into_iter().filter(is_missed).collect();
+        if missed.is_empty() {
+            Ok(())
+        } else {
+            Err(lacks(&missed))
+        }
+    }
+
+    /// Puts the volumes into status. One that was left half written stays so until a backup has it: returns whether there
+    /// is none such.
+    fn take_volumes(&mut self, run: &Run, volumes: &[Volume]) -> bool {
+        let before = &self.observed.sync.status;
+        let torn_here = before
+            .torn
+            .as_ref()
+            .is_some_and(|torn| torn.target_cluster == run.target_cluster);
+        let still_torn = |now: &Volume| {
+            let was = before
+                .volumes
+                .iter()
+                .find(|v| v.namespace == now.namespace && v.pvc == now.pvc)?;
+            (torn_here
+                && is_skipped(now)
+                && matches!(was.state, VolumeState::Pending | VolumeState::Failed))
+            .then_some(was)
+        };
+        self.out.status.volumes = volumes
+            .iter()
+            .map(|v| still_torn(v).unwrap_or(v).clone())
+            .collect();
+        self.out.status.volumes == volumes
+    }
+
+    pub(super) fn tear(&mut self, run: &Run) {
+        let sync = &self.observed.sync;
+        self.out.status.torn = Some(run.clone());
+        let message = format!(
+            r#"The application must not start on cluster {}: AppRestore {} wrote to its volumes and did not succeed. The next successful run mends that. Without the source, restore the backup again with: kubectl -n {} patch datasync {} --type merge -p '{{"spec":{{"trigger":{{"repair":"{}"}}}}}}'"#,
+            run.target_cluster,
+            sync.app_restore(run),
+            sync.metadata.namespace.as_deref().unwrap_or_default(),
+            sync.name(),
+            self.now
+        );
+        self.warn(condition::STANDBY_TORN, Some(message));
+    }
+
+    /// Ends a run that found no PVC.
+    pub(super) fn skip(&mut self, run: Run) {
+        let why = format!(
+            "The instance has no PVC on cluster {}: there is no data to copy.",
+            run.source_cluster
+        );
+        self.out.status.volumes.clear();
+        self.out.status.torn = None;
+        for past in [
+            condition::VOLUMES_SKIPPED,
+            condition::STALE_FILES,
+            condition::STANDBY_TORN,
+        ] {
+            self.warn(past, None);
+        }
+        self.succeed(run, RunResult::Skipped);
+        self.set(condition::NO_DATA_VOLUMES, true, reason::NO_PVC_FOUND, &why);
+    }
+
+    fn succeed(&mut self, run: Run, result: RunResult) {
+        // A run each minute would drown all other events.
+        if self.out.status.consecutive_failures > 0 || self.out.status.last_success.is_none() {
+            let news = format!(
+                "Cluster {} holds what {} had at {}.",
+                run.target_cluster, run.source_cluster, run.backup_time.0
+            );
+            self.out.notes.push(Note::normal("Synced", news));
+        }
+        self.end(run, result, None);
+        let status = &mut self.out.status;
+        (status.consecutive_failures, status.next_retry_time) = (0, None);
+        (status.last_sync_time, status.last_success) =
+            (Some(Time(self.now)), status.history.last().cloned());
+    }
+
+    pub(super) fn give_way(&mut self, run: Run) {
+        let why = "The run gave way to a failover or a repair before it had restored anything. The standby is as it was.";
+        self.out.status.next_retry_time = Some(Time(self.now));
+        self.end(run, RunResult::Failed, Some((reason::SUPERSEDED, why)));
+    }
+
+    pub(super) fn fail(&mut self, run: Run, reason: &str, why: &str) {
+        let status = &mut self.out.status;
+        let retry = self.now
+            + (FIRST_RETRY * (1 << status.consecutive_failures.clamp(0, 10))).min(LONGEST_RETRY);
+        status.consecutive_failures = status.consecutive_failures.saturating_add(1);
+        status.next_retry_time = Some(Time(retry));
+        self.out.notes.push(Note::warning(reason, why));
+        let message = format!(
+            "The run failed at {} and is repeated by {retry}, unless the sync is paused. {why}",
+            self.now
+        );
+        self.end(run, RunResult::Failed, Some((reason, &message)));
+    }
+
+    fn end(&mut self, mut run: Run, result: RunResult, failure: Option<(&str, &str)>) {
+        let (why, message) = failure.unwrap_or_default();
+        let in_backup = [reason::BACKUP_FAILED, reason::VOLUMES_NOT_BACKED_UP].contains(&why);
+        self.set(condition::SYNC_FAILED, failure.is_some(), why, message);
+        self.set(condition::BACKUP_FAILED, in_backup, why, message);
+        self.set(
+            condition::RESTORE_FAILED,
+            failure.is_some() && !in_backup && run.restore_name.is_some(),
+            why,
+            message,
+        );
+        let status = &mut self.out.status;
+        if run.backup_name.is_some() {
+            conditions::remove(&mut status.conditions, condition::NO_DATA_VOLUMES);
+        }
+        status.state = Some(if failure.is_some() {
+            SyncState::Failed
+        } else {
+            SyncState::Ready
+        });
+        (status.reason, status.message) = failure
+            .map(|(why, message)| (why.into(), message.into()))
+            .unzip();
+        status.overruns += i64::from(
+            self.observed
+                .sync
+                .tick(run.start_time.0)
+                .is_some_and(|tick| tick <= self.now),
+        );
+        run.duration = Some(format!(
+            "{}s",
+            self.now.duration_since(run.start_time.0).as_secs()
+        ));
+        (run.completion_time, run.status, run.reason) =
+            (Some(Time(self.now)), Some(result), status.reason.clone());
+        status.run = None;
+        status.history.push(run);
+        let surplus = status
+            .history
+            .len()
+            .saturating_sub(self.observed.settings.history_retention);
+        status.history.drain(..surplus);
+        self.out.requeue = Some(Duration::ZERO);
+    }
+
+    fn set(&mut self, type_: &str, holds: bool, reason: &str, message: &str) {
+        let all = &mut self.out.status.conditions;
+        if holds {
+            conditions::set(all, type_, Truth::True, reason, message, None, self.now);
+        } else {
+            conditions::remove(all, type_);
+        }
+    }
+}
+
+fn is_skipped(volume: &Volume) -> bool {
+    !volume.state.is_carried() && volume.state != VolumeState::Excluded
+}
+
+fn why_skipped(volume: &Volume) -> String {
+    let why = match volume.state {
+        VolumeState::PodNotRunning => format!(
+            "pod {} was not running",
+            volume.pod.as_deref().unwrap_or_default()
+        ),
+        VolumeState::NotMounted => "no pod mounts it".into(),
+        _ => "Velero skipped it, as it does block and hostPath volumes".into(),
+    };
+    format!("PVC {}/{} ({why})", volume.namespace, volume.pvc)
+}

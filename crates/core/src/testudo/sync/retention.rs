@@ -1,0 +1,74 @@
+//! Which backups and AppRestores of a sync go.
+
+use std::collections::BTreeSet;
+
+use farshore_api::testudo::app_restore::AppRestore;
+use farshore_api::testudo::velero::has_ended;
+use serde_json::Value;
+
+use super::Subject;
+use crate::testudo::app_restore::object::{name, phase};
+
+const DEFAULT_KEEP: usize = 7;
+
+/// What is no longer kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Surplus<'a> {
+    /// Names of AppRestores.
+    pub restores: Vec<&'a str>,
+    /// Velero Backups: cluster and name.
+    pub backups: Vec<(&'a str, &'a str)>,
+}
+
+/// What goes of the sync's `restores` and of its `backups`, each with its cluster. `others` are the AppRestores of drills
+/// and users: a backup stays while one of them reads it.
+pub fn surplus<'a>(
+    sync: &Subject,
+    restores: &'a [AppRestore],
+    backups: &'a [(String, Value)],
+    others: &[AppRestore],
+) -> Surplus<'a> {
+    let keep = sync
+        .keep_backups
+        .and_then(|n| n.try_into().ok())
+        .unwrap_or(DEFAULT_KEEP);
+    let restored = restores
+        .iter()
+        .map(|restore| restore.spec.backup_source.as_str());
+    // The names end in the time of the request.
+    let by_age: BTreeSet<&str> = backups
+        .iter()
+        .map(|(_, backup)| name(backup))
+        .chain(restored)
+        .collect();
+    let needed = [
+        &sync.status.last_success,
+        &sync.status.torn,
+        &sync.status.run,
+    ];
+    let read = restores
+        .iter()
+        .chain(others)
+        .filter(|restore| !restore.phase().has_ended());
+    let kept: BTreeSet<&str> = (by_age.into_iter().rev().take(keep))
+        .chain(
+            needed
+                .into_iter()
+                .filter_map(|run| run.as_ref()?.backup_name.as_deref()),
+        )
+        .chain(read.map(|restore| restore.spec.backup_source.as_str()))
+        .collect();
+    Surplus {
+        restores: (restores.iter())
+            .filter(|restore| {
+                !kept.contains(&*restore.spec.backup_source)
+                    && restore.metadata.deletion_timestamp.is_none()
+            })
+            .filter_map(|restore| restore.metadata.name.as_deref())
+            .collect(),
+        backups: (backups.iter())
+            .filter(|(_, backup)| !kept.contains(name(backup)) && has_ended(phase(backup)))
+            .map(|(cluster, backup)| (cluster.as_str(), name(backup)))
+            .collect(),
+    }
+}

@@ -1,0 +1,203 @@
+//! The beginning of a run. What is bound to fail does so before a backup is taken.
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
+use farshore_api::testudo::app_restore::{AppRestoreSpec, Part};
+use farshore_api::testudo::config::DisasterConfigSpec;
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::names;
+use farshore_api::testudo::sync::{Cause, Run, SyncState, reason};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::Value;
+
+use super::{Pass, templates};
+use crate::testudo::app_restore::object::{matches, name, namespace, volumes_of};
+use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
+use crate::testudo::readiness::Fault;
+
+/// Both clusters before a run.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// In the protected namespaces of the source: the PVCs; for a ResourceSync that maps their classes, the Ingresses.
+    pub objects: Vec<Value>,
+    /// The pods there, if the instance has a selector: they bring their PVCs along.
+    pub pods: Vec<Value>,
+    /// The target's classes for such objects, if the policy maps them.
+    pub classes: Vec<String>,
+}
+
+impl Survey {
+    fn selected(&self, instance: &DisasterInstance) -> Vec<&Value> {
+        let selects = |object| {
+            instance
+                .spec
+                .label_selector
+                .as_ref()
+                .is_none_or(|selector| matches(selector, object))
+        };
+        let is_mounted = |claim| {
+            let uses = |pod| {
+                namespace(pod) == namespace(claim) && volumes_of(pod, name(claim)).next().is_some()
+            };
+            self.pods.iter().any(|pod| uses(pod) && selects(pod))
+        };
+        self.objects
+            .iter()
+            .filter(|object| selects(object) || is_mounted(object))
+            .collect()
+    }
+}
+
+impl<'a> Pass<'a> {
+    pub(super) fn start(&mut self, cause: Cause) {
+        let sync = &self.observed.sync;
+        let mut run = self.new_run(cause);
+        self.out.requeue = Some(Duration::ZERO);
+        if cause == Cause::Repair {
+            self.out
+                .status
+                .observed_repair
+                .clone_from(&sync.trigger.repair);
+            // Once the roles have changed, that cluster has newer data than any backup.
+            if let Some(torn) = sync
+                .status
+                .torn
+                .as_ref()
+                .filter(|torn| torn.target_cluster == run.target_cluster)
+            {
+                run.backup_name.clone_from(&torn.backup_name);
+                run.backup_time.clone_from(&torn.backup_time);
+                run.storage_repository.clone_from(&torn.storage_repository);
+                self.begin(run);
+            }
+            return;
+        }
+        run.manual = sync.manual().map(Into::into);
+        self.out.status.observed_manual.clone_from(&run.manual);
+        let named = Run {
+            backup_name: Some(names::backup(&sync.app_backup(), run.backup_time.0)),
+            ..run.clone()
+        };
+        match self.has_work(&named) {
+            Ok(true) => self.begin(named),
+            Ok(false) => self.skip(run),
+            Err(fault) => self.fail(run, fault.reason, &fault.message),
+        }
+    }
+
+    fn new_run(&self, trigger: Cause) -> Run {
+        let observed = self.observed;
+        let (source, target) = observed.direction().unwrap_or_default();
+        // A backup is named after its second, and an AppBackup ignores a request older than its last.
+        let last = observed
+            .backup
+            .as_ref()
+            .and_then(|backup| backup.spec.action.as_ref());
+        let free =
+            last.and_then(|action| action.request_at.0.checked_add(Duration::from_secs(1)).ok());
+        Run {
+            trigger,
+            manual: None,
+            source_cluster: source.into(),
+            target_cluster: target.into(),
+            storage_repository: observed
+                .config
+                .as_ref()
+                .map(|config| config.repository().into())
+                .unwrap_or_default(),
+            start_time: Time(self.now),
+            backup_time: Time(free.unwrap_or(self.now).max(self.now)),
+            completion_time: None,
+            duration: None,
+            backup_name: None,
+            restore_name: None,
+            backup_resource_count: None,
+            restore_resource_count: None,
+            backup_hook_status: None,
+            restore_hook_status: None,
+            bytes: None,
+            status: None,
+            reason: None,
+        }
+    }
+
+    fn begin(&mut self, run: Run) {
+        let status = &mut self.out.status;
+        (status.state, status.reason, status.next_retry_time) =
+            (Some(SyncState::InProgress), None, None);
+        status.last_backup_name.clone_from(&run.backup_name);
+        self.go_on(run);
+    }
+
+    fn has_work(&self, run: &Run) -> Result<bool, Fault> {
+        let (instance, config) = self.parents()?;
+        self.restore_spec(run)?;
+        let Some(survey) = &self.observed.survey else {
+            return Ok(true);
+        };
+        let survey = survey.as_ref().map_err(Clone::clone)?;
+        let selected = survey.selected(instance);
+        let (kind, field) = match self.observed.sync.part {
+            Part::Data if selected.is_empty() => return Ok(false),
+            Part::Data => (ClassKind::Storage, "storageClassName"),
+            Part::Resources => (ClassKind::Ingress, "ingressClassName"),
+        };
+        if let Some(policy) = &instance.spec.restore_policy {
+            let class = |object: &Value| {
+                Some((
+                    namespace(object).into(),
+                    object["spec"][field].as_str()?.into(),
+                ))
+            };
+            let used: Vec<(String, String)> = selected.into_iter().filter_map(class).collect();
+            Direction::of(
+                &config.source_cluster,
+                &config.target_cluster,
+                &run.source_cluster,
+            )
+            .and_then(|direction| check_classes(policy, kind, direction, &used, &survey.classes))
+            .map_err(|refusal| Fault::new(BUILD_RESTORE_SPEC_FAILED, refusal.to_string()))?;
+        }
+        Ok(true)
+    }
+
+    pub(super) fn parents(&self) -> Result<(&'a DisasterInstance, &'a DisasterConfigSpec), Fault> {
+        let name = &self.observed.sync.instance;
+        let why = match (&self.observed.instance, &self.observed.config) {
+            (None, _) => {
+                format!("DisasterInstance {name} does not exist. Create it, or delete this sync.")
+            }
+            (Some(instance), None) => format!(
+                "DisasterConfig {} does not exist. Create it.",
+                instance.spec.config
+            ),
+            // To Velero that would mean all.
+            (Some(instance), _) if instance.spec.namespaces.is_empty() => {
+                format!("DisasterInstance {name} protects nothing. Set spec.namespaces.")
+            }
+            (Some(instance), Some(config)) => return Ok((instance, config)),
+        };
+        Err(Fault::new(reason::DEPENDENCY_FAILED, why))
+    }
+
+    pub(super) fn restore_spec(&self, run: &Run) -> Result<AppRestoreSpec, Fault> {
+        let sync = &self.observed.sync;
+        let (instance, config) = self.parents()?;
+        let request = templates::Request {
+            part: sync.part,
+            instance,
+            config,
+            point: run,
+            trafficless: sync.trafficless.as_ref(),
+            // [S3] also asks for the state Initializing, which the first failure ends.
+            first: sync
+                .status
+                .last_success
+                .as_ref()
+                .is_none_or(|run| run.backup_name.is_none()),
+            drill: None,
+        };
+        templates::restore(&request).map_err(|why| Fault::new(BUILD_RESTORE_SPEC_FAILED, why))
+    }
+}

@@ -1,0 +1,240 @@
+//! What a sync or a drill asks Velero to back up and to restore [S3].
+
+use std::collections::BTreeMap;
+
+use farshore_api::testudo::app_restore::{AppRestoreSpec, Part};
+use farshore_api::testudo::config::DisasterConfigSpec;
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::restore_policy::{ApplyTo, ResourceModifierRule, RestorePolicy};
+use farshore_api::testudo::sync::{Run, TrafficlessConfig};
+use farshore_api::testudo::velero::BackupSpec;
+use serde_json::{Value, json};
+
+use crate::testudo::app_restore::{DATA, skeleton};
+use crate::testudo::modifiers::{self, Direction, system};
+
+/// Made anew by controllers on the other side. Copies would start pods, point at the source's, or fail to be updated.
+const DERIVED: [&str; 8] = [
+    "replicasets.apps",
+    "replicationcontrollers",
+    "controllerrevisions.apps",
+    "endpoints",
+    "endpointslices.discovery.k8s.io",
+    "events",
+    "events.events.k8s.io",
+    "leases.coordination.k8s.io",
+];
+
+fn data_resources() -> Vec<String> {
+    DATA.map(|kind| kind.plural.to_owned()).into()
+}
+
+fn outside_skeleton(more: &[String]) -> Vec<String> {
+    [&data_resources()[..], &DERIVED.map(String::from), more].concat()
+}
+
+pub(super) fn timeout(instance: &DisasterInstance) -> Option<String> {
+    instance
+        .spec
+        .operation_timeout_minutes
+        .map(|minutes| format!("{minutes}m"))
+}
+
+/// The template of a sync's AppBackup.
+pub(super) fn backup(
+    part: Part,
+    instance: &DisasterInstance,
+    repository: &str,
+    excluded: &[String],
+) -> BackupSpec {
+    let spec = &instance.spec;
+    let common = BackupSpec {
+        included_namespaces: spec.namespaces.clone(),
+        excluded_namespaces: vec!["velero".into(), "kube-system".into()],
+        label_selector: spec.label_selector.clone(),
+        snapshot_volumes: Some(false),
+        storage_location: Some(repository.into()),
+        ..BackupSpec::default()
+    };
+    match part {
+        Part::Data => BackupSpec {
+            included_resources: data_resources(),
+            default_volumes_to_fs_backup: Some(true),
+            hooks: spec
+                .velero_hooks
+                .as_ref()
+                .and_then(|hooks| hooks.data_backup.clone()),
+            ..common
+        },
+        Part::Resources => BackupSpec {
+            excluded_resources: outside_skeleton(excluded),
+            ..common
+        },
+    }
+}
+
+/// A restore of one half of an instance.
+#[derive(Clone, Copy, Debug)]
+pub struct Request<'a> {
+    /// Which half.
+    pub part: Part,
+    /// The instance.
+    pub instance: &'a DisasterInstance,
+    /// Its DisasterConfig.
+    pub config: &'a DisasterConfigSpec,
+    /// The run whose backup is restored.
+    pub point: &'a Run,
+    /// Of the instance's DataSync.
+    pub trafficless: Option<&'a TrafficlessConfig>,
+    /// Whether the standby is being initialised.
+    pub first: bool,
+    /// Absent for a sync.
+    pub drill: Option<Drill<'a>>,
+}
+
+/// What a drill does differently.
+#[derive(Clone, Copy, Debug)]
+pub struct Drill<'a> {
+    /// The Cluster to restore on.
+    pub cluster: &'a str,
+    /// For a protected namespace, the one to restore it into.
+    pub mapping: &'a BTreeMap<String, String>,
+    /// Replaces the instance's.
+    pub policy: Option<&'a RestorePolicy>,
+    /// Replace the instance's.
+    pub hooks: Option<&'a Value>,
+}
+
+/// The AppRestore for a request, or a sentence that says what to change in the policy.
+pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
+    let Request {
+        part,
+        instance,
+        config,
+        point,
+        drill,
+        ..
+    } = *request;
+    let backup = point.backup_name.clone().ok_or("the run took no backup")?;
+    let namespaces = &instance.spec.namespaces;
+    let mapping = drill.map(|drill| drill.mapping.clone()).unwrap_or_default();
+    let moved: Vec<String> = mapping
+        .iter()
+        .filter(|(from, to)| from != to)
+        .flat_map(|(from, to)| [from.clone(), to.clone()])
+        .collect();
+    let mut template = json!({
+        "backupName": backup,
+        "includedNamespaces": namespaces,
+        "namespaceMapping": mapping,
+        "restorePVs": part == Part::Data,
+        "existingResourcePolicy": if part == Part::Data && drill.is_none() { "none" } else { "update" },
+        // A drill's Services stand beside the standby's.
+        "preserveNodePorts": moved.is_empty(),
+    });
+    let (apply_to, system) = match part {
+        Part::Data => {
+            template["includedResources"] = json!(data_resources());
+            let mut rules = vec![trafficless(request.trafficless)];
+            // [S3] names the mapped namespace; Velero matches the one in the backup.
+            let rebound = if request.first { namespaces } else { &moved };
+            rules.extend((!rebound.is_empty()).then(|| system::volume_name_cleanup(rebound)));
+            let own = instance
+                .spec
+                .velero_hooks
+                .as_ref()
+                .and_then(|hooks| hooks.data_restore.as_ref());
+            if let Some(hooks) = drill.and_then(|drill| drill.hooks).or(own) {
+                template["hooks"] = retarget(hooks, &mut rules)?;
+            }
+            (ApplyTo::DataSync, rules)
+        }
+        Part::Resources => {
+            template["excludedResources"] = json!(outside_skeleton(&[]));
+            (ApplyTo::ResourceSync, skeleton::rules())
+        }
+    };
+    let policy = drill
+        .and_then(|drill| drill.policy)
+        .or(instance.spec.restore_policy.as_ref());
+    let apply_to = drill.map_or(apply_to, |_| ApplyTo::Drill);
+    let rules = Direction::of(
+        &config.source_cluster,
+        &config.target_cluster,
+        &point.source_cluster,
+    )
+    .and_then(|direction| modifiers::compile(policy, apply_to, direction, namespaces, system))
+    .map_err(|refusal| refusal.to_string())?;
+    if let Some(policy) = policy {
+        modifiers::apply_execution(policy, &mut template);
+        if part == Part::Resources {
+            modifiers::apply_selection(policy, &mut template);
+        }
+    }
+    Ok(AppRestoreSpec {
+        cluster: drill
+            .map_or(&*point.target_cluster, |drill| drill.cluster)
+            .into(),
+        backup_source: backup,
+        source_cluster: Some(point.source_cluster.clone()),
+        storage_repository: Some(point.storage_repository.clone()),
+        template: serde_json::from_value(template)
+            .map_err(|why| format!("restorePolicy gives no valid Restore: {why}"))?,
+        resource_modifier_rules: rules,
+        standby: Some(part),
+        action: None,
+        timeout: timeout(instance),
+    })
+}
+
+fn trafficless(config: Option<&TrafficlessConfig>) -> ResourceModifierRule {
+    let image = config
+        .and_then(|c| c.image.as_deref())
+        .filter(|image| !image.is_empty());
+    let command = config
+        .map(|c| c.command.clone())
+        .filter(|command| !command.is_empty());
+    let command = command.unwrap_or_else(|| vec!["sleep".into(), "3600".into()]);
+    system::trafficless(image.unwrap_or("busybox:1.36"), &command, &BTreeMap::new())
+}
+
+/// Velero selects pods for init hooks before their labels are replaced, and for exec hooks after. So each hook with a
+/// selector gets a twin that selects a marker, and the pods that were meant get that marker.
+fn retarget(hooks: &Value, rules: &mut Vec<ResourceModifierRule>) -> Result<Value, String> {
+    let mut all = Vec::new();
+    for (index, hook) in hooks["resources"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .enumerate()
+    {
+        let steps = hook["postHooks"].as_array().into_iter().flatten();
+        let (exec, init): (Vec<&Value>, Vec<&Value>) =
+            steps.partition(|step| step["exec"].is_object());
+        if exec.is_empty() || hook["labelSelector"].is_null() {
+            all.push(hook.clone());
+            continue;
+        }
+        let marker = format!("testudo.softcdata.com/data-restore-hook-{index}");
+        let path = format!("/metadata/labels/{}", marker.replace('/', "~1"));
+        let mut rule = system::rule("pods", vec![system::patch("add", &path, "true")]);
+        rule.conditions.label_selector = serde_json::from_value(hook["labelSelector"].clone())
+            .map_err(|why| {
+                format!(
+                    "veleroHooks.dataRestore.resources[{index}].labelSelector is not valid: {why}"
+                )
+            })?;
+        rules.push(rule);
+        for (steps, selector) in [
+            (init, hook["labelSelector"].clone()),
+            (exec, json!({"matchLabels": {marker: "true"}})),
+        ] {
+            if !steps.is_empty() {
+                let mut twin = hook.clone();
+                (twin["postHooks"], twin["labelSelector"]) = (json!(steps), selector);
+                all.push(twin);
+            }
+        }
+    }
+    Ok(json!({"resources": all}))
+}

@@ -1,0 +1,83 @@
+//! When a run starts [S3].
+
+use farshore_api::testudo::sync::Cause;
+use jiff::Timestamp;
+
+use super::{Observed, Subject};
+use crate::testudo::schedule::Schedule;
+
+fn given(text: &Option<String>) -> Option<&str> {
+    text.as_deref().filter(|text| !text.is_empty())
+}
+
+impl Subject {
+    fn schedule(&self) -> Option<Result<Schedule, String>> {
+        Some(Schedule::parse(
+            given(&self.trigger.schedule)?,
+            self.trigger.time_zone.as_deref(),
+        ))
+    }
+
+    /// The first tick after a moment.
+    pub(super) fn tick(&self, after: Timestamp) -> Option<Timestamp> {
+        self.schedule().filter(|_| !self.paused)?.ok()?.next(after)
+    }
+
+    pub(super) fn manual(&self) -> Option<&str> {
+        given(&self.trigger.manual).filter(|stamp| stamp.parse::<Timestamp>().is_ok())
+    }
+
+    pub(super) fn invalid_trigger(&self) -> Option<String> {
+        let manual = given(&self.trigger.manual).filter(|_| self.manual().is_none());
+        let manual = manual.map(|stamp| format!("trigger.manual {stamp:?} is no RFC 3339 timestamp; write the output of: date -u +%FT%TZ"));
+        manual.or_else(|| self.schedule()?.err())
+    }
+}
+
+impl Observed {
+    /// Why a run starts now, if one does.
+    pub fn due(&self) -> Option<Cause> {
+        let (sync, status) = (&self.sync, &self.sync.status);
+        if status.run.is_some() {
+            None
+        } else if self.wants_repair() {
+            Some(Cause::Repair)
+        } else if !self.is_locked()
+            && sync.manual().is_some()
+            && sync.trigger.manual != status.observed_manual
+        {
+            Some(Cause::Manual)
+        } else {
+            self.next_run()
+                .filter(|(at, _)| *at <= self.now)
+                .map(|(_, cause)| cause)
+        }
+    }
+
+    pub(super) fn wants_repair(&self) -> bool {
+        let asked = &self.sync.trigger.repair;
+        given(asked).is_some() && *asked != self.sync.status.observed_repair
+    }
+
+    /// The next run that nobody has to ask for. Ticks count from the end of the last run: those during it are skipped [S3],
+    /// and however many an outage took give one run.
+    pub(super) fn next_run(&self) -> Option<(Timestamp, Cause)> {
+        let status = &self.sync.status;
+        if self.sync.paused || self.is_locked() {
+            return None;
+        }
+        let Some(ended) = status
+            .history
+            .last()
+            .and_then(|run| run.completion_time.as_ref())
+        else {
+            return Some((Timestamp::MIN, Cause::Initial));
+        };
+        let tick = self.sync.tick(ended.0).map(|at| (at, Cause::Schedule));
+        let retry = status
+            .next_retry_time
+            .as_ref()
+            .map(|at| (at.0, Cause::Retry));
+        tick.into_iter().chain(retry).min()
+    }
+}

@@ -1,0 +1,96 @@
+//! The reconciler of AppRestores.
+
+mod observe;
+mod stored;
+
+use std::time::Duration;
+
+use farshore_api::testudo::meta::{annotations, finalizers};
+use farshore_api::testudo::{AppRestore, names};
+use farshore_core::Note;
+use farshore_core::testudo::app_restore::{Step, decide, is_at_rest};
+use farshore_core::testudo::kinds;
+use kube::ResourceExt;
+use serde_json::{Value, json};
+
+use crate::{Context, Requeue, Result};
+
+/// How long a deletion waits for a cluster that does not answer.
+const DELETION_LIMIT: Duration = Duration::from_mins(10);
+
+pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<Requeue> {
+    cx.add_finalizer(&mut restore, finalizers::COMMON).await?;
+    if let Some(deleted) = &restore.metadata.deletion_timestamp {
+        let forced = restore
+            .annotations()
+            .get(annotations::FORCE_DELETE)
+            .is_some_and(|value| value == "true");
+        let impatient = forced || cx.now() >= deleted.0 + DELETION_LIMIT;
+        if impatient || is_at_rest(&restore) {
+            let cleaned = act(cx, &restore, &[Step::DeleteModifiers, Step::DeleteRestore]).await;
+            if !impatient {
+                cleaned?;
+            }
+            cx.remove_finalizer(&mut restore, finalizers::COMMON)
+                .await?;
+            return Ok(Requeue::Change);
+        }
+    } else if is_at_rest(&restore) {
+        return Ok(Requeue::Change);
+    }
+    let observed = Box::pin(observe::observe(cx, restore.clone())).await;
+    let decision = decide(&observed, cx.now());
+    cx.write_status(&mut restore, &decision.status).await?;
+    cx.publish(&restore, &decision.notes).await;
+    if let Err(error) = act(cx, &restore, &decision.steps).await {
+        cx.publish(
+            &restore,
+            &[Note::warning("ReconcileError", error.to_string())],
+        )
+        .await;
+        return Err(error);
+    }
+    Ok(decision.requeue.into())
+}
+
+async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
+    let target = cx.cluster(&restore.spec.cluster).await;
+    let velero = |kind| target.velero::<Value>(kind);
+    let name = restore.name_any();
+    for step in steps {
+        match step {
+            Step::WriteModifiers(manifest) => velero(kinds::CONFIG_MAP).ensure(manifest).await?,
+            Step::DeleteModifiers => {
+                let modifiers = names::modifiers(&name, &restore.uid().unwrap_or_default());
+                velero(kinds::CONFIG_MAP).delete(&modifiers).await?;
+            }
+            Step::CreateRestore(manifest) => _ = velero(kinds::RESTORE).create(manifest).await?,
+            Step::DeleteRestore => {
+                velero(kinds::RESTORE)
+                    .delete(&names::restore(&name))
+                    .await?
+            }
+            Step::ForgetBackup => {
+                velero(kinds::BACKUP)
+                    .delete(&restore.spec.backup_source)
+                    .await?
+            }
+            Step::CancelVolume(copy) => {
+                velero(kinds::POD_VOLUME_RESTORE)
+                    .merge(copy, &json!({"spec": {"cancel": true}}))
+                    .await?
+            }
+            Step::DeletePod {
+                namespace,
+                name,
+                uid,
+            } => {
+                target
+                    .json(kinds::POD, namespace)
+                    .delete_uid(name, uid)
+                    .await?
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,199 @@
+//! Reads what the decision about an AppRestore needs.
+
+use farshore_api::testudo::app_restore::{AppRestoreSpec, reason};
+use farshore_api::testudo::meta::labels;
+use farshore_api::testudo::{AppRestore, names, velero};
+use farshore_core::testudo::app_restore::skeleton::WORKLOADS;
+use farshore_core::testudo::app_restore::{
+    Observed, Plan, Target, is_active, is_overdue, wants_to_start,
+};
+use farshore_core::testudo::kinds;
+use farshore_core::testudo::readiness::Fault;
+use kube::ResourceExt;
+use serde_json::Value;
+
+use super::stored::Stored;
+use crate::{Context, Remote, Result};
+
+pub(super) async fn observe(cx: &Context, restore: AppRestore) -> Observed {
+    let mut plan = Ok(None);
+    let target = target(cx, &restore, &mut plan)
+        .await
+        .map_err(|why| why.to_string());
+    Observed {
+        restore,
+        settings: cx.settings(),
+        plan,
+        target,
+    }
+}
+
+async fn target(
+    cx: &Context,
+    restore: &AppRestore,
+    plan: &mut Result<Option<Plan>, Fault>,
+) -> Result<Target> {
+    let (spec, status) = (&restore.spec, restore.status.clone().unwrap_or_default());
+    let cluster = cx.cluster(&spec.cluster).await;
+    let objects = |kind| cluster.velero::<Value>(kind);
+    let name = names::restore(&restore.name_any());
+    let mut target = Target {
+        restore: objects(kinds::RESTORE).get(&name).await?,
+        ..Target::default()
+    };
+    if target.restore.is_none() && wants_to_start(restore) {
+        let backup = objects(kinds::BACKUP).get(&spec.backup_source).await?;
+        *plan = read_plan(cx, &cluster, spec, backup).await;
+        if let Ok(Some(plan)) = plan {
+            let of_backup = format!(
+                "{}={}",
+                velero::BACKUP_NAME,
+                names::label(&spec.backup_source)
+            );
+            target.volume_backups = objects(kinds::POD_VOLUME_BACKUP).list(&of_backup).await?;
+            read_namespaces(
+                &cluster,
+                &plan.namespaces,
+                !plan.volumes.is_empty(),
+                &mut target,
+            )
+            .await?;
+            read_leftovers(cx, &cluster, plan, &mut target).await?;
+        }
+        return Ok(target);
+    }
+    target.volume_restores = objects(kinds::POD_VOLUME_RESTORE)
+        .list(&format!("{}={name}", velero::RESTORE_NAME))
+        .await?;
+    if let Some(current) = &target.restore {
+        // An earlier attempt had the same name.
+        target.volume_restores.retain(|copy| {
+            copy["metadata"]["labels"][velero::RESTORE_UID] == current["metadata"]["uid"]
+        });
+    }
+    read_namespaces(
+        &cluster,
+        &status.target_namespaces,
+        !status.volumes.is_empty(),
+        &mut target,
+    )
+    .await?;
+    if status.outcome.is_none() && is_overdue(&status, &cx.settings(), cx.now()) {
+        target.busy = is_busy(&cluster.unwatched(), &name).await?;
+    }
+    Ok(target)
+}
+
+async fn read_plan(
+    cx: &Context,
+    cluster: &Remote,
+    spec: &AppRestoreSpec,
+    known: Option<Value>,
+) -> Result<Option<Plan>, Fault> {
+    let source = spec
+        .source_cluster
+        .as_ref()
+        .filter(|name| !name.is_empty())
+        .unwrap_or(&spec.cluster);
+    let location = known
+        .as_ref()
+        .and_then(|backup| backup["spec"]["storageLocation"].as_str());
+    let named = spec
+        .storage_repository
+        .as_deref()
+        .filter(|name| !name.is_empty());
+    let repository = named.or_else(|| location?.strip_suffix(&format!("-{source}"))).ok_or_else(|| {
+        Fault::new(reason::BACKUP_UNAVAILABLE, "it is not known where it is stored; set spec.storageRepository and spec.sourceCluster")
+    })?;
+    // The location changes at each backup sync, and would wake every restore that waits.
+    let usable = cx
+        .unwatched()
+        .ensure_location(&cluster.unwatched(), repository, source)
+        .await;
+    usable.map_err(|why| Fault::new(reason::STORAGE_UNAVAILABLE, why))?;
+    let stored = Stored {
+        cx,
+        repository: repository.into(),
+        source: source.clone(),
+        backup: &spec.backup_source,
+    };
+    stored.check().await?;
+    match known {
+        Some(_) => Ok(Some(Plan::of(spec, stored.contents().await?))),
+        None => Ok(None),
+    }
+}
+
+async fn read_namespaces(
+    cluster: &Remote,
+    namespaces: &[String],
+    claims: bool,
+    target: &mut Target,
+) -> Result<()> {
+    for namespace in namespaces {
+        target
+            .pods
+            .extend(cluster.json(kinds::POD, namespace).list("").await?);
+        if claims {
+            target.claims.extend(
+                cluster
+                    .json(kinds::PERSISTENT_VOLUME_CLAIM, namespace)
+                    .list("")
+                    .await?,
+            );
+        }
+        for kind in WORKLOADS {
+            let workloads = cluster.json(kind, namespace).list("").await?;
+            target
+                .workloads
+                .extend(workloads.into_iter().map(|workload| (kind, workload)));
+        }
+    }
+    Ok(())
+}
+
+/// What earlier restores may have left: trafficless pods, and the source's PersistentVolumes.
+async fn read_leftovers(
+    cx: &Context,
+    cluster: &Remote,
+    plan: &Plan,
+    target: &mut Target,
+) -> Result<()> {
+    for pod in &target.pods {
+        if let Some(run) = pod["metadata"]["labels"][labels::TRAFFICLESS_RUN].as_str()
+            && cx
+                .hub::<AppRestore>()
+                .get(run)
+                .await?
+                .is_none_or(|owner| owner.phase().has_ended())
+        {
+            target.ended_runs.insert(run.into());
+        }
+    }
+    for volume in plan.contents.of(kinds::PERSISTENT_VOLUME) {
+        let name = volume["metadata"]["name"].as_str().unwrap_or_default();
+        if target
+            .claims
+            .iter()
+            .any(|claim| claim["spec"]["volumeName"] == name)
+        {
+            target
+                .namesakes
+                .extend(cluster.json(kinds::PERSISTENT_VOLUME, "").get(name).await?);
+        }
+    }
+    Ok(())
+}
+
+/// Whether Velero works on another Restore than this, or its node agents on a backup.
+async fn is_busy(cluster: &Remote, restore: &str) -> Result<bool> {
+    let mut busy = false;
+    let mut look = |object: Value| {
+        busy |= is_active(&object) && object["metadata"]["name"] != restore;
+        Ok(())
+    };
+    for kind in [kinds::RESTORE, kinds::POD_VOLUME_BACKUP] {
+        cluster.velero::<Value>(kind).each("", &mut look).await?;
+    }
+    Ok(busy)
+}

@@ -1,0 +1,95 @@
+//! Reads a backup from the object store: that needs no source cluster, and no trust in Velero's backup sync.
+
+use std::io;
+
+use bytes::Bytes;
+use farshore_api::testudo::app_restore::reason;
+use farshore_api::testudo::velero::COMPLETED;
+use farshore_core::Seen;
+use farshore_core::testudo::app_restore::Contents;
+use farshore_core::testudo::readiness::Fault;
+use flate2::read::GzDecoder;
+use serde_json::Value;
+
+use crate::Context;
+
+/// A backup's place in the store.
+pub(super) struct Stored<'a> {
+    pub cx: &'a Context,
+    pub repository: String,
+    pub source: String,
+    pub backup: &'a str,
+}
+
+impl Stored<'_> {
+    /// Refuses a backup that is missing or has failed. Velero would restore what there is of it.
+    pub async fn check(&self) -> Result<(), Fault> {
+        let backup: Value = serde_json::from_slice(&self.file("velero-backup.json").await?)
+            .map_err(|why| self.damaged(why.into()))?;
+        match backup["status"]["phase"].as_str().unwrap_or_default() {
+            COMPLETED | "PartiallyFailed" => Ok(()),
+            "Failed" => Err(Fault::new(
+                reason::BACKUP_UNAVAILABLE,
+                "the backup has failed",
+            )),
+            phase => Err(Fault::new(
+                reason::BACKUP_SYNC_TIMEOUT,
+                format!("the stored backup is {phase}"),
+            )),
+        }
+    }
+
+    pub async fn contents(&self) -> Result<Contents, Fault> {
+        let archive = self.file(&format!("{}.tar.gz", self.backup)).await?;
+        let volumes = self
+            .file(&format!("{}-podvolumebackups.json.gz", self.backup))
+            .await?;
+        unpack(&archive, &volumes).map_err(|why| self.damaged(why))
+    }
+
+    async fn file(&self, name: &str) -> Result<Bytes, Fault> {
+        let Self {
+            cx,
+            repository,
+            source,
+            backup,
+        } = self;
+        match cx.stored(repository, source, backup, name).await {
+            Seen::Present(bytes) => Ok(bytes),
+            Seen::Absent => Err(Fault::new(
+                reason::BACKUP_UNAVAILABLE,
+                format!("StorageRepository {repository} has no {source}/backups/{backup}/{name}"),
+            )),
+            Seen::Unknown(why) => Err(Fault::new(reason::STORAGE_UNAVAILABLE, why)),
+        }
+    }
+
+    fn damaged(&self, why: io::Error) -> Fault {
+        Fault::new(
+            reason::BACKUP_UNAVAILABLE,
+            format!(
+                "its files in StorageRepository {} are damaged ({why})",
+                self.repository
+            ),
+        )
+    }
+}
+
+fn unpack(archive: &[u8], volumes: &[u8]) -> io::Result<Contents> {
+    // Go writes an empty list as null.
+    let volumes: Option<Vec<Value>> =
+        serde_json::from_str(&io::read_to_string(GzDecoder::new(volumes))?)?;
+    let mut contents = Contents {
+        volume_backups: volumes.unwrap_or_default(),
+        ..Contents::default()
+    };
+    for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
+        let entry = entry?;
+        let resource = Contents::resource_of(&String::from_utf8_lossy(&entry.path_bytes()));
+        if let Some(resource) = resource {
+            let object = serde_json::from_str(&io::read_to_string(entry)?)?;
+            contents.objects.entry(resource).or_default().push(object);
+        }
+    }
+    Ok(contents)
+}

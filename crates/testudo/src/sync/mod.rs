@@ -1,0 +1,118 @@
+//! The reconciler of DataSyncs and ResourceSyncs.
+
+mod observe;
+mod retention;
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::meta::{finalizers, labels};
+use farshore_api::testudo::sync::SyncStatus;
+use farshore_api::testudo::{API_VERSION, AppBackup, AppRestore, names};
+use farshore_core::Note;
+use farshore_core::testudo::kinds;
+use farshore_core::testudo::sync::{Step, Subject, decide};
+use kube::ResourceExt;
+use kube::core::object::HasStatus;
+use serde_json::json;
+
+use crate::frame::Own;
+use crate::{Context, Requeue, Result};
+
+pub(crate) async fn reconcile<K>(cx: &Context, mut object: K) -> Result<Requeue>
+where
+    K: Own + Clone + HasStatus<Status = SyncStatus> + Into<Subject>,
+{
+    let sync: Subject = object.clone().into();
+    let finalizer = match sync.part {
+        Part::Data => finalizers::DATA_SYNC,
+        Part::Resources => finalizers::RESOURCE_SYNC,
+    };
+    if sync.metadata.deletion_timestamp.is_some() {
+        if stop(cx, &sync).await? {
+            cx.remove_finalizer(&mut object, finalizer).await?;
+        }
+        return Ok(Requeue::Change);
+    }
+    cx.add_finalizer(&mut object, finalizer).await?;
+    let observed = Box::pin(observe::observe(cx, sync)).await?;
+    let decision = decide(&observed);
+    if let Some(step) = &decision.step
+        && let Err(error) = Box::pin(act(cx, &observed.sync, step)).await
+    {
+        cx.publish(
+            &object,
+            &[Note::warning("ReconcileError", error.to_string())],
+        )
+        .await;
+        return Err(error);
+    }
+    cx.write_status(&mut object, &decision.status).await?;
+    cx.publish(&object, &decision.notes).await;
+    // During a failover the source may be dead, and nothing must wait for it.
+    if observed.sync.status.run.is_some() && decision.status.run.is_none() && !observed.is_locked()
+    {
+        // What stays goes after the next run.
+        if let Err(error) =
+            Box::pin(retention::prune(&cx.unwatched(), &object.clone().into())).await
+        {
+            cx.publish(
+                &object,
+                &[Note::warning("RetentionFailed", error.to_string())],
+            )
+            .await;
+        }
+    }
+    Ok(decision.requeue.into())
+}
+
+async fn restores(cx: &Context, sync: &Subject) -> Result<Vec<AppRestore>> {
+    let own = sync.labels();
+    let selector =
+        [labels::OWNER_KIND, labels::OWNER_NAME].map(|key| format!("{key}={}", own[key]));
+    cx.hub().list(&selector.join(",")).await
+}
+
+/// Ends the restore of a deleted sync, before the garbage collector takes its backups. Returns whether none runs.
+async fn stop(cx: &Context, sync: &Subject) -> Result<bool> {
+    let mut running = restores(cx, sync).await?;
+    running.retain(|restore| !restore.phase().has_ended());
+    for restore in &running {
+        if restore.metadata.deletion_timestamp.is_none() {
+            cx.hub::<AppRestore>().delete(&restore.name_any()).await?;
+        }
+    }
+    Ok(running.is_empty())
+}
+
+async fn act(cx: &Context, sync: &Subject, step: &Step) -> Result<()> {
+    let owner = json!({"apiVersion": API_VERSION, "kind": sync.kind(), "name": sync.name(), "uid": sync.metadata.uid, "controller": true});
+    let metadata =
+        |name: &str| json!({"name": name, "labels": sync.labels(), "ownerReferences": [owner]});
+    match step {
+        Step::RequestBackup(spec) => {
+            let backup = json!({"apiVersion": API_VERSION, "kind": "AppBackup", "metadata": metadata(&sync.app_backup()), "spec": spec});
+            cx.hub::<AppBackup>().ensure(&backup).await
+        }
+        Step::CreateRestore(name, spec) => {
+            let mut restore = json!({"apiVersion": API_VERSION, "kind": "AppRestore", "metadata": metadata(name), "spec": spec});
+            restore["metadata"]["finalizers"] = json!([finalizers::COMMON]);
+            cx.hub::<AppRestore>().create(&restore).await.map(drop)
+        }
+        Step::Withdraw(name) => {
+            let action = json!({"type": "Withdraw", "requestAt": cx.process().clock.time()});
+            cx.hub::<AppRestore>()
+                .merge(name, &json!({"spec": {"action": action}}))
+                .await
+        }
+        Step::Record { replicas, replace } => {
+            let (records, name) = (
+                cx.hub_json(kinds::CONFIG_MAP),
+                names::replica_record(sync.name()),
+            );
+            if !replace && records.get(&name).await?.is_some() {
+                return Ok(());
+            }
+            let data = json!({"replicas": json!(replicas).to_string()});
+            records.ensure(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(&name), "data": data})).await
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Reads what the decision about a sync needs.
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
+use farshore_api::testudo::sync::{Cause, reason};
+use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance, StorageRepository};
+use farshore_core::testudo::kinds;
+use farshore_core::testudo::readiness::Fault;
+use farshore_core::testudo::sync::{Observed, Subject, Survey};
+
+use crate::{Context, Result};
+
+pub(super) async fn observe(cx: &Context, sync: Subject) -> Result<Observed> {
+    let instance = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
+    let mut observed = Observed {
+        sync,
+        settings: cx.settings(),
+        instance,
+        config: None,
+        backup: None,
+        restore: None,
+        survey: None,
+        now: cx.now(),
+    };
+    let due = observed.due();
+    if due.is_none() && observed.sync.status.run.is_none() {
+        return Ok(observed);
+    }
+    if let Some(instance) = &observed.instance {
+        let config = cx
+            .hub::<DisasterConfig>()
+            .get(&instance.spec.config)
+            .await?;
+        observed.config = config.map(|config| config.spec);
+    }
+    observed.backup = cx.hub().get(&observed.sync.app_backup()).await?;
+    if let Some(run) = &observed.sync.status.run {
+        observed.restore = cx.hub().get(&observed.sync.app_restore(run)).await?;
+    } else if due != Some(Cause::Repair)
+        && let (Some(instance), Some(config), Some(direction)) =
+            (&observed.instance, &observed.config, observed.direction())
+    {
+        observed.survey = Some(match not_ready(cx, config.repository(), direction).await? {
+            Some(fault) => Err(fault),
+            None => {
+                let survey = survey(cx, observed.sync.part, instance, direction).await;
+                survey.map_err(|why| {
+                    Fault::new(
+                        CLUSTER_UNREACHABLE,
+                        format!("The clusters could not be read: {why}"),
+                    )
+                })
+            }
+        });
+    }
+    Ok(observed)
+}
+
+async fn not_ready(
+    cx: &Context,
+    repository: &str,
+    (source, target): (&str, &str),
+) -> Result<Option<Fault>> {
+    let fault = |reason, what: String, why: Option<String>| {
+        let why = why.unwrap_or_else(|| "it does not exist, or has not been probed yet".into());
+        Ok(Some(Fault::new(reason, format!("{what}: {why}"))))
+    };
+    let store = cx.hub::<StorageRepository>().get(repository).await?;
+    if !store.as_ref().is_some_and(StorageRepository::is_available) {
+        return fault(
+            STORAGE_UNAVAILABLE,
+            format!("StorageRepository {repository} is not Available"),
+            store.and_then(|s| s.status?.message),
+        );
+    }
+    for (name, reason) in [
+        (source, reason::SOURCE_NOT_READY),
+        (target, reason::TARGET_NOT_READY),
+    ] {
+        let cluster = cx.hub::<Cluster>().get(name).await?;
+        if !cluster.as_ref().is_some_and(Cluster::is_ready) {
+            return fault(
+                reason,
+                format!("Cluster {name} is not Ready"),
+                cluster.and_then(|c| c.status?.message),
+            );
+        }
+    }
+    Ok(None)
+}
+
+async fn survey(
+    cx: &Context,
+    part: Part,
+    instance: &DisasterInstance,
+    (source, target): (&str, &str),
+) -> Result<Survey> {
+    let policy = instance.spec.restore_policy.as_ref();
+    let (objects, classes, mapped) = match part {
+        Part::Data => (
+            kinds::PERSISTENT_VOLUME_CLAIM,
+            kinds::STORAGE_CLASS,
+            policy.is_some_and(|p| p.storage_class_mapping.is_some()),
+        ),
+        Part::Resources => (
+            kinds::INGRESS,
+            kinds::INGRESS_CLASS,
+            policy.is_some_and(|p| p.ingress_class_mapping.is_some()),
+        ),
+    };
+    let (source, mut survey) = (cx.cluster(source).await, Survey::default());
+    for namespace in &instance.spec.namespaces {
+        if part == Part::Data || mapped {
+            survey
+                .objects
+                .extend(source.json(objects, namespace).list("").await?);
+        }
+        if part == Part::Data && instance.spec.label_selector.is_some() {
+            survey
+                .pods
+                .extend(source.json(kinds::POD, namespace).list("").await?);
+        }
+    }
+    if mapped {
+        let classes = cx.cluster(target).await.json(classes, "").list("").await?;
+        survey.classes = classes
+            .iter()
+            .filter_map(|class| class["metadata"]["name"].as_str().map(Into::into))
+            .collect();
+    }
+    Ok(survey)
+}

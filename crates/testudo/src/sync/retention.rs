@@ -1,0 +1,52 @@
+//! Deletes the backups and AppRestores that a sync no longer keeps.
+
+use farshore_api::testudo::meta::labels;
+use farshore_api::testudo::{AppRestore, names, velero};
+use farshore_core::testudo::kinds;
+use farshore_core::testudo::sync::Subject;
+use farshore_core::testudo::sync::retention::surplus;
+use serde_json::{Value, json};
+
+use crate::{Context, Result};
+
+pub(super) async fn prune(cx: &Context, sync: &Subject) -> Result<()> {
+    let Some(run) = sync.status.history.last() else {
+        return Ok(());
+    };
+    let mut backups = Vec::new();
+    // Only the cluster that took a backup can delete it, and before a reprotect that was the target.
+    for cluster in [&run.source_cluster, &run.target_cluster] {
+        let taken = format!(
+            "{}={},{}={}",
+            labels::APP_BACKUP_CLUSTER,
+            names::label(cluster),
+            labels::APP_BACKUP_NAME,
+            sync.app_backup()
+        );
+        let found = cx
+            .cluster(cluster)
+            .await
+            .velero::<Value>(kinds::BACKUP)
+            .list(&taken)
+            .await?;
+        backups.extend(found.into_iter().map(|backup| (cluster.clone(), backup)));
+    }
+    let restores = super::restores(cx, sync).await?;
+    let others = cx.hub().list(&format!("!{}", labels::OWNER_KIND)).await?;
+    let surplus = surplus(sync, &restores, &backups, &others);
+    for name in surplus.restores {
+        cx.hub::<AppRestore>().delete(name).await?;
+    }
+    for (cluster, name) in surplus.backups {
+        let kind = kinds::DELETE_BACKUP_REQUEST;
+        // Velero never looks again at a request that it refused, so each try has a name of its own.
+        let metadata = json!({"name": format!("{name}-{:x}", cx.now().as_second()), "labels": {velero::BACKUP_NAME: name}});
+        let request = json!({"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": {"backupName": name}});
+        cx.cluster(cluster)
+            .await
+            .velero::<Value>(kind)
+            .create(&request)
+            .await?;
+    }
+    Ok(())
+}
