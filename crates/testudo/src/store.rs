@@ -123,21 +123,14 @@ impl Context {
         Ok(store)
     }
 
-    /// A file of a backup of cluster `source` as it is stored, such as `velero-backup.json` or `<backup>.tar.gz`.
-    pub fn stored<'a>(
-        &'a self,
-        repository: &'a str,
-        source: &str,
-        backup: &str,
-        file: &str,
-    ) -> BoxFuture<'a, Seen<Bytes>> {
-        let key = format!("{source}/backups/{backup}/{file}");
+    /// An object as it is stored, such as `<cluster>/backups/<backup>/velero-backup.json`.
+    pub fn stored<'a>(&'a self, repository: &'a str, key: &'a str) -> BoxFuture<'a, Seen<Bytes>> {
         Box::pin(async move {
             let read = async {
                 let repository = self.hub::<StorageRepository>().require(repository).await;
                 let store = self.store(&repository.map_err(|e| e.to_string())?).await?;
                 let request =
-                    store.sign(&store.bucket.get_object(Some(&store.credentials), &key))?;
+                    store.sign(&store.bucket.get_object(Some(&store.credentials), key))?;
                 store.send(request, Some("NoSuchKey")).await
             };
             match read.await {

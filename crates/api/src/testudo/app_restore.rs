@@ -32,7 +32,7 @@ pub mod reason {
     pub const POD_IMAGE_PULL_FAILED: &str = "TrafficlessPodImagePullFailed";
     pub const POD_RUNTIME_FAILED: &str = "TrafficlessPodRuntimeFailed";
     pub const CLEANUP_TIMEOUT: &str = "TrafficlessCleanupTimeout";
-    /// A workload of the backup is not on the target, or not held still there.
+    /// A workload of the backup is not on the target, or an object there could not be updated.
     pub const SKELETON_INCOMPLETE: &str = "SkeletonIncomplete";
 }
 

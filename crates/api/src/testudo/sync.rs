@@ -71,7 +71,8 @@ pub struct DataSyncSpec {
     /// Stops scheduled runs and retries. A run that has begun goes on, and a manual trigger is still followed.
     #[serde(default)]
     pub paused: bool,
-    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. The last success is always kept.
+    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. So does the last success, and
+    /// one backup an hour stays for a day.
     #[schemars(range(min = 1, max = 100))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_backups: Option<i32>,
@@ -114,7 +115,8 @@ pub struct ResourceSyncSpec {
     /// Stops scheduled runs and retries. A run that has begun goes on, and a manual trigger is still followed.
     #[serde(default)]
     pub paused: bool,
-    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. The last success is always kept.
+    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. So does the last success, and
+    /// one backup an hour stays for a day.
     #[schemars(range(min = 1, max = 100))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_backups: Option<i32>,

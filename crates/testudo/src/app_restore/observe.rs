@@ -1,9 +1,9 @@
 //! Reads what the decision about an AppRestore needs.
 
-use farshore_api::testudo::app_restore::{AppRestoreSpec, reason};
+use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_api::testudo::meta::labels;
 use farshore_api::testudo::{AppRestore, names, velero};
-use farshore_core::testudo::app_restore::skeleton::WORKLOADS;
+use farshore_core::testudo::app_restore::skeleton::{WORKLOADS, may_be_outdated};
 use farshore_core::testudo::app_restore::{
     Observed, Plan, Target, is_active, is_overdue, wants_to_start,
 };
@@ -12,7 +12,7 @@ use farshore_core::testudo::readiness::Fault;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::stored::Stored;
+use super::stored::{self, Stored};
 use crate::{Context, Remote, Result};
 
 pub(super) async fn observe(cx: &Context, restore: AppRestore) -> Observed {
@@ -78,6 +78,12 @@ async fn target(
         &mut target,
     )
     .await?;
+    if let (Some(Part::Resources), Some(repository), Some(source)) =
+        (spec.standby, &spec.storage_repository, &spec.source_cluster)
+        && target.restore.as_ref().is_some_and(may_be_outdated)
+    {
+        target.results = Some(stored::results(cx, repository, source, &name).await);
+    }
     if status.outcome.is_none() && is_overdue(&status, &cx.settings(), cx.now()) {
         target.busy = is_busy(&cluster.unwatched(), &name).await?;
     }

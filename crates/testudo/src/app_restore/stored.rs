@@ -54,11 +54,12 @@ impl Stored<'_> {
             source,
             backup,
         } = self;
-        match cx.stored(repository, source, backup, name).await {
+        let key = format!("{source}/backups/{backup}/{name}");
+        match cx.stored(repository, &key).await {
             Seen::Present(bytes) => Ok(bytes),
             Seen::Absent => Err(Fault::new(
                 reason::BACKUP_UNAVAILABLE,
-                format!("StorageRepository {repository} has no {source}/backups/{backup}/{name}"),
+                format!("StorageRepository {repository} has no {key}"),
             )),
             Seen::Unknown(why) => Err(Fault::new(reason::STORAGE_UNAVAILABLE, why)),
         }
@@ -75,10 +76,33 @@ impl Stored<'_> {
     }
 }
 
+/// What a Velero Restore did to each object. Absent if Velero could not store that, as with a read-only key.
+pub(super) async fn results(
+    cx: &Context,
+    repository: &str,
+    source: &str,
+    restore: &str,
+) -> Seen<Value> {
+    let key = format!("{source}/restores/{restore}/restore-{restore}-resource-list.json.gz");
+    match cx.stored(repository, &key).await {
+        Seen::Present(bytes) => unzip(&bytes).map_or_else(
+            |why| Seen::Unknown(format!("{key} is damaged ({why})")),
+            Seen::Present,
+        ),
+        Seen::Absent => Seen::Absent,
+        Seen::Unknown(why) => Seen::Unknown(why),
+    }
+}
+
+fn unzip(json: &[u8]) -> io::Result<Value> {
+    Ok(serde_json::from_str(&io::read_to_string(GzDecoder::new(
+        json,
+    ))?)?)
+}
+
 fn unpack(archive: &[u8], volumes: &[u8]) -> io::Result<Contents> {
     // Go writes an empty list as null.
-    let volumes: Option<Vec<Value>> =
-        serde_json::from_str(&io::read_to_string(GzDecoder::new(volumes))?)?;
+    let volumes: Option<Vec<Value>> = serde_json::from_value(unzip(volumes)?)?;
     let mut contents = Contents {
         volume_backups: volumes.unwrap_or_default(),
         ..Contents::default()

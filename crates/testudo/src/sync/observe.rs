@@ -110,6 +110,10 @@ async fn survey(
     };
     let (source, mut survey) = (cx.cluster(source).await, Survey::default());
     for namespace in &instance.spec.namespaces {
+        let found = source.json(kinds::NAMESPACE, "").get(namespace).await?;
+        if found.is_none_or(|found| found["metadata"]["deletionTimestamp"].is_string()) {
+            survey.lost_namespaces.push(namespace.clone());
+        }
         if part == Part::Data || mapped {
             survey
                 .objects

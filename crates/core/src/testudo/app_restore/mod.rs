@@ -32,8 +32,8 @@ use super::kinds::Kind;
 use super::readiness::Fault;
 use super::schedule;
 use super::settings::Settings;
-use crate::Note;
 use crate::words::{self, Wait};
+use crate::{Note, Seen};
 
 pub use plan::{Contents, DATA, Plan};
 
@@ -74,6 +74,8 @@ pub struct Target {
     pub namesakes: Vec<Value>,
     /// AppRestores that have trafficless pods there, and have ended or are gone.
     pub ended_runs: BTreeSet<String>,
+    /// Velero's list of what it did to each object. Read only when [`skeleton::may_be_outdated`].
+    pub results: Option<Seen<Value>>,
     /// Whether Velero works for somebody else. Read only when [`is_overdue`].
     pub busy: bool,
 }
@@ -356,7 +358,7 @@ impl<'a> Pass<'a> {
                     "kubectl --context {cluster} -n {velero} get backupstoragelocations,backups"
                 )
             }
-            reason::TARGET_IN_USE | reason::TARGET_PVC_NOT_READY | reason::SKELETON_INCOMPLETE => {
+            reason::TARGET_IN_USE | reason::TARGET_PVC_NOT_READY => {
                 format!("kubectl --context {cluster} -n {namespace} get all,pvc")
             }
             _ => format!(

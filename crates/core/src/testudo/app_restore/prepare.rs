@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use farshore_api::testudo::app_restore::{RestorePhase, VolumeState, reason};
 use farshore_api::testudo::meta::{MANAGER, labels};
+use farshore_api::testudo::restore_policy::ResourceModifierRule;
 use farshore_api::testudo::{names, velero};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::object::{is_deleted, label, name, namespace};
+use super::object::{is_deleted, is_owned_by, label, name, namespace};
 use super::plan::mapped;
 use super::{Pass, Plan, SOON, Step, Target, prune};
 use crate::testudo::kinds;
@@ -57,6 +58,19 @@ impl Pass<'_> {
                 "Velero there has not found it in the object store",
             ));
         };
+        if let Some(lost) = plan
+            .volumes
+            .iter()
+            .find(|v| self.is_data() && v.state == VolumeState::Failed)
+        {
+            let why = format!(
+                "PVC {}/{}: {}",
+                lost.namespace,
+                lost.pvc,
+                lost.message.as_deref().unwrap_or_default()
+            );
+            return Err(Fault::new(reason::BACKUP_UNAVAILABLE, why));
+        }
         self.await_volume_backups(plan, target)?;
         let status = &mut self.out.status;
         status.target_namespaces.clone_from(&plan.namespaces);
@@ -147,6 +161,12 @@ impl Pass<'_> {
                 ],
             ));
         }
+        let claims = plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
+        rules.extend(
+            claims
+                .filter(|claim| self.is_data() && is_owned_by(claim, "Pod"))
+                .map(collected),
+        );
         let with_prune = |pod: &Value| {
             let there = mapped(&spec.template, namespace(pod));
             let volumes: Vec<_> = (plan.volumes.iter())
@@ -206,4 +226,17 @@ impl Pass<'_> {
         self.out.status.message = None;
         self.out.requeue = Some(SOON);
     }
+}
+
+/// The claim of an ephemeral volume would stay for ever, and keep a pod of that name from starting. With its owner, which
+/// the target does not have, the garbage collector takes it.
+fn collected(claim: &Value) -> ResourceModifierRule {
+    let owners = claim["metadata"]["ownerReferences"].to_string();
+    let mut rule = rule(
+        "persistentvolumeclaims",
+        vec![patch("add", "/metadata/ownerReferences", &owners)],
+    );
+    rule.conditions.namespaces = vec![namespace(claim).into()];
+    rule.conditions.resource_name_regex = Some(format!("^{}$", regex::escape(name(claim))));
+    rule
 }

@@ -75,3 +75,32 @@ pub(super) fn mounts(workload: &Value, claim: &str) -> bool {
             ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
         })
 }
+
+/// Whether this Velero Restore may have failed to update an object: that is only a warning to Velero.
+pub fn may_be_outdated(restore: &Value) -> bool {
+    let status = &restore["status"];
+    restore["spec"]["existingResourcePolicy"] == "update"
+        && status["phase"] == "Completed"
+        && status["warnings"].as_i64() > Some(0)
+}
+
+/// The objects in Velero's resource list that were not updated, and decide what the application runs. No Job can be.
+pub(super) fn outdated(results: &Value) -> Vec<String> {
+    let kinds = WORKLOADS
+        .into_iter()
+        .filter(|kind| *kind != kinds::JOB)
+        .chain([kinds::CONFIG_MAP, kinds::SECRET]);
+    kinds
+        .flat_map(|kind| {
+            items(&results[format!("{}/{}", kind.api_version, kind.kind)]).filter_map(
+                move |entry| {
+                    Some(format!(
+                        "{} {}",
+                        kind.kind,
+                        text(entry).strip_suffix("(failed)")?
+                    ))
+                },
+            )
+        })
+        .collect()
+}

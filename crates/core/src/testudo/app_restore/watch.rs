@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::object::{name, phase};
-use super::{Pass, SOON, Target, is_overdue, is_queued, prune, verdict};
+use super::{Pass, SOON, Target, is_overdue, is_queued, prune, skeleton, verdict};
 use crate::testudo::readiness::Fault;
-use crate::words;
+use crate::{Seen, words};
 
 impl Pass<'_> {
     pub(super) fn watch(&mut self) {
@@ -58,7 +58,14 @@ impl Pass<'_> {
             return self.fail(Fault::new(reason::RESTORE_FAILED, why));
         }
         if over && self.volumes(VolumeState::Pending).is_empty() {
-            return self.sum_up(&velero, target);
+            return match &target.results {
+                Some(Seen::Unknown(why)) if !self.is_withdrawn() => self.wait(
+                    Fault::new(reason::STORAGE_UNAVAILABLE, why),
+                    self.last_progress(),
+                    patience,
+                ),
+                _ => self.sum_up(&velero, target),
+            };
         }
         let mut fault = self.awaited(restore, target);
         if !is_queued(restore) && self.now >= self.since() + self.timeout() {
@@ -157,6 +164,8 @@ impl Pass<'_> {
             .keys()
             .filter(|key| self.workload(target, key).is_none())
             .collect();
+        let results = target.results.as_ref().and_then(Seen::present);
+        let outdated = results.map(skeleton::outdated).unwrap_or_default();
         let errors = velero.errors.unwrap_or(0);
         let fault = if !failed.is_empty() {
             let say = |v: &&Volume| {
@@ -181,6 +190,12 @@ impl Pass<'_> {
                 reason::SKELETON_INCOMPLETE,
                 format!("it lacks {}", words::list(&missing)),
             )
+        } else if !outdated.is_empty() {
+            let why = format!(
+                "the update of {} was refused; if an immutable field has changed, delete the object there",
+                words::list(&outdated)
+            );
+            Fault::new(reason::SKELETON_INCOMPLETE, why)
         } else {
             let shown = match workloads.len() {
                 0 => format!(

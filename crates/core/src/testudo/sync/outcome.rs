@@ -56,7 +56,7 @@ impl Pass<'_> {
             .max();
         self.out.step = Some(Step::Record {
             replicas: restore.replicas.clone(),
-            replace: most != Some(0),
+            replace: most != Some(0) && !restore.replicas.is_empty(),
         });
         let warnings = restore
             .restore_status
@@ -179,15 +179,6 @@ impl Pass<'_> {
             "The instance has no PVC on cluster {}: there is no data to copy.",
             run.source_cluster
         );
-        self.out.status.volumes.clear();
-        self.out.status.torn = None;
-        for past in [
-            condition::VOLUMES_SKIPPED,
-            condition::STALE_FILES,
-            condition::STANDBY_TORN,
-        ] {
-            self.warn(past, None);
-        }
         self.succeed(run, RunResult::Skipped);
         self.set(condition::NO_DATA_VOLUMES, true, reason::NO_PVC_FOUND, &why);
     }

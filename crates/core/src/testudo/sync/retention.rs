@@ -1,9 +1,9 @@
 //! Which backups and AppRestores of a sync go.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::testudo::app_restore::AppRestore;
-use farshore_api::testudo::velero::has_ended;
+use farshore_api::testudo::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
 use super::Subject;
@@ -58,6 +58,7 @@ pub fn surplus<'a>(
         )
         .chain(read.map(|restore| restore.spec.backup_source.as_str()))
         .collect();
+    let hourly = hourly(backups);
     Surplus {
         restores: (restores.iter())
             .filter(|restore| {
@@ -68,7 +69,26 @@ pub fn surplus<'a>(
             .collect(),
         backups: (backups.iter())
             .filter(|(_, backup)| !kept.contains(name(backup)) && has_ended(phase(backup)))
+            .filter(|(_, backup)| !hourly.contains(&name(backup)))
             .map(|(cluster, backup)| (cluster.as_str(), name(backup)))
             .collect(),
     }
+}
+
+/// The first completed backup of each hour, in the day before the newest. A sync copies a wipe like any other change, and at
+/// one run a minute the latest runs would all hold it before anybody woke up.
+fn hourly(backups: &[(String, Value)]) -> Vec<&str> {
+    let completed: BTreeSet<&str> = backups
+        .iter()
+        .filter(|(_, b)| phase(b) == COMPLETED)
+        .map(|(_, b)| name(b))
+        .collect();
+    let hour = |name: &str| Some(i64::from_str_radix(name.rsplit('-').next()?, 16).ok()? / 3600);
+    let first: BTreeMap<i64, &str> = completed
+        .into_iter()
+        .rev()
+        .filter_map(|name| Some((hour(name)?, name)))
+        .collect();
+    let newest = first.keys().next_back().copied().unwrap_or(0);
+    first.range(newest - 23..).map(|(_, name)| *name).collect()
 }

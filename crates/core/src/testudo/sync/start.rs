@@ -15,10 +15,13 @@ use super::{Pass, templates};
 use crate::testudo::app_restore::object::{matches, name, namespace, volumes_of};
 use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
 use crate::testudo::readiness::Fault;
+use crate::words;
 
 /// Both clusters before a run.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
+    /// Protected namespaces that the source lacks or is deleting.
+    pub lost_namespaces: Vec<String>,
     /// In the protected namespaces of the source: the PVCs; for a ResourceSync that maps their classes, the Ingresses.
     pub objects: Vec<Value>,
     /// The pods there, if the instance has a selector: they bring their PVCs along.
@@ -137,8 +140,27 @@ impl<'a> Pass<'a> {
             return Ok(true);
         };
         let survey = survey.as_ref().map_err(Clone::clone)?;
+        // Such a loss is a disaster, and must not become the restore point.
+        let lost = |what: &str| {
+            let why = format!(
+                "Cluster {} has no {what}. If that is a loss, fail over with skipFinalSync; if not, create the instance anew.",
+                run.source_cluster
+            );
+            Err(Fault::new(reason::DEPENDENCY_FAILED, why))
+        };
+        if !survey.lost_namespaces.is_empty() {
+            return lost(&format!(
+                "namespace {}",
+                words::list(&survey.lost_namespaces)
+            ));
+        }
+        let status = &self.observed.sync.status;
+        let had_data = status.torn.is_some() || !status.volumes.is_empty();
         let selected = survey.selected(instance);
         let (kind, field) = match self.observed.sync.part {
+            Part::Data if selected.is_empty() && had_data => {
+                return lost("PVC of the instance any more");
+            }
             Part::Data if selected.is_empty() => return Ok(false),
             Part::Data => (ClassKind::Storage, "storageClassName"),
             Part::Resources => (ClassKind::Ingress, "ingressClassName"),

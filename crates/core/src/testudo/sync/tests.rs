@@ -278,7 +278,7 @@ fn a_volume_without_data_fails_the_run_unless_it_is_known_to_be_unused() {
 }
 
 #[test]
-fn retention_spares_the_restore_point_and_what_a_drill_reads() {
+fn retention_spares_the_first_of_the_hour_the_restore_point_and_what_a_drill_reads() {
     let mut world = World::new();
     world.0.sync.keep_backups = Some(1);
     let failed = json!({"status": "Failed"});
@@ -302,12 +302,9 @@ fn retention_spares_the_restore_point_and_what_a_drill_reads() {
         &world.0.sync,
         &[],
         &backups,
-        &[AppRestore::new("drill", runs[0].clone())],
+        &[AppRestore::new("drill", runs[1].clone())],
     );
-    assert_eq!(
-        surplus.backups,
-        [1, 4].map(|n| ("east", &*runs[n].backup_source))
-    );
+    assert_eq!(surplus.backups, [("east", &*runs[4].backup_source)]);
 }
 
 #[test]
@@ -337,4 +334,18 @@ fn a_drill_updates_and_clears_volume_name_only_when_mapped() {
             namespaces
         );
     }
+}
+
+#[test]
+fn a_source_that_lost_all_its_pvcs_does_not_replace_the_restore_point() {
+    let mut world = World::new();
+    let good = world.run(succeeded(&["Verified"]));
+    world.0.survey = Some(Ok(Survey::default()));
+    world.ask();
+    world.look();
+    assert_eq!(world.status().state, Some(SyncState::Failed));
+    assert_eq!(
+        world.status().last_success.as_ref().unwrap().backup_name,
+        Some(good.backup_source)
+    );
 }
