@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use farshore_api::testudo::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_api::testudo::meta::finalizers;
-use farshore_api::testudo::{Cluster, velero};
+use farshore_api::testudo::{Cluster, StorageRepository, velero};
 use farshore_core::testudo::cluster::{Answers, Observed, decide};
 use farshore_core::testudo::kinds;
 use farshore_core::testudo::readiness::Fault;
@@ -16,7 +16,7 @@ use kube::config::Kubeconfig;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use crate::{Context, ReconcileError, Remote, Requeue, Result, in_use, probe};
+use crate::{Context, ReconcileError, Remote, Requeue, Result, in_use, probe, storage};
 
 /// Longest time between probes while somebody waits for a change.
 const SOON: Duration = Duration::from_secs(10);
@@ -25,6 +25,7 @@ const VERSION_REQUEST: &str = "testudo-version";
 
 pub(crate) async fn reconcile(cx: &Context, mut cluster: Cluster) -> Result<Requeue> {
     let Some(users) = in_use::hold(cx, &mut cluster, finalizers::COMMON).await? else {
+        withdraw(&cx.unwatched(), &cluster).await?;
         cx.remove_finalizer(&mut cluster, finalizers::COMMON)
             .await?;
         cx.disconnect(&cluster.name_any());
@@ -40,6 +41,30 @@ pub(crate) async fn reconcile(cx: &Context, mut cluster: Cluster) -> Result<Requ
     }
     ensure_storage(cx, &cluster).await?;
     Ok(Requeue::After(interval))
+}
+
+/// A cluster that leaves keeps no key of an object store, provided that it answers.
+async fn withdraw(cx: &Context, cluster: &Cluster) -> Result<()> {
+    let uid = |cluster: &Cluster| cluster.status.as_ref().and_then(|s| s.cluster_uid.clone());
+    let all = cx.hub::<Cluster>().list("").await?;
+    // Under another name it is still in use.
+    if uid(cluster).is_none()
+        || all
+            .iter()
+            .filter(|other| uid(other) == uid(cluster))
+            .count()
+            > 1
+    {
+        return Ok(());
+    }
+    let remote = cx.cluster(&cluster.name_any()).await;
+    for repository in cx.hub::<StorageRepository>().list("").await? {
+        if let Err(why) = storage::withdraw_from(&remote, &repository.name_any()).await {
+            cx.publish(cluster, &[storage::left_behind(&why)]).await;
+            break;
+        }
+    }
+    Ok(())
 }
 
 async fn observe(cx: &Context, cluster: &Cluster) -> Observed {

@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
-use crate::{Context, Remote, Requeue, Result, in_use, probe};
+use crate::{Context, ReconcileError, Remote, Requeue, Result, in_use, probe};
 
 /// Time between two counts of what a bucket holds.
 const COUNT_EVERY: Duration = Duration::from_mins(10);
@@ -69,12 +69,7 @@ async fn withdraw(cx: &Context, repository: &StorageRepository) -> Result<()> {
     let name = repository.name_any();
     for cluster in cx.hub::<Cluster>().list("").await? {
         if let Err(why) = withdraw_from(&cx.cluster(&cluster.name_any()).await, &name).await {
-            let message = format!(
-                "Its BackupStorageLocations and its key in Secret velero/{} may remain: {why}. Remove them by hand.",
-                names::CREDENTIALS_SECRET
-            );
-            cx.publish(repository, &[Note::warning("CleanupIncomplete", message)])
-                .await;
+            cx.publish(repository, &[left_behind(&why)]).await;
         }
     }
     cx.stores().open.remove(&name);
@@ -82,7 +77,8 @@ async fn withdraw(cx: &Context, repository: &StorageRepository) -> Result<()> {
     Ok(())
 }
 
-async fn withdraw_from(cluster: &Remote, repository: &str) -> Result<()> {
+/// Takes a repository's locations and keys from one cluster.
+pub(crate) async fn withdraw_from(cluster: &Remote, repository: &str) -> Result<()> {
     let locations = cluster.velero::<Value>(kinds::BACKUP_STORAGE_LOCATION);
     let selector = format!(
         "{}={}",
@@ -104,6 +100,16 @@ async fn withdraw_from(cluster: &Remote, repository: &str) -> Result<()> {
             .await?;
     }
     Ok(())
+}
+
+pub(crate) fn left_behind(why: &ReconcileError) -> Note {
+    let secret = names::CREDENTIALS_SECRET;
+    Note::warning(
+        "CleanupIncomplete",
+        format!(
+            "BackupStorageLocations and keys in Secret velero/{secret} may remain: {why}. Remove them by hand."
+        ),
+    )
 }
 
 pub(crate) fn figures(repositories: &[StorageRepository], figures: &mut Figures) {

@@ -54,6 +54,9 @@ pub struct StorageRepositorySpec {
     /// Secret in the same namespace whose key `ca.crt` holds the store's certificate authority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<LocalRef>,
+    /// Checksum that Velero sends with uploads. Set it to "" for a store that refuses Velero's default, CRC32.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum_algorithm: Option<String>,
     /// Size above which the condition QuotaExceeded appears. Nothing is refused for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<i64>,

@@ -51,6 +51,7 @@ pub fn manifest(
             "provider": "aws",
             "config": {
                 "region": spec.region,
+                "checksumAlgorithm": spec.checksum_algorithm,
                 "s3Url": own_endpoint.filter(|e| !e.is_empty()).unwrap_or(&spec.endpoint),
                 "s3ForcePathStyle": path_style.to_string(),
             },

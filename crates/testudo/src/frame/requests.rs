@@ -168,9 +168,16 @@ impl Requests {
 
     fn create_json(&self, object: Value) -> BoxFuture<'_, Result<bool>> {
         Box::pin(async move {
-            let request = self
-                .request()
-                .create(&post(), object.to_string().into_bytes());
+            // Else a misspelled hook would be dropped, and the backup taken without it.
+            let url = format!(
+                "{}?fieldManager={MANAGER}&fieldValidation=Strict",
+                self.source.collection.path()
+            );
+            let request =
+                http::Request::post(url).header(http::header::CONTENT_TYPE, "application/json");
+            let request = request
+                .body(object.to_string().into_bytes())
+                .map_err(request::Error::BuildRequest);
             let created = self.send("creating", name_of(&object), request, &["AlreadyExists"]);
             Ok(created.await?.is_some())
         })
