@@ -7,7 +7,12 @@ mod app_backup;
 mod app_restore;
 mod cluster;
 mod config;
+mod application;
+mod drill;
 mod frame;
+mod group;
+mod instance;
+mod operation;
 mod in_use;
 mod location;
 mod policy;
@@ -46,6 +51,10 @@ fn controllers() -> Vec<Controller> {
         Controller::new(|cx, object| Box::pin(sync::reconcile::<ResourceSync>(cx, object))),
         Controller::new(|cx, object| Box::pin(statistics::reconcile(cx, object))),
         // What people protect and operate.
+        Controller::new(|cx, object| Box::pin(instance::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(operation::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(drill::reconcile(cx, object))),
+        Controller::new(|cx, object| Box::pin(group::reconcile(cx, object))),
     ]
 }
 
@@ -71,5 +80,6 @@ async fn figures(cx: Context) -> Result<Figures> {
     cluster::figures(&cx.hub().list("").await?, &mut figures);
     storage::figures(&cx.hub().list("").await?, &mut figures);
     statistics::figures(&cx.hub().list("").await?, &mut figures);
+    instance::figures(&cx.hub().list("").await?, cx.now(), &mut figures);
     Ok(figures)
 }

@@ -131,6 +131,12 @@ pub struct DisasterInstanceStatus {
     /// When the last lock ended. Only a sync that began later shows what the standby holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_unlock_time: Option<Time>,
+    /// Hash of `spec.namespaces` and `spec.labelSelector`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope_hash: Option<String>,
+    /// When they were last changed. Only a sync that began later has copied all that they select.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope_change_time: Option<Time>,
     /// The one operation that may act on the instance now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_operation: Option<CurrentOperation>,

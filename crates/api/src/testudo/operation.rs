@@ -340,7 +340,7 @@ pub struct DisasterOperationStatus {
     /// When it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// `Complete`, `Failed`, `SourceFenced` and `TargetFenced`.
+    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced` and `VolumesLeftBehind`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -371,6 +371,8 @@ pub mod condition {
     pub const SOURCE_FENCED: &str = "SourceFenced";
     /// The same of the target, on the way back.
     pub const TARGET_FENCED: &str = "TargetFenced";
+    /// There when a failover starts the application without the data of some PVCs.
+    pub const VOLUMES_LEFT_BEHIND: &str = "VolumesLeftBehind";
 }
 
 /// Reasons of its status and conditions.

@@ -36,7 +36,7 @@ pub struct OperatorRuntimeConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub operation: Option<Value>,
-    /// transitionWatchdogTimeout (2m), steadyRequeue (1m).
+    /// steadyRequeue (1m).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub instance: Option<Value>,

@@ -20,13 +20,11 @@ kinds! {
     DEPLOYMENT = "apps/v1" "Deployment" "deployments";
     STATEFUL_SET = "apps/v1" "StatefulSet" "statefulsets";
     DAEMON_SET = "apps/v1" "DaemonSet" "daemonsets";
-    REPLICA_SET = "apps/v1" "ReplicaSet" "replicasets";
     CRON_JOB = "batch/v1" "CronJob" "cronjobs";
     JOB = "batch/v1" "Job" "jobs";
     STORAGE_CLASS = "storage.k8s.io/v1" "StorageClass" "storageclasses";
     INGRESS = "networking.k8s.io/v1" "Ingress" "ingresses";
     INGRESS_CLASS = "networking.k8s.io/v1" "IngressClass" "ingressclasses";
-    NETWORK_POLICY = "networking.k8s.io/v1" "NetworkPolicy" "networkpolicies";
     BACKUP = "velero.io/v1" "Backup" "backups";
     SCHEDULE = "velero.io/v1" "Schedule" "schedules";
     RESTORE = "velero.io/v1" "Restore" "restores";

@@ -14,3 +14,8 @@ pub mod schedule;
 pub mod settings;
 pub mod statistics;
 pub mod storage;
+pub mod application;
+pub mod drill;
+pub mod group;
+pub mod instance;
+pub mod operation;

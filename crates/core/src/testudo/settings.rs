@@ -26,8 +26,6 @@ pub struct Settings {
     pub step_interval: Duration,
     /// Pause before a failed step is tried again.
     pub retry_interval: Duration,
-    /// Longest time of an instance in transition without an operation.
-    pub transition_watchdog: Duration,
     /// Time between looks at an instance at rest.
     pub instance_interval: Duration,
     /// Runs in the history of a sync.
@@ -48,7 +46,6 @@ impl Default for Settings {
             operation_timeout: Duration::from_hours(1),
             step_interval: Duration::from_secs(5),
             retry_interval: Duration::from_secs(5),
-            transition_watchdog: Duration::from_mins(2),
             instance_interval: Duration::from_mins(1),
             history_retention: 20,
             storage_interval: Duration::from_secs(10),
@@ -93,7 +90,6 @@ impl Settings {
             }
             "operation.stepRunningRequeue" => self.step_interval = time()?,
             "operation.defaultRetryInterval" => self.retry_interval = time()?,
-            "instance.transitionWatchdogTimeout" => self.transition_watchdog = time()?,
             "instance.steadyRequeue" => self.instance_interval = time()?,
             "sync.historyRetention" => self.history_retention = number(100)? as usize,
             "storage.requeueInterval" => self.storage_interval = time()?,

@@ -58,6 +58,7 @@ pub(super) struct Shared {
     recorder: Recorder,
     settings: Mutex<Settings>,
     stores: Mutex<Stores>,
+    due: Mutex<BTreeMap<Arc<Reader>, Timestamp>>,
     watches: UnboundedSender<Source>,
     pub hub: Arc<Connection>,
     pub connections: Mutex<BTreeMap<String, Cached>>,
@@ -91,6 +92,7 @@ impl Context {
             ),
             settings: Mutex::default(),
             stores: Mutex::default(),
+            due: Mutex::default(),
             watches,
             hub: Connection::new(process.client.clone()),
             connections: Mutex::default(),
@@ -145,6 +147,16 @@ impl Context {
 
     pub fn now(&self) -> Timestamp {
         self.process().clock.now()
+    }
+
+    /// True at most once in each `interval` for the reconciled object: for looks that cost too much to make every time.
+    pub fn is_due(&self, interval: std::time::Duration) -> bool {
+        let Some(reader) = &self.reader else {
+            return true;
+        };
+        let (mut due, now) = (lock(&self.shared.due), self.now());
+        due.retain(|_, at| *at > now);
+        !due.contains_key(reader) && due.insert(reader.clone(), now + interval).is_none()
     }
 
     pub fn settings(&self) -> Settings {

@@ -33,13 +33,14 @@ pub fn rules() -> Vec<ResourceModifierRule> {
     .into()
 }
 
-fn has_ended(job: &Value) -> bool {
+/// Whether a Job has completed or failed.
+pub fn has_ended(job: &Value) -> bool {
     items(&job["status"]["conditions"])
         .any(|c| matches!(text(&c["type"]), "Complete" | "Failed") && c["status"] == "True")
 }
 
 /// The replicas that a workload asks for; of a kind without any, 1 unless it is held still.
-pub(super) fn replicas(kind: Kind, workload: &Value) -> i32 {
+pub fn replicas(kind: Kind, workload: &Value) -> i32 {
     match kind.kind {
         "DaemonSet" => workload.pointer(NO_NODE).is_none().into(),
         "CronJob" | "Job" => (workload["spec"]["suspend"] != true && !has_ended(workload)).into(),

@@ -1,0 +1,375 @@
+//! The life of a DisasterDrill. The work is done by two operations: see [`super::operation::rehearsal`].
+//!
+//! ```text
+//! Pending ► Ready ─confirmed─► Executing ► Completed or Failed ─cleanup─► CleaningUp ► CleanedUp
+//! ```
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use farshore_api::testudo::drill::{
+    DisasterDrill, DisasterDrillStatus, DrillState, RestoreMode, ValidationResults, reason,
+};
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::meta::annotations::{FORCE_DELETE, RESTART_TIMESTAMP};
+use farshore_api::testudo::names;
+use farshore_api::testudo::operation::{
+    DisasterOperation, DisasterOperationSpec, DrillConfig, OperationState, OperationType,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::instance::Syncs;
+use super::operation::{name, namespace, rehearsal, time};
+use crate::{Note, Seen};
+
+/// How long a new drill asks a cluster again before it fails.
+const SILENCE: Duration = Duration::from_secs(30);
+
+/// What a drill goes by.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    pub drill: DisasterDrill,
+    /// While it [`validates`]: its instances, or a sentence that says which is missing.
+    pub members: Result<Vec<(DisasterInstance, Syncs)>, String>,
+    /// Meanwhile too: all namespaces of each member's [`target`].
+    pub namespaces: BTreeMap<String, Seen<Vec<ObjectMeta>>>,
+    /// The operation that its status names.
+    pub operation: Option<DisasterOperation>,
+}
+
+/// A write beside the status.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// Creates an operation, owned by the drill.
+    Create(Box<DisasterOperation>),
+    /// Deletes an operation that still runs.
+    Abort(String),
+    /// Sets `spec.confirmed` and `spec.cleanup` to false, for another run.
+    Unconfirm,
+    /// Removes the finalizer.
+    Release,
+}
+
+/// What to write.
+#[derive(Clone, Debug)]
+pub struct Decision {
+    pub status: DisasterDrillStatus,
+    pub action: Option<Action>,
+    pub notes: Vec<Note>,
+}
+
+fn state(drill: &DisasterDrill) -> DrillState {
+    drill
+        .status
+        .as_ref()
+        .and_then(|status| status.state)
+        .unwrap_or(DrillState::Pending)
+}
+
+/// Whether it is checked now: when it is new, and again when it is confirmed.
+pub fn validates(drill: &DisasterDrill) -> bool {
+    state(drill) == DrillState::Pending
+        || (state(drill) == DrillState::Ready && drill.spec.confirmed)
+}
+
+/// The cluster on which an instance is drilled.
+pub fn target<'a>(drill: &'a DisasterDrill, instance: &'a DisasterInstance) -> Option<&'a str> {
+    named_target(drill).or(instance.roles().map(|(_, secondary)| secondary))
+}
+
+fn named_target(drill: &DisasterDrill) -> Option<&str> {
+    drill
+        .spec
+        .target_cluster
+        .as_deref()
+        .filter(|cluster| !cluster.is_empty())
+}
+
+fn annotation<'a>(drill: &'a DisasterDrill, key: &str) -> Option<&'a str> {
+    drill
+        .metadata
+        .annotations
+        .as_ref()?
+        .get(key)
+        .map(String::as_str)
+}
+
+/// Takes a drill at most one state further.
+pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
+    let drill = &seen.drill;
+    let mut out = Decision {
+        status: drill.status.clone().unwrap_or_default(),
+        action: None,
+        notes: Vec::new(),
+    };
+    let deleted = drill.metadata.deletion_timestamp.is_some();
+    let restart = annotation(drill, RESTART_TIMESTAMP);
+    let restarts = restart.is_some() && restart != out.status.observed_restart.as_deref();
+    let nothing_left = out.status.clusters.is_empty();
+    let ends = deleted || drill.spec.cleanup;
+    match state(drill) {
+        _ if deleted && (nothing_left || annotation(drill, FORCE_DELETE) == Some("true")) => {
+            out.action = Some(Action::Release)
+        }
+        DrillState::Pending | DrillState::Ready if validates(drill) => out.validate(seen, now),
+        DrillState::Executing if deleted => out.begin_cleanup(seen, now),
+        DrillState::Executing => out.execute(seen, now),
+        DrillState::CleaningUp => out.clean_up(seen, now),
+        DrillState::Completed | DrillState::Failed if !nothing_left && (ends || restarts) => {
+            out.begin_cleanup(seen, now)
+        }
+        DrillState::Failed | DrillState::CleanedUp if restarts => {
+            if drill.spec.confirmed || drill.spec.cleanup {
+                out.action = Some(Action::Unconfirm);
+            } else {
+                out.status = DisasterDrillStatus {
+                    state: Some(DrillState::Pending),
+                    ..Default::default()
+                };
+            }
+        }
+        _ => {}
+    }
+    out
+}
+
+fn config(drill: &DisasterDrill) -> DrillConfig {
+    DrillConfig {
+        target_cluster: named_target(drill).map(Into::into),
+        namespace_mapping: drill.spec.namespace_mapping.clone(),
+        skip_validation: drill.spec.skip_validation,
+        restore_policy: drill.spec.restore_policy.clone(),
+        velero_hooks: drill.spec.velero_hooks.clone(),
+    }
+}
+
+impl Decision {
+    fn enter(&mut self, state: DrillState, message: String) {
+        self.notes.push(Note::normal(state.as_str(), &message));
+        self.status.state = Some(state);
+        self.status.message = Some(message);
+    }
+
+    fn fail(&mut self, reason: &str, message: String, now: Timestamp) {
+        self.notes.push(Note::warning(reason, &message));
+        self.status.state = Some(DrillState::Failed);
+        self.status.reason = Some(reason.into());
+        self.status.message = Some(message);
+        self.status.completion_time = Some(time(now));
+    }
+
+    fn validate(&mut self, seen: &Observed, now: Timestamp) {
+        let drill = &seen.drill;
+        let was_ready = state(drill) == DrillState::Ready;
+        let since = self.status.start_time.get_or_insert(time(now)).0;
+        self.status.state = Some(state(drill));
+        self.status.observed_restart = annotation(drill, RESTART_TIMESTAMP).map(Into::into);
+        let members = match &seen.members {
+            Ok(members) => members,
+            Err(why) => return self.fail(reason::VALIDATION_FAILED, why.clone(), now),
+        };
+        let silent = seen.namespaces.iter().find_map(|(cluster, seen)| {
+            Some(format!("Cluster {cluster} cannot be read ({}). Look with: kubectl describe clusters.testudo.softcdata.com {cluster}", seen.unknown()?))
+        });
+        let objection = members.iter().find_map(|(instance, _)| {
+            let cluster = target(drill, instance)?;
+            let namespaces = seen
+                .namespaces
+                .get(cluster)
+                .and_then(Seen::present)
+                .map_or(&[][..], Vec::as_slice);
+            rehearsal::objection(
+                instance,
+                &config(drill),
+                &names::label(name(&drill.metadata)),
+                cluster,
+                namespaces,
+            )
+        });
+        let modes: Result<BTreeMap<String, _>, String> = members
+            .iter()
+            .map(|(instance, syncs)| {
+                Ok((
+                    name(&instance.metadata).into(),
+                    rehearsal::restore_mode(syncs)?,
+                ))
+            })
+            .collect();
+        let syncs = || members.iter().map(|(_, syncs)| syncs);
+        self.status.validation_results = Some(ValidationResults {
+            cluster_reachable: silent.is_none(),
+            instance_valid: objection.is_none(),
+            backup_available: modes.is_ok(),
+            last_data_sync_time: syncs()
+                .map(|s| s.data.status.last_sync_time.clone())
+                .min()
+                .flatten(),
+            last_resource_sync_time: syncs()
+                .map(|s| s.resources.status.last_sync_time.clone())
+                .min()
+                .flatten(),
+        });
+        let clusters: Vec<_> = seen.namespaces.keys().cloned().collect();
+        let cluster = match clusters.as_slice() {
+            [one] if drill.spec.instance_name.is_some() || named_target(drill).is_some() => one,
+            _ => "(Auto)",
+        };
+        if was_ready
+            && named_target(drill).is_none()
+            && self.status.target_cluster.as_deref() != Some(cluster)
+        {
+            return self.fail(reason::TOPOLOGY_CHANGED, format!("Cluster {cluster} has become the secondary since the drill was Ready. Run it again."), now);
+        }
+        self.status.target_cluster = Some(cluster.into());
+        match (modes, objection, silent) {
+            (Err(why), ..) => self.fail(reason::BACKUP_UNAVAILABLE, why, now),
+            (_, Some(why), _) => self.fail(reason::VALIDATION_FAILED, why, now),
+            // Once it is confirmed, its operation does the waiting.
+            (_, _, Some(why)) if !was_ready && now < since + SILENCE => {
+                self.status.message = Some(why)
+            }
+            (_, _, Some(why)) if !was_ready => self.fail(reason::VALIDATION_FAILED, why, now),
+            (Ok(modes), ..) => {
+                self.status.restore_mode = modes
+                    .values()
+                    .copied()
+                    .reduce(|a, b| if a == b { a } else { RestoreMode::Mixed });
+                self.status.instance_restore_modes = modes;
+                self.pass(drill, clusters, now);
+            }
+        }
+    }
+
+    fn pass(&mut self, drill: &DisasterDrill, clusters: Vec<String>, now: Timestamp) {
+        let (namespace, name) = (namespace(&drill.metadata), name(&drill.metadata));
+        if state(drill) == DrillState::Ready {
+            self.status.clusters = clusters;
+            self.status.execution_time = Some(time(now));
+            self.status.operation_name = Some(names::drill_operation(name, now));
+            self.enter(
+                DrillState::Executing,
+                "The last backups are being restored.".into(),
+            );
+        } else {
+            self.status.ready_time = Some(time(now));
+            self.enter(DrillState::Ready, format!(r#"Begin it with: kubectl -n {namespace} patch disasterdrill {name} --type merge -p '{{"spec":{{"confirmed":true}}}}'"#));
+        }
+    }
+
+    /// The name was put into status first, so that an operator that dies makes no second operation.
+    fn create(&mut self, drill: &DisasterDrill, kind: OperationType) {
+        let mut config = config(drill);
+        // The clean-up looks only there, whatever becomes of the roles.
+        if let [cluster] = self.status.clusters.as_slice() {
+            config.target_cluster = Some(cluster.clone());
+        }
+        let spec = DisasterOperationSpec {
+            instance_name: drill.spec.instance_name.clone(),
+            group_name: drill.spec.group_name.clone(),
+            wait_until_ready: drill.spec.wait_until_ready,
+            drill_config: Some(config),
+            ..DisasterOperationSpec::of(kind)
+        };
+        let mut operation = DisasterOperation::new(
+            self.status.operation_name.as_deref().unwrap_or_default(),
+            spec,
+        );
+        operation.metadata.labels = Some(rehearsal::labelled(&names::label(name(&drill.metadata))));
+        self.action = Some(Action::Create(Box::new(operation)));
+    }
+
+    fn execute(&mut self, seen: &Observed, now: Timestamp) {
+        let Some(operation) = &seen.operation else {
+            if self.status.steps.is_empty() && self.status.group_progress.is_none() {
+                return self.create(&seen.drill, OperationType::Drill);
+            }
+            return self.fail(
+                reason::OPERATION_NOT_FOUND,
+                "Its DisasterOperation was deleted. Set spec.cleanup to remove what it has made."
+                    .into(),
+                now,
+            );
+        };
+        let Some(progress) = operation.status.clone() else {
+            return;
+        };
+        self.status.current_step = progress.current_step;
+        self.status.steps = progress.steps;
+        self.status.group_progress = progress.group_status;
+        self.status.restore_name = progress
+            .data_restore_name
+            .or(progress.resource_restore_name);
+        let message = progress.message.unwrap_or_default();
+        match operation.state() {
+            OperationState::Completed => {
+                self.status.completion_time = Some(time(now));
+                self.enter(
+                    DrillState::Completed,
+                    format!(
+                        "{message} The copy runs until spec.cleanup is set or the drill is deleted."
+                    ),
+                );
+            }
+            OperationState::Failed => self.fail(reason::DRILL_FAILED, message, now),
+            OperationState::Pending | OperationState::Running => {
+                self.status.message = Some(message)
+            }
+        }
+    }
+
+    fn begin_cleanup(&mut self, seen: &Observed, now: Timestamp) {
+        if let Some(running) = seen
+            .operation
+            .as_ref()
+            .filter(|operation| !operation.has_ended())
+        {
+            self.action = Some(Action::Abort(name(&running.metadata).into()));
+        } else if seen.operation.is_none()
+            || self.status.reason.as_deref() != Some(reason::CLEANUP_FAILED)
+        {
+            // Why the drill itself failed stays on record.
+            self.status
+                .reason
+                .take_if(|reason| reason == reason::CLEANUP_FAILED);
+            self.status.operation_name =
+                Some(names::drill_cleanup(name(&seen.drill.metadata), now));
+            self.enter(
+                DrillState::CleaningUp,
+                "Its namespaces are being deleted.".into(),
+            );
+        }
+    }
+
+    fn clean_up(&mut self, seen: &Observed, now: Timestamp) {
+        let Some(operation) = &seen.operation else {
+            return self.create(&seen.drill, OperationType::DrillCleanup);
+        };
+        let Some(message) = operation
+            .status
+            .as_ref()
+            .and_then(|status| status.message.clone())
+        else {
+            return;
+        };
+        match operation.state() {
+            OperationState::Completed => {
+                self.status.clusters.clear();
+                self.enter(
+                    DrillState::CleanedUp,
+                    "Nothing of the drill is left.".into(),
+                );
+            }
+            OperationState::Failed => {
+                let again = format!(
+                    "Delete DisasterOperation {} to try again; with the annotation {FORCE_DELETE}=true the drill can be deleted as it is.",
+                    name(&operation.metadata)
+                );
+                self.fail(reason::CLEANUP_FAILED, format!("{again} {message}"), now);
+            }
+            OperationState::Pending | OperationState::Running => {
+                self.status.message = Some(message)
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The status of a DisasterGroup. Operations on a group are in [`super::operation::levels`].
+
+use std::collections::BTreeSet;
+
+use farshore_api::testudo::group::{DisasterGroup, DisasterGroupStatus, condition, reason};
+use farshore_api::testudo::instance::{DisasterInstance, FsmState};
+use jiff::Timestamp;
+
+use super::operation::{name, namespace};
+use crate::{conditions, words};
+
+/// Why its levels cannot be gone through.
+pub fn flaw(group: &DisasterGroup) -> Option<String> {
+    let name = name(&group.metadata);
+    let mut members = BTreeSet::new();
+    match group
+        .spec
+        .levels
+        .iter()
+        .flatten()
+        .find(|member| member.is_empty() || !members.insert(*member))
+    {
+        Some(member) => Some(format!(
+            "DisasterGroup {name} has an empty or repeated member \"{member}\". Name each instance once in spec.levels."
+        )),
+        None => members
+            .is_empty()
+            .then(|| format!("DisasterGroup {name} has no member. Name instances in spec.levels.")),
+    }
+}
+
+/// The status of a group, of whose members these exist.
+pub fn status(
+    group: &DisasterGroup,
+    instances: &[DisasterInstance],
+    now: Timestamp,
+) -> DisasterGroupStatus {
+    let members: BTreeSet<_> = group.spec.levels.iter().flatten().collect();
+    let those = |test: fn(Option<FsmState>) -> bool| -> Vec<&String> {
+        let state = |member: &str| {
+            instances
+                .iter()
+                .find(|i| name(&i.metadata) == member)
+                .map(DisasterInstance::state)
+        };
+        members
+            .iter()
+            .copied()
+            .filter(|member| test(state(member)))
+            .collect()
+    };
+    let missing = those(|state| state.is_none());
+    let failed = those(|state| matches!(state, Some(FsmState::Failed | FsmState::ConfigError)));
+    let unprotected = those(|state| state != Some(FsmState::Protected));
+    let named = |reason, what: &str, members: &[&String]| {
+        let message = format!(
+            "{what}: {}. Look with: kubectl -n {} get disasterinstances",
+            words::list(members),
+            namespace(&group.metadata)
+        );
+        (!members.is_empty()).then_some((reason, message))
+    };
+    let wrong = flaw(group)
+        .map(|why| (reason::INVALID_SPEC, why))
+        .or_else(|| {
+            named(
+                reason::INSTANCE_NOT_FOUND,
+                "Members that do not exist",
+                &missing,
+            )
+        })
+        .or_else(|| named(reason::INSTANCE_FAILED, "Members that have failed", &failed));
+    let unready = wrong.clone().or_else(|| {
+        named(
+            reason::INSTANCE_NOT_PROTECTED,
+            "Members that are not Protected",
+            &unprotected,
+        )
+    });
+
+    let mut status = group.status.clone().unwrap_or_default();
+    let ready = unready.is_none().into();
+    let (why, message) =
+        unready.unwrap_or((reason::ALL_PROTECTED, "All members are Protected.".into()));
+    conditions::set(
+        &mut status.conditions,
+        condition::READY,
+        ready,
+        why,
+        message,
+        group.metadata.generation,
+        now,
+    );
+    status.total_instances = members.len() as i32;
+    status.ready_instances = (members.len() - unprotected.len()) as i32;
+    (status.reason, status.message) = wrong
+        .map(|(reason, message)| (reason.into(), message))
+        .unzip();
+    status
+}

@@ -1,0 +1,62 @@
+//! Whether the application runs where the roles say.
+
+use farshore_api::testudo::instance::reason;
+
+use crate::conditions::Truth;
+use crate::testudo::application::Application;
+use crate::{Seen, words};
+
+/// The condition `RoleDrift`, from what the primary and the secondary cluster have.
+pub(super) fn judge(
+    (primary, secondary): (&str, &str),
+    seen: &[Seen<Application>; 2],
+) -> (Truth, &'static str, String) {
+    let [Seen::Present(on_primary), Seen::Present(on_secondary)] = seen else {
+        let silent = if seen[0].present().is_none() {
+            primary
+        } else {
+            secondary
+        };
+        let message = format!(
+            "The workloads of cluster {silent} cannot be read. Look with: kubectl describe clusters.testudo.softcdata.com {silent}"
+        );
+        return (Truth::Unknown, reason::CHECK_FAILED, message);
+    };
+    let stray = words::list_by(
+        &on_secondary.running().collect::<Vec<_>>(),
+        ToString::to_string,
+    );
+    match (on_primary.runs(), on_secondary.runs()) {
+        (true, false) => (
+            Truth::False,
+            reason::EXPECTED_ROLE_MATCHED,
+            format!("The application runs on cluster {primary} alone."),
+        ),
+        (true, true) => (
+            Truth::True,
+            reason::BOTH_ACTIVE_OBSERVED,
+            format!(
+                "The application runs on both clusters: {stray} should stand by on {secondary}. Scale down there, or create a reprotect operation, which also overwrites the data on {secondary}."
+            ),
+        ),
+        (false, true) => (
+            Truth::True,
+            reason::ROLE_REVERSED,
+            format!(
+                "The application runs on the secondary cluster {secondary} ({stray}) and not on {primary}. A reset operation makes {secondary} the primary."
+            ),
+        ),
+        (false, false) if on_primary.workloads.is_empty() && on_secondary.workloads.is_empty() => (
+            Truth::Unknown,
+            reason::NO_WORKLOAD_OBSERVED,
+            "The instance selects no Deployment and no StatefulSet.".into(),
+        ),
+        (false, false) => (
+            Truth::True,
+            reason::BOTH_STANDBY,
+            format!(
+                "The application runs on neither cluster, and volumes without a running pod cannot be backed up. Scale it up on {primary}."
+            ),
+        ),
+    }
+}

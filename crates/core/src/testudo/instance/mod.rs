@@ -1,0 +1,267 @@
+//! The state of a DisasterInstance.
+//!
+//! ```text
+//! Pending ► Initializing ► Protected ► FailingOver ► Active ► FailingBack ► Protected
+//! ```
+//!
+//! An instance remembers three things: its roles, the lock on its standby, and whose turn it is. Operations change the
+//! first two through their own status. The state is not remembered but follows from these and from the syncs, so an
+//! instance leaves `Failed` and `ConfigError` by itself when the cause is gone.
+
+mod drift;
+mod rpo;
+mod state;
+mod syncs;
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::config::DisasterConfig;
+use farshore_api::testudo::instance::{
+    DisasterInstance, DisasterInstanceStatus, FsmState, condition,
+};
+use farshore_api::testudo::operation::DisasterOperation;
+use farshore_api::testudo::policy::{DisasterPolicy, PolicyType};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use super::application::Application;
+use super::operation::{time, turn};
+use crate::{Note, Seen, conditions};
+pub use syncs::{SyncView, Syncs};
+
+/// What the state of an instance follows from.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    pub instance: DisasterInstance,
+    pub config: Option<DisasterConfig>,
+    /// Those named by [`policy_name`] that exist.
+    pub policies: Vec<DisasterPolicy>,
+    pub syncs: Syncs,
+    /// The operations that name it.
+    pub operations: Vec<DisasterOperation>,
+    /// The application on the primary and the secondary cluster, if they were looked at this time.
+    pub applications: Option<[Seen<Application>; 2]>,
+}
+
+/// A change to one of the instance's syncs.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// Creates it with this `spec.trigger`.
+    Create(Part, Value),
+    /// Merges this into its `spec.trigger`.
+    Trigger(Part, Value),
+}
+
+/// What to write: the status first, since syncs take their direction from it.
+#[derive(Clone, Debug)]
+pub struct Decision {
+    pub status: DisasterInstanceStatus,
+    pub actions: Vec<Action>,
+    pub notes: Vec<Note>,
+}
+
+/// The DisasterPolicy of one sync: the instance's, else the config's.
+pub fn policy_name<'a>(
+    instance: &'a DisasterInstance,
+    config: &'a DisasterConfig,
+    part: Part,
+) -> Option<&'a str> {
+    let names = match part {
+        Part::Data => [
+            &instance.spec.data_sync_policy,
+            &config.spec.data_sync_policy,
+        ],
+        Part::Resources => [
+            &instance.spec.resource_sync_policy,
+            &config.spec.resource_sync_policy,
+        ],
+    };
+    names
+        .into_iter()
+        .flatten()
+        .map(String::as_str)
+        .find(|name| !name.is_empty())
+}
+
+/// The status of an instance, and the changes to its syncs.
+pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
+    let before = seen.instance.status.clone().unwrap_or_default();
+    let mut status = before.clone();
+    let generation = seen.instance.metadata.generation;
+    if let Some((roles, applications)) = seen.instance.roles().zip(seen.applications.as_ref()) {
+        let (drifted, reason, message) = drift::judge(roles, applications);
+        conditions::set(
+            &mut status.conditions,
+            condition::ROLE_DRIFT,
+            drifted,
+            reason,
+            message,
+            generation,
+            now,
+        );
+    }
+    follow_operation(seen, &mut status, now);
+    follow_scope(&seen.instance, &mut status, now);
+
+    let mut actions = Vec::new();
+    if let Some(config) = &seen.config
+        && state::misconfigured(seen).is_none()
+    {
+        status
+            .primary_cluster
+            .get_or_insert_with(|| config.spec.source_cluster.clone());
+        status
+            .secondary_cluster
+            .get_or_insert_with(|| config.spec.target_cluster.clone());
+        status.data_sync_name = Some(seen.syncs.data.name.clone());
+        status.resource_sync_name = Some(seen.syncs.resources.name.clone());
+        actions.extend(seen.syncs.both().filter_map(|sync| align(seen, sync, now)));
+        actions.extend(
+            seen.syncs
+                .both()
+                .filter_map(|sync| sync_new_scope(sync, &status)),
+        );
+    }
+    status.last_data_sync_time = seen.syncs.data.status.last_sync_time.clone();
+    status.last_resource_sync_time = seen.syncs.resources.status.last_sync_time.clone();
+    status.rpo = rpo::of(&seen.syncs, &status);
+
+    let state::Verdict {
+        state,
+        reason,
+        message,
+    } = state::of(seen, &status);
+    let why = reason.as_deref().unwrap_or(state.as_str());
+    let protected = state == FsmState::Protected;
+    conditions::set(
+        &mut status.conditions,
+        condition::PROTECTED,
+        protected.into(),
+        why,
+        &message,
+        generation,
+        now,
+    );
+    conditions::observed(&mut status.conditions, generation);
+    let mut notes = Vec::new();
+    if (Some(state), &reason) != (before.fsm_state, &before.reason) {
+        notes.push(Note {
+            warning: reason.is_some(),
+            reason: why.into(),
+            message: message.clone(),
+        });
+    }
+    status.last_stable_fsm_state = (state == FsmState::ConfigError).then(|| {
+        before
+            .last_stable_fsm_state
+            .unwrap_or(seen.instance.state())
+    });
+    status.fsm_state = Some(state);
+    status.reason = reason;
+    status.message = Some(message);
+    status.available_operations = turn::available(&status);
+    Decision {
+        status,
+        actions,
+        notes,
+    }
+}
+
+/// Takes over the roles from the operation whose turn it is, and passes the turn on when that has ended.
+fn follow_operation(seen: &Observed, status: &mut DisasterInstanceStatus, now: Timestamp) {
+    let holder = turn::holder(&seen.instance, &seen.operations);
+    if let Some(roles) = holder.and_then(|op| op.status.as_ref()?.role_status.as_ref()) {
+        if status.standby_lock != roles.standby_lock
+            || status.primary_cluster.as_ref() != Some(&roles.primary_cluster)
+        {
+            conditions::remove(&mut status.conditions, condition::ROLE_DRIFT);
+            if roles.standby_lock.is_none() {
+                status.standby_unlock_time = Some(time(now));
+            }
+        }
+        status.primary_cluster = Some(roles.primary_cluster.clone());
+        status.secondary_cluster = Some(roles.secondary_cluster.clone());
+        status.standby_lock = roles.standby_lock;
+    }
+    if holder.is_none_or(DisasterOperation::has_ended) {
+        status.current_operation = turn::next(&seen.operations);
+    }
+}
+
+fn follow_scope(instance: &DisasterInstance, status: &mut DisasterInstanceStatus, now: Timestamp) {
+    let scope = json!([instance.spec.namespaces, instance.spec.label_selector]);
+    let hash = format!("{:.16x}", Sha256::digest(scope.to_string()));
+    if status
+        .scope_hash
+        .replace(hash.clone())
+        .is_some_and(|before| before != hash)
+    {
+        status.scope_change_time = Some(time(now));
+    }
+}
+
+/// Asks for a run after the scope has changed. While an operation has the turn, `trigger.manual` is that one's.
+fn sync_new_scope(sync: &SyncView, status: &DisasterInstanceStatus) -> Option<Action> {
+    let changed = status.scope_change_time.as_ref()?;
+    let latest = sync.status.run.as_ref().or(sync.status.history.last())?;
+    let asked = sync.trigger.manual != sync.status.observed_manual;
+    (latest.start_time < *changed && !asked && !sync.paused && status.current_operation.is_none())
+        .then(|| Action::Trigger(sync.part, json!({"manual": changed})))
+}
+
+impl Observed {
+    /// The policy of one sync, if it names one; or why that cannot be used.
+    fn policy(&self, part: Part) -> Result<Option<&DisasterPolicy>, String> {
+        let Some(name) = self
+            .config
+            .as_ref()
+            .and_then(|config| policy_name(&self.instance, config, part))
+        else {
+            return Ok(None);
+        };
+        let wanted = match part {
+            Part::Data => PolicyType::DataSync,
+            Part::Resources => PolicyType::ResourceSync,
+        };
+        match self
+            .policies
+            .iter()
+            .find(|policy| policy.metadata.name.as_deref() == Some(name))
+        {
+            None => Err(format!(
+                "DisasterPolicy {name} does not exist. Create it, or name another."
+            )),
+            Some(policy) if policy.spec.type_ != wanted => Err(format!(
+                "DisasterPolicy {name} is of type {}. Name one of type {wanted}.",
+                policy.spec.type_
+            )),
+            Some(policy) => match policy
+                .status
+                .as_ref()
+                .filter(|s| s.reason.as_deref() == Some("InvalidSchedule"))
+            {
+                Some(status) => Err(format!(
+                    "DisasterPolicy {name}: {}",
+                    status.message.as_deref().unwrap_or_default()
+                )),
+                None => Ok(Some(policy)),
+            },
+        }
+    }
+}
+
+/// Gives a sync the schedule of its policy.
+fn align(seen: &Observed, sync: &SyncView, now: Timestamp) -> Option<Action> {
+    let policy = seen.policy(sync.part).ok()?;
+    let schedule = policy.and_then(|policy| policy.spec.schedule_at(now));
+    let zone = policy.and_then(|policy| policy.spec.time_zone.as_deref());
+    let trigger = json!({"schedule": schedule, "timeZone": zone});
+    if !sync.exists {
+        return Some(Action::Create(sync.part, trigger));
+    }
+    let has = (
+        sync.trigger.schedule.as_deref(),
+        sync.trigger.time_zone.as_deref(),
+    );
+    (has != (schedule, zone)).then_some(Action::Trigger(sync.part, trigger))
+}

@@ -1,0 +1,231 @@
+//! Which state an instance is in: the first of these that applies.
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::config::ConfigPhase;
+use farshore_api::testudo::instance::{
+    DisasterInstanceStatus, FsmState, StandbyLock, condition, reason,
+};
+use farshore_api::testudo::operation::{OperationState, OperationType};
+
+use super::Observed;
+use crate::testudo::operation::{name, namespace, turn};
+use crate::{conditions, words};
+
+pub(super) struct Verdict {
+    pub state: FsmState,
+    /// Set when a person should look.
+    pub reason: Option<String>,
+    pub message: String,
+}
+
+fn fine(state: FsmState, message: String) -> Verdict {
+    Verdict {
+        state,
+        reason: None,
+        message,
+    }
+}
+
+fn wrong(state: FsmState, reason: &str, message: String) -> Verdict {
+    Verdict {
+        state,
+        reason: Some(reason.into()),
+        message,
+    }
+}
+
+pub(super) fn of(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
+    moving(seen, status)
+        .or_else(|| left_halfway(seen, status))
+        // Before the config: that is never Ready while the cluster that was left is down.
+        .or_else(|| active(status))
+        .or_else(|| misconfigured(seen))
+        .or_else(|| drifted(status))
+        .unwrap_or_else(|| by_syncs(seen, status))
+}
+
+fn roles(status: &DisasterInstanceStatus) -> [&str; 2] {
+    [&status.primary_cluster, &status.secondary_cluster]
+        .map(|cluster| cluster.as_deref().unwrap_or_default())
+}
+
+fn moving(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verdict> {
+    let operation = turn::holder(&seen.instance, &seen.operations)
+        .filter(|op| op.state() == OperationState::Running)?;
+    let state = match (operation.spec.operation_type, status.standby_lock) {
+        (OperationType::Failover, _) | (OperationType::Cancel, Some(StandbyLock::Failover)) => {
+            FsmState::FailingOver
+        }
+        (OperationType::Reprotect | OperationType::Undo, _)
+        | (OperationType::Cancel, Some(StandbyLock::Undo)) => FsmState::FailingBack,
+        _ => return None,
+    };
+    let (namespace, name) = (namespace(&operation.metadata), name(&operation.metadata));
+    Some(fine(
+        state,
+        format!(
+            "An operation is running. Look with: kubectl -n {namespace} describe disasteroperation {name}"
+        ),
+    ))
+}
+
+fn left_halfway(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verdict> {
+    let (kind, failed, missing) = match status.standby_lock? {
+        StandbyLock::Failover => (
+            OperationType::Failover,
+            reason::FAILOVER_OPERATION_FAILED,
+            reason::FAILOVER_OPERATION_MISSING,
+        ),
+        StandbyLock::Undo => (
+            OperationType::Undo,
+            reason::FAILBACK_OPERATION_FAILED,
+            reason::FAILBACK_OPERATION_MISSING,
+        ),
+        StandbyLock::FormerPrimary => return None,
+    };
+    let deleted = seen.instance.current_operation().is_some()
+        && turn::holder(&seen.instance, &seen.operations).is_none();
+    let (reason, how) = if deleted || status.reason.as_deref() == Some(missing) {
+        (missing, "was deleted")
+    } else {
+        (failed, "ended")
+    };
+    let [primary, secondary] = roles(status);
+    let message = format!(
+        "The {kind} {how} halfway, and the application may be down. Nothing is synced until you choose: another {kind} operation runs it on cluster {secondary}, a cancel operation on {primary}."
+    );
+    Some(wrong(FsmState::Failed, reason, message))
+}
+
+fn active(status: &DisasterInstanceStatus) -> Option<Verdict> {
+    status.standby_lock?;
+    let [primary, secondary] = roles(status);
+    let message = format!(
+        "The application runs on cluster {primary} without a standby. A reprotect operation copies its data to {secondary}; an undo operation returns to the data that {secondary} has."
+    );
+    // A lost cluster comes back with its workloads running: an alarm, but no surprise, and reprotect ends it.
+    let drift = conditions::get(&status.conditions, condition::ROLE_DRIFT);
+    if let Some(both) = drift.filter(|drift| drift.reason == reason::BOTH_ACTIVE_OBSERVED) {
+        return Some(wrong(FsmState::Active, &both.reason, both.message.clone()));
+    }
+    Some(drifted(status).unwrap_or(fine(FsmState::Active, message)))
+}
+
+/// What is wrong with the instance's spec, config or policies.
+pub(super) fn misconfigured(seen: &Observed) -> Option<Verdict> {
+    let error = |reason, message| Some(wrong(FsmState::ConfigError, reason, message));
+    let spec = &seen.instance.spec;
+    let unfit = |namespace: &String| {
+        namespace.contains(['*', '?', '['])
+            || ["", "velero", "kube-system"].contains(&namespace.as_str())
+    };
+    if spec.namespaces.is_empty() || spec.namespaces.iter().any(unfit) {
+        return error(reason::INVALID_SPEC, "Name each protected namespace in spec.namespaces. Patterns, velero and kube-system cannot be protected.".into());
+    }
+    let name = &spec.config;
+    let Some(config) = &seen.config else {
+        return error(
+            reason::CONFIG_NOT_FOUND,
+            format!(
+                "DisasterConfig {name} does not exist. Create it, or name another in spec.config."
+            ),
+        );
+    };
+    let pair = (
+        config.spec.source_cluster.as_str(),
+        config.spec.target_cluster.as_str(),
+    );
+    if let Some((a, b)) = seen.instance.roles()
+        && pair != (a, b)
+        && pair != (b, a)
+    {
+        return error(
+            reason::CONFIG_ERROR,
+            format!(
+                "DisasterConfig {name} does not pair the instance's clusters {a} and {b}. To change clusters, create a new instance."
+            ),
+        );
+    }
+    let waiting = if seen.instance.roles().is_some() {
+        FsmState::ConfigError
+    } else {
+        FsmState::Pending
+    };
+    let status = config.status.clone().unwrap_or_default();
+    let message = format!(
+        "DisasterConfig {name} is not Ready: {}",
+        status
+            .message
+            .as_deref()
+            .unwrap_or("it has not been checked yet.")
+    );
+    match status.status {
+        None | Some(ConfigPhase::Pending) => Some(fine(waiting, message)),
+        Some(ConfigPhase::NotReady) => error(reason::CONFIG_NOT_READY, message),
+        Some(ConfigPhase::Error) => error(reason::CONFIG_ERROR, message),
+        Some(ConfigPhase::Ready) => {
+            let why = seen
+                .syncs
+                .both()
+                .find_map(|sync| seen.policy(sync.part).err())?;
+            Some(wrong(waiting, reason::POLICY_NOT_READY, why))
+        }
+    }
+}
+
+fn drifted(status: &DisasterInstanceStatus) -> Option<Verdict> {
+    let drift = conditions::get(&status.conditions, condition::ROLE_DRIFT)
+        .filter(|drift| drift.status == "True")?;
+    Some(wrong(
+        FsmState::Failed,
+        reason::ROLE_DRIFT_DETECTED,
+        drift.message.clone(),
+    ))
+}
+
+fn by_syncs(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
+    let [primary, secondary] = roles(status);
+    let namespace = namespace(&seen.instance.metadata);
+    if seen.syncs.paused() {
+        return fine(
+            FsmState::Paused,
+            format!(
+                "The standby on cluster {secondary} ages until a resume operation starts the schedules again."
+            ),
+        );
+    }
+    if let Some((sync, run)) = seen
+        .syncs
+        .both()
+        .find_map(|sync| Some((sync, sync.current_failure(status)?)))
+    {
+        let reason = run.reason.as_deref().unwrap_or(match sync.part {
+            _ if sync.status.last_success.is_none() => reason::INITIALIZATION_FAILED,
+            Part::Data => reason::DATA_SYNC_FAILED,
+            Part::Resources => reason::RESOURCE_SYNC_FAILED,
+        });
+        let message = format!(
+            "The run of {sync} that began at {} failed. The instance is Protected again when a run succeeds. Look with: {}",
+            words::moment(run.start_time.0),
+            sync.describe(namespace)
+        );
+        return wrong(FsmState::Failed, reason, message);
+    }
+    match seen
+        .syncs
+        .both()
+        .find(|sync| sync.current_success(status).is_none())
+    {
+        Some(sync) => fine(
+            FsmState::Initializing,
+            format!(
+                "{sync} has yet to copy from cluster {primary} to {secondary}. Look with: {}",
+                sync.describe(namespace)
+            ),
+        ),
+        None => fine(
+            FsmState::Protected,
+            format!("The application on cluster {primary} has a standby on {secondary}."),
+        ),
+    }
+}

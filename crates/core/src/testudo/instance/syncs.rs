@@ -1,0 +1,128 @@
+//! The two syncs of an instance, as the instance and its operations see them.
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::instance::DisasterInstanceStatus;
+use farshore_api::testudo::names;
+use farshore_api::testudo::sync::{
+    DataSync, ResourceSync, Run, SyncStatus, TrafficlessConfig, Trigger,
+};
+
+/// A DataSync or a ResourceSync. One that does not exist looks like one that has never run.
+#[derive(Clone, Debug)]
+pub struct SyncView {
+    pub part: Part,
+    pub name: String,
+    pub exists: bool,
+    pub paused: bool,
+    pub trigger: Trigger,
+    pub status: SyncStatus,
+}
+
+impl SyncView {
+    /// The last run that succeeded, if it shows what the instance's standby holds now.
+    pub fn current_success(&self, instance: &DisasterInstanceStatus) -> Option<&Run> {
+        self.status
+            .last_success
+            .as_ref()
+            .filter(|run| is_current(run, instance))
+    }
+
+    /// The last run that ended, if it failed and was meant for the present standby.
+    pub fn current_failure(&self, instance: &DisasterInstanceStatus) -> Option<&Run> {
+        self.status
+            .history
+            .last()
+            .filter(|run| !run.succeeded() && is_current(run, instance))
+    }
+
+    /// Whether a restore has left the volumes on this cluster half written.
+    pub fn is_torn_on(&self, cluster: &str) -> bool {
+        self.status
+            .torn
+            .as_ref()
+            .is_some_and(|run| run.target_cluster == cluster)
+    }
+
+    /// The command that shows it.
+    pub fn describe(&self, namespace: &str) -> String {
+        format!(
+            "kubectl -n {namespace} describe {}",
+            self.to_string().to_lowercase()
+        )
+    }
+}
+
+/// While the standby was locked the application may have run there, so runs from before say nothing of it.
+/// Nor do those from before the instance's namespaces or selector changed.
+pub(super) fn is_current(run: &Run, instance: &DisasterInstanceStatus) -> bool {
+    instance.secondary_cluster.as_ref() == Some(&run.target_cluster)
+        && Some(&run.start_time)
+            >= instance
+                .standby_unlock_time
+                .as_ref()
+                .max(instance.scope_change_time.as_ref())
+}
+
+impl std::fmt::Display for SyncView {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.part {
+            Part::Data => write!(f, "DataSync {}", self.name),
+            Part::Resources => write!(f, "ResourceSync {}", self.name),
+        }
+    }
+}
+
+/// Both syncs of an instance.
+#[derive(Clone, Debug)]
+pub struct Syncs {
+    pub data: SyncView,
+    pub resources: SyncView,
+    /// The DataSync's `spec.trafficlessConfig`.
+    pub trafficless: Option<TrafficlessConfig>,
+}
+
+impl Syncs {
+    /// The syncs of the instance of this name.
+    pub fn of(instance: &str, data: Option<DataSync>, resources: Option<ResourceSync>) -> Self {
+        let view = |part, name, found: Option<(bool, Trigger, Option<SyncStatus>)>| {
+            let exists = found.is_some();
+            let (paused, trigger, status) = found.unwrap_or_default();
+            SyncView {
+                part,
+                name,
+                exists,
+                paused,
+                trigger,
+                status: status.unwrap_or_default(),
+            }
+        };
+        let trafficless = data
+            .as_ref()
+            .and_then(|s| s.spec.trafficless_config.clone());
+        let data = data.map(|s| (s.spec.paused, s.spec.trigger, s.status));
+        let resources = resources.map(|s| (s.spec.paused, s.spec.trigger, s.status));
+        Self {
+            data: view(Part::Data, names::data_sync(instance), data),
+            resources: view(Part::Resources, names::resource_sync(instance), resources),
+            trafficless,
+        }
+    }
+
+    /// The ResourceSync, then the DataSync.
+    pub fn both(&self) -> impl Iterator<Item = &SyncView> {
+        [&self.resources, &self.data].into_iter()
+    }
+
+    /// Whether both are paused.
+    pub fn paused(&self) -> bool {
+        self.both().all(|sync| sync.paused)
+    }
+
+    /// The one whose backups date the standby: the DataSync, unless the application has no volumes.
+    pub fn leading(&self) -> &SyncView {
+        match &self.data.status.last_success {
+            Some(run) if run.backup_name.is_none() => &self.resources,
+            _ => &self.data,
+        }
+    }
+}

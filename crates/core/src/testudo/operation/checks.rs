@@ -1,0 +1,99 @@
+//! PreCheck: what can be known before anything is changed.
+
+use farshore_api::testudo::operation::reason;
+use farshore_api::testudo::restore_policy::ApplyTo;
+
+use super::step::{Outcome, Step, fail, wait};
+use crate::testudo::modifiers::{Direction, compile};
+
+impl Step<'_> {
+    pub(super) fn check_failover(&self) -> Outcome {
+        let (source, target) = (self.source.cluster, self.target.cluster);
+        let standby = self.reach(self.target, "The application cannot be started there.")?;
+        if self.spec.force {
+            return Ok(format!("Cluster {target} answers."));
+        }
+        if !(self.spec.skip_final_sync && self.leaves_source_running()) {
+            self.reach(self.source, "If it is lost, fail over with spec.force: true; what was written since the last sync stays behind.")?;
+        }
+        if let Some(workload) = standby.running().next()
+            && !self.out.status.resumed
+        {
+            return fail(
+                reason::INVALID_STATE,
+                format!(
+                    "{workload} already runs on cluster {target}. Stop it there, or fail over with spec.force: true."
+                ),
+            );
+        }
+        if !self.spec.skip_final_sync {
+            if self.out.status.resumed {
+                return fail(
+                    reason::INVALID_STATE,
+                    format!(
+                        "An earlier failover may have started the application on cluster {target}, so nothing can be synced there. Carry it on with spec.skipFinalSync: true, or cancel first."
+                    ),
+                );
+            }
+            self.check_restore_policy()?;
+        }
+        Ok(format!(
+            "The application can move from cluster {source} to {target}."
+        ))
+    }
+
+    /// A reprotect overwrites the secondary, which must not be the only cluster where the application lives.
+    pub(super) fn check_reprotect(&self) -> Outcome {
+        let (source, target) = (self.source.cluster, self.target.cluster);
+        let primary = self.reach(self.source, "Reprotect when it is back.")?;
+        let secondary = self.reach(self.target, "Reprotect when it is back.")?;
+        if secondary.runs() && !primary.runs() {
+            return fail(
+                reason::INVALID_STATE,
+                format!(
+                    "The application runs on cluster {target} alone, whose data would be overwritten. Start it on {source}, or make {target} the primary with a reset operation."
+                ),
+            );
+        }
+        self.check_restore_policy()?;
+        // It lags behind a cluster that has just come back.
+        if !self.config()?.is_ready() {
+            let name = &self.instance()?.spec.config;
+            return wait(
+                format!("DisasterConfig {name} is not Ready"),
+                format!("kubectl describe disasterconfig {name}"),
+            );
+        }
+        Ok(format!(
+            "Cluster {target} can become the standby of {source}."
+        ))
+    }
+
+    fn check_restore_policy(&self) -> Outcome<()> {
+        let spec = &self.instance()?.spec;
+        let config = &self.config()?.spec;
+        let compiled = [ApplyTo::ResourceSync, ApplyTo::DataSync]
+            .into_iter()
+            .try_for_each(|restore| {
+                let direction = Direction::of(
+                    &config.source_cluster,
+                    &config.target_cluster,
+                    self.source.cluster,
+                )?;
+                compile(
+                    spec.restore_policy.as_ref(),
+                    restore,
+                    direction,
+                    &spec.namespaces,
+                    Vec::new(),
+                )
+                .map(drop)
+            });
+        compiled.or_else(|refusal| {
+            fail(
+                reason::STEP_FAILED,
+                format!("The instance's restorePolicy is refused. {refusal}"),
+            )
+        })
+    }
+}

@@ -1,0 +1,170 @@
+//! What a DisasterOperation does.
+//!
+//! An operation is a list of steps ([`plan`]). A failover [S3]:
+//!
+//! | step | ends when | in |
+//! | --- | --- | --- |
+//! | PreCheck | both clusters answer, and the target stands by | `checks` |
+//! | PauseSchedules | both syncs are paused | `syncing` |
+//! | FinalSync | both have answered *this* operation's trigger; the source still runs, as file-system backup needs | `syncing` |
+//! | ScaleDownSource | the standby is locked and whole; then, the source's pods are gone | `standby`, `scaling` |
+//! | ScaleUpTarget | the target's workloads have the replicas of the last backup | `scaling` |
+//! | CheckReplicas | their pods are ready | `scaling` |
+//! | SwitchRoles | the instance names the target as its primary | `standby` |
+//!
+//! With `force`, FinalSync and the stop of the source are tried for a short time and then skipped. A failover that fails
+//! is rolled back by the steps of a cancel, where that is safe (`progress`).
+//!
+//! What makes it safe to kill the operator at any write:
+//!
+//! - One operation at a time has the [`turn`] of an instance.
+//! - Source and target are taken from the instance's status once, when the operation begins.
+//! - A step acts only after status shows it Running, and ends only on what it has read back.
+//! - The lock on the standby is kept by the instance, so it outlasts an operation that is deleted.
+
+mod checks;
+pub mod levels;
+mod progress;
+pub mod rehearsal;
+mod scaling;
+mod standby;
+mod step;
+mod syncing;
+#[cfg(test)]
+mod tests;
+pub mod turn;
+
+use std::collections::BTreeMap;
+
+use farshore_api::testudo::app_restore::{AppRestore, Part};
+use farshore_api::testudo::config::DisasterConfig;
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::operation::{
+    DisasterOperation, DisasterOperationStatus, OperationType, StepName,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use serde_json::Value;
+
+use super::application::{Application, Workload};
+use super::instance::Syncs;
+use super::settings::Settings;
+use crate::{Note, Seen};
+pub use progress::{decide, step_at_work};
+
+/// The steps of an operation, in order.
+pub fn plan(operation: OperationType) -> &'static [StepName] {
+    use StepName::*;
+    match operation {
+        OperationType::Failover => &[
+            PreCheck,
+            PauseSchedules,
+            FinalSync,
+            ScaleDownSource,
+            ScaleUpTarget,
+            CheckReplicas,
+            SwitchRoles,
+        ],
+        OperationType::Reprotect => &[
+            PreCheck,
+            PauseSchedules,
+            ScaleDownTarget,
+            ResumeSchedules,
+            FinalSync,
+        ],
+        OperationType::Undo => &[ScaleDownTarget, ScaleUpSource, SwitchRoles, ResumeSchedules],
+        OperationType::Cancel => &[ScaleDownTarget, ScaleUpSource, ResumeSchedules],
+        OperationType::Reset => &[ObserveRoles, ResumeSchedules],
+        OperationType::Pause => &[PauseSchedules],
+        OperationType::Resume => &[ResumeSchedules],
+        OperationType::SyncOnce | OperationType::SyncData | OperationType::SyncResource => &[Sync],
+        OperationType::Drill => &[RestoreResource, RestoreData, ScaleUp],
+        OperationType::DrillCleanup => &[Cleanup],
+    }
+}
+
+/// Whether a step looks at the source and at the target. A look at a lost cluster takes long, so none is made in vain.
+pub fn looks_at(step: StepName) -> (bool, bool) {
+    use StepName::*;
+    match step {
+        PreCheck | ScaleDownSource | ScaleDownTarget | ObserveRoles => (true, true),
+        FinalSync | ScaleUpSource => (true, false),
+        ScaleUpTarget | CheckReplicas | ScaleUp => (false, true),
+        PauseSchedules | ResumeSchedules | SwitchRoles | Sync | RestoreResource | RestoreData
+        | Cleanup => (false, false),
+    }
+}
+
+/// What an operation on one instance goes by.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    pub operation: DisasterOperation,
+    /// Read before the syncs: a sync that is idle after the lock was seen stays idle.
+    pub instance: Option<DisasterInstance>,
+    /// All operations on the instance.
+    pub operations: Vec<DisasterOperation>,
+    pub config: Option<DisasterConfig>,
+    pub syncs: Syncs,
+    /// The replicas of the workloads in the last resource sync, by [`Workload::key`].
+    pub record: Option<BTreeMap<String, i32>>,
+    /// The application on the source, as far as the step [`looks_at`] it.
+    pub source: Seen<Application>,
+    /// The same on the target; in a drill, its copy.
+    pub target: Seen<Application>,
+    pub drill: rehearsal::Observed,
+    pub settings: Settings,
+}
+
+/// A write. Each can be repeated.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// Merges this into the spec of one of the instance's syncs.
+    PatchSync(Part, Value),
+    /// Holds or releases a workload.
+    PatchWorkload {
+        cluster: String,
+        workload: Workload,
+        patch: Value,
+    },
+    /// Creates a drill's namespace.
+    CreateNamespace {
+        cluster: String,
+        name: String,
+        labels: BTreeMap<String, String>,
+    },
+    /// Deletes a drill's namespace, if it still has this UID.
+    DeleteNamespace {
+        cluster: String,
+        name: String,
+        uid: String,
+    },
+    /// Creates a drill's AppRestore, owned by the operation.
+    CreateRestore(Box<AppRestore>),
+    /// Deletes a drill's AppRestore.
+    DeleteRestore(String),
+    /// Creates the operation of a group's member, owned by the group's.
+    CreateOperation(Box<DisasterOperation>),
+    /// Merges this into the spec of a member's operation.
+    PatchOperation(String, Value),
+}
+
+/// What to write. The actions follow from the status that was read, not from the new one, so they may go first.
+#[derive(Clone, Debug)]
+pub struct Decision {
+    pub actions: Vec<Action>,
+    pub status: DisasterOperationStatus,
+    pub notes: Vec<Note>,
+}
+
+/// A moment as the API keeps it: in whole seconds.
+pub(super) fn time(now: Timestamp) -> Time {
+    Time(Timestamp::from_second(now.as_second()).unwrap_or(now))
+}
+
+pub(super) fn name(metadata: &ObjectMeta) -> &str {
+    metadata.name.as_deref().unwrap_or_default()
+}
+
+pub(super) fn namespace(metadata: &ObjectMeta) -> &str {
+    metadata.namespace.as_deref().unwrap_or_default()
+}

@@ -1,0 +1,469 @@
+//! From step to step: the beginning, deadlines, retries, the rollback and the end.
+
+use std::time::Duration;
+
+use farshore_api::testudo::instance::{DisasterInstance, StandbyLock};
+use farshore_api::testudo::operation::{
+    AutoCancelMode, DisasterOperation, DisasterOperationStatus, OperationState, OperationType,
+    RoleStatus, StepName, StepState, StepStatus, condition, reason,
+};
+use jiff::Timestamp;
+
+use super::step::{Halt, Side, Step};
+use super::{Decision, Observed, name, namespace, plan, time, turn};
+use crate::conditions::{self, Truth};
+use crate::{Note, words};
+
+/// The step that is Running, of the operation or of its rollback.
+pub fn step_at_work(status: &DisasterOperationStatus) -> Option<&StepStatus> {
+    let mut all = status.steps.iter().chain(&status.auto_cancel_steps);
+    all.find(|step| step.state == StepState::Running)
+}
+
+/// Takes an operation on one instance at most one step further.
+pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
+    let operation = &seen.operation;
+    let mut out = Decision::about(operation);
+    if operation.has_ended() {
+        return out;
+    }
+    if let Some(new) = superseded_by(seen) {
+        out.give_way(new, now);
+    } else if operation.state() == OperationState::Pending {
+        begin(seen, &mut out, now);
+    } else if operation.spec.operation_type != OperationType::DrillCleanup && !has_turn(seen) {
+        out.fail(reason::RESOURCE_NOT_FOUND, "The DisasterInstance was deleted while the operation ran. Look at the workloads on both clusters.".into(), now);
+    } else {
+        advance(seen, &mut out, now);
+    }
+    conditions::observed(&mut out.status.conditions, operation.metadata.generation);
+    out
+}
+
+fn has_turn(seen: &Observed) -> bool {
+    let current = seen
+        .instance
+        .as_ref()
+        .and_then(DisasterInstance::current_operation);
+    current.is_some_and(|current| Some(&current.uid) == seen.operation.metadata.uid.as_ref())
+}
+
+/// Nobody gives way to an operation that would be refused, or when only the bookkeeping is left.
+fn superseded_by(seen: &Observed) -> Option<&DisasterOperation> {
+    let instance = seen.instance.as_ref()?.status.as_ref()?;
+    let step = seen
+        .operation
+        .status
+        .as_ref()
+        .and_then(step_at_work)
+        .map(|step| step.name);
+    if !has_turn(seen)
+        || matches!(
+            step,
+            Some(StepName::SwitchRoles | StepName::ResumeSchedules)
+        )
+    {
+        return None;
+    }
+    seen.operations.iter().find(|new| {
+        turn::supersedes(new, &seen.operation) && turn::allows(instance, new.spec.operation_type)
+    })
+}
+
+fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
+    let spec = &seen.operation.spec;
+    let kind = spec.operation_type;
+    if kind != OperationType::DrillCleanup {
+        let name = spec.instance_name.as_deref().unwrap_or_default();
+        let Some(instance) = &seen.instance else {
+            let namespace = namespace(&seen.operation.metadata);
+            return out.fail(reason::RESOURCE_NOT_FOUND, format!("DisasterInstance {name} does not exist. Look with: kubectl -n {namespace} get disasterinstances"), now);
+        };
+        if !has_turn(seen) {
+            return queue(seen, instance, out, now);
+        }
+        let status = instance.status.clone().unwrap_or_default();
+        let Some((primary, secondary)) = instance.roles().filter(|_| turn::allows(&status, kind))
+        else {
+            let message = format!(
+                "DisasterInstance {name} is {}, which allows no {kind}. {}",
+                instance.state(),
+                status.message.unwrap_or_default()
+            );
+            return out.fail(reason::INVALID_STATE, message, now);
+        };
+        let drill_target = spec
+            .drill_config
+            .as_ref()
+            .and_then(|drill| drill.target_cluster.as_deref());
+        let (source, target) = match kind {
+            OperationType::Undo => (secondary, primary),
+            OperationType::Drill => (primary, drill_target.unwrap_or(secondary)),
+            _ => (primary, secondary),
+        };
+        out.status.source_cluster = Some(source.into());
+        out.status.target_cluster = Some(target.into());
+        out.status.schedules_were_paused = seen.syncs.paused();
+        out.status.resumed = kind == OperationType::Failover && instance.standby_locked();
+        out.status.role_status = Some(RoleStatus {
+            primary_cluster: primary.into(),
+            secondary_cluster: secondary.into(),
+            standby_lock: status.standby_lock,
+        });
+    }
+    out.start(kind, now);
+    out.status.steps = pending(plan(kind));
+    out.start_next_step(now);
+}
+
+fn queue(seen: &Observed, instance: &DisasterInstance, out: &mut Decision, now: Timestamp) {
+    let operation = &seen.operation;
+    let is_failover = |op: &DisasterOperation| op.spec.operation_type == OperationType::Failover;
+    let holder = turn::holder(instance, &seen.operations).filter(|holder| !holder.has_ended());
+    out.status.state = Some(OperationState::Pending);
+    out.status.message = Some(match holder {
+        _ if turn::is_unconfirmed(&operation.spec) => {
+            "The drill begins when spec.directive.confirmed is true.".into()
+        }
+        // Left to wait, it would move the application just after the first was cancelled or rolled back.
+        Some(holder)
+            if is_failover(holder)
+                && is_failover(operation)
+                && !turn::supersedes(operation, holder) =>
+        {
+            let message = format!(
+                "Failover {} is under way. Wait for it, change its switches, or create a cancel operation.",
+                name(&holder.metadata)
+            );
+            return out.fail(reason::INVALID_STATE, message, now);
+        }
+        Some(holder) => format!(
+            "It begins when DisasterOperation {} has ended. Delete this one to withdraw it.",
+            name(&holder.metadata)
+        ),
+        None => "It waits for the instance to give it the turn.".into(),
+    });
+}
+
+fn pending(steps: &[StepName]) -> Vec<StepStatus> {
+    let pending = |&name| StepStatus {
+        name,
+        state: StepState::Pending,
+        start_time: None,
+        completion_time: None,
+        message: None,
+    };
+    steps.iter().map(pending).collect()
+}
+
+fn step_timeout(seen: &Observed) -> Duration {
+    let own = seen
+        .operation
+        .spec
+        .timeout_minutes
+        .filter(|minutes| *minutes > 0);
+    let minutes = own.or_else(|| seen.instance.as_ref()?.spec.operation_timeout_minutes);
+    minutes.map_or(seen.settings.operation_timeout, |minutes| {
+        Duration::from_mins(minutes.unsigned_abs().into())
+    })
+}
+
+fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
+    let before = out.status.clone();
+    let Some(at_work) = step_at_work(&before) else {
+        return out.fail(
+            reason::OPERATION_FAILED,
+            "Its status names no running step. Create another operation.".into(),
+            now,
+        );
+    };
+    if before
+        .next_retry_time
+        .as_ref()
+        .is_some_and(|retry| now < retry.0)
+    {
+        return;
+    }
+    out.status.next_retry_time = None;
+    let name = at_work.name;
+    let since = at_work.start_time.as_ref().map_or(now, |start| start.0);
+    let age = now.duration_since(since).try_into().unwrap_or_default();
+    let timeout = step_timeout(seen);
+    let source = Side {
+        cluster: before.source_cluster.as_deref().unwrap_or_default(),
+        seen: &seen.source,
+        fenced: condition::SOURCE_FENCED,
+    };
+    let target = Side {
+        cluster: before.target_cluster.as_deref().unwrap_or_default(),
+        seen: &seen.target,
+        fenced: condition::TARGET_FENCED,
+    };
+    let spec = &seen.operation.spec;
+    let mut step = Step {
+        seen,
+        spec,
+        source,
+        target,
+        age,
+        timeout,
+        now,
+        out,
+    };
+    let (state, message) = match step.run(name) {
+        Ok(found) => (StepState::Completed, found),
+        Err(Halt::Skip(why)) => (StepState::Skipped, why),
+        Err(Halt::Fail(reason, why)) => return step_failed(seen, out, name, reason, why, now),
+        Err(Halt::Wait { by, command }) if age >= timeout => {
+            let why = format!(
+                "After {} min {by}. {}",
+                timeout.as_secs() / 60,
+                words::advice(&command)
+            );
+            return step_failed(seen, out, name, reason::TIMEOUT_EXCEEDED, why, now);
+        }
+        Err(Halt::Wait { by, command }) => {
+            let what = format!("{name} waits since {}", words::moment(since));
+            let next = &format!("It times out at {}", words::moment(since + timeout));
+            out.status.message = Some(
+                words::Wait {
+                    what,
+                    by,
+                    since: None,
+                    next,
+                    command,
+                }
+                .to_string(),
+            );
+            return;
+        }
+    };
+    out.end_step(state, message, now);
+    if !out.start_next_step(now) {
+        finish(spec.operation_type, out, now);
+    }
+}
+
+fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
+    let status = &mut out.status;
+    if let Some(why) = &status.auto_cancel_reason {
+        let last = status
+            .auto_cancel_steps
+            .last()
+            .and_then(|step| step.message.as_deref());
+        let message = format!(
+            "The failover was rolled back. {} {why}",
+            last.unwrap_or("Nothing was changed.")
+        );
+        let reason = status.reason.clone().unwrap_or_default();
+        status.auto_cancel_status = Some(OperationState::Completed);
+        status.auto_cancel_completion_time = Some(time(now));
+        return out.fail(&reason, message, now);
+    }
+    let mut sentences = vec![format!("The {kind} has completed.")];
+    sentences.extend(status.steps.last().and_then(|step| step.message.clone()));
+    if let Some(point) = &status.recovery_point {
+        sentences.push(format!("The data is that of {}.", words::moment(point.0)));
+    } else if kind == OperationType::Failover {
+        sentences.push(
+            "The volumes are not known to hold a backup as it was taken: check the data.".into(),
+        );
+    }
+    let fences = [condition::SOURCE_FENCED, condition::TARGET_FENCED]
+        .map(|type_| conditions::get(&status.conditions, type_));
+    sentences.extend(
+        fences
+            .into_iter()
+            .flatten()
+            .filter(|fence| fence.status != "True")
+            .map(|fence| fence.message.clone()),
+    );
+    sentences.extend(
+        conditions::get(&status.conditions, condition::VOLUMES_LEFT_BEHIND)
+            .map(|left| left.message.clone()),
+    );
+    out.complete(sentences.join(" "), now);
+}
+
+fn step_failed(
+    seen: &Observed,
+    out: &mut Decision,
+    step: StepName,
+    reason: &str,
+    why: String,
+    now: Timestamp,
+) {
+    out.actions.clear();
+    let message = format!("{step} failed. {why}");
+    let policy = seen.operation.spec.retry_policy.clone().unwrap_or_default();
+    let retries = out.status.retry_count.unwrap_or(0);
+    if retries < policy.max_retries.unwrap_or(0) {
+        let seconds = policy
+            .retry_interval_seconds
+            .map(|s| Duration::from_secs(s.unsigned_abs().into()));
+        let at = time(now + seconds.unwrap_or(seen.settings.retry_interval));
+        out.notes.push(Note::warning(reason, &message));
+        out.status.message = Some(format!(
+            "It is tried again at {}: {message}",
+            words::moment(at.0)
+        ));
+        out.status.retry_count = Some(retries + 1);
+        out.status.next_retry_time = Some(at.clone());
+        if let Some(step) = out.step_in(StepState::Running) {
+            step.start_time = Some(at);
+        }
+        return;
+    }
+    out.end_step(StepState::Failed, why, now);
+    if seen.operation.spec.operation_type == OperationType::Failover
+        && can_roll_back(&out.status, step)
+    {
+        return roll_back(out, step, reason, message, now);
+    }
+    let lock = out
+        .status
+        .role_status
+        .as_ref()
+        .and_then(|roles| roles.standby_lock);
+    out.status.manual_intervention_required =
+        matches!(lock, Some(StandbyLock::Failover | StandbyLock::Undo));
+    out.fail(reason, message, now);
+}
+
+/// A target that was started is given up only for a source that was seen to stop in good order: after a disaster, half an
+/// application is better than none.
+fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
+    !status.auto_cancel_triggered
+        && !status.resumed
+        && match failed {
+            StepName::ScaleUpTarget | StepName::CheckReplicas => {
+                conditions::is_true(&status.conditions, condition::SOURCE_FENCED)
+            }
+            StepName::SwitchRoles => false,
+            _ => true,
+        }
+}
+
+fn roll_back(out: &mut Decision, failed: StepName, reason: &str, message: String, now: Timestamp) {
+    let (mode, steps) = match failed {
+        StepName::PreCheck => (AutoCancelMode::DirectRollback, Vec::new()),
+        _ => (
+            AutoCancelMode::CancelPath,
+            pending(plan(OperationType::Cancel)),
+        ),
+    };
+    out.notes.push(Note::warning("RollingBack", &message));
+    let status = &mut out.status;
+    status.reason = Some(reason.into());
+    status.auto_cancel_triggered = true;
+    status.auto_cancel_triggered_at = Some(time(now));
+    status.auto_cancel_trigger_step = Some(failed);
+    status.auto_cancel_mode = Some(mode);
+    status.auto_cancel_reason = Some(message);
+    status.auto_cancel_status = Some(OperationState::Running);
+    status.auto_cancel_steps = steps;
+    if !out.start_next_step(now) {
+        finish(OperationType::Failover, out, now);
+    }
+}
+
+impl Decision {
+    /// The decision that changes nothing.
+    pub(super) fn about(operation: &DisasterOperation) -> Self {
+        Self {
+            actions: Vec::new(),
+            status: operation.status.clone().unwrap_or_default(),
+            notes: Vec::new(),
+        }
+    }
+
+    pub(super) fn start(&mut self, kind: OperationType, now: Timestamp) {
+        self.status.state = Some(OperationState::Running);
+        self.status.start_time = Some(time(now));
+        self.notes
+            .push(Note::normal("Started", format!("The {kind} has begun.")));
+    }
+
+    fn step_in(&mut self, state: StepState) -> Option<&mut StepStatus> {
+        let status = &mut self.status;
+        let steps = if status.auto_cancel_triggered {
+            &mut status.auto_cancel_steps
+        } else {
+            &mut status.steps
+        };
+        steps.iter_mut().find(|step| step.state == state)
+    }
+
+    /// Whether there was one.
+    fn start_next_step(&mut self, now: Timestamp) -> bool {
+        let next = self.step_in(StepState::Pending).map(|step| {
+            step.state = StepState::Running;
+            step.start_time = Some(time(now));
+            step.name
+        });
+        self.status.message = next.map(|step| format!("{step} has begun."));
+        if self.status.auto_cancel_triggered {
+            self.status.auto_cancel_current_step = next;
+        } else {
+            self.status.current_step = next;
+        }
+        next.is_some()
+    }
+
+    fn end_step(&mut self, state: StepState, message: String, now: Timestamp) {
+        if let Some(step) = self.step_in(StepState::Running) {
+            step.state = state;
+            step.completion_time = Some(time(now));
+            step.message = Some(message);
+        }
+    }
+
+    pub(super) fn complete(&mut self, message: String, now: Timestamp) {
+        self.end(
+            OperationState::Completed,
+            condition::COMPLETE,
+            Note::normal("Completed", message),
+            now,
+        );
+    }
+
+    pub(super) fn give_way(&mut self, new: &DisasterOperation, now: Timestamp) {
+        let message = format!(
+            "It gave way to the {} operation {}.",
+            new.spec.operation_type,
+            name(&new.metadata)
+        );
+        self.fail(reason::SUPERSEDED_BY_NEW_OPERATION, message, now);
+    }
+
+    pub(super) fn fail(&mut self, reason: &str, message: String, now: Timestamp) {
+        self.end_step(StepState::Failed, message.clone(), now);
+        if self.status.auto_cancel_status == Some(OperationState::Running) {
+            self.status.auto_cancel_status = Some(OperationState::Failed);
+            self.status.auto_cancel_completion_time = Some(time(now));
+        }
+        self.status.reason = Some(reason.into());
+        self.end(
+            OperationState::Failed,
+            condition::FAILED,
+            Note::warning(reason, message),
+            now,
+        );
+    }
+
+    fn end(&mut self, state: OperationState, condition: &str, note: Note, now: Timestamp) {
+        conditions::set(
+            &mut self.status.conditions,
+            condition,
+            Truth::True,
+            &note.reason,
+            &note.message,
+            None,
+            now,
+        );
+        self.status.state = Some(state);
+        self.status.message = Some(note.message.clone());
+        self.status.completion_time = Some(time(now));
+        self.notes.push(note);
+    }
+}

@@ -1,0 +1,368 @@
+//! The steps of a drill and of its clean-up.
+//!
+//! A drill restores only into namespaces that it has created, and labels them. Its clean-up deletes only what has that
+//! label. So no mapping, however mistyped, overwrites or deletes anything else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::testudo::app_restore::{AppRestore, Part, RestorePhase};
+use farshore_api::testudo::drill::{
+    RestoreMode,
+    reason::{BACKUP_UNAVAILABLE, VALIDATION_FAILED},
+};
+use farshore_api::testudo::instance::{DisasterInstance, FsmState};
+use farshore_api::testudo::meta::labels;
+use farshore_api::testudo::names;
+use farshore_api::testudo::operation::{DisasterOperation, DrillConfig, reason};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::step::{Halt, Outcome, Step, answered, fail, skip, wait};
+use super::{Action, name};
+use crate::Seen;
+use crate::testudo::instance::{SyncView, Syncs};
+use crate::testudo::sync::templates;
+
+/// What only drills and clean-ups look at.
+#[derive(Clone, Debug, Default)]
+pub struct Observed {
+    /// All namespaces of each cluster that the drill uses.
+    pub namespaces: BTreeMap<String, Seen<Vec<ObjectMeta>>>,
+    /// The AppRestores with the drill's label.
+    pub restores: Vec<AppRestore>,
+}
+
+/// The drill's label on an operation that a DisasterDrill has made.
+pub fn drill_of(operation: &DisasterOperation) -> Option<&str> {
+    label_of(&operation.metadata)
+}
+
+/// Value of the drill's label on what an operation makes or removes.
+pub fn mark(operation: &DisasterOperation) -> String {
+    // No DisasterDrill has an underscore in its name.
+    let of_instance = || {
+        names::label(&format!(
+            "instance_{}",
+            operation.spec.instance_name.as_deref().unwrap_or_default()
+        ))
+    };
+    drill_of(operation).map_or_else(of_instance, Into::into)
+}
+
+/// The drill's label with this value.
+pub fn labelled(mark: &str) -> BTreeMap<String, String> {
+    [(labels::DRILL.into(), mark.into())].into()
+}
+
+fn label_of(metadata: &ObjectMeta) -> Option<&str> {
+    metadata
+        .labels
+        .as_ref()?
+        .get(labels::DRILL)
+        .map(String::as_str)
+}
+
+/// Each protected namespace with the namespace of its copy.
+pub fn mapping(instance: &DisasterInstance, drill: &DrillConfig) -> BTreeMap<String, String> {
+    let pair = |namespace: &String| {
+        (
+            namespace.clone(),
+            drill
+                .namespace_mapping
+                .get(namespace)
+                .unwrap_or(namespace)
+                .clone(),
+        )
+    };
+    instance.spec.namespaces.iter().map(pair).collect()
+}
+
+/// What the last backups let a drill restore; or a sentence that says which is missing.
+pub fn restore_mode(syncs: &Syncs) -> Result<RestoreMode, String> {
+    match syncs.both().find(|sync| sync.status.last_success.is_none()) {
+        Some(sync) => Err(format!("{sync} has no backup yet. Drill when it is Ready.")),
+        None if syncs.leading().part == Part::Data => Ok(RestoreMode::FullRestore),
+        None => Ok(RestoreMode::ResourceOnly),
+    }
+}
+
+/// Why an instance may not be drilled like this on `cluster`, which has `namespaces`.
+pub fn objection(
+    instance: &DisasterInstance,
+    drill: &DrillConfig,
+    mark: &str,
+    cluster: &str,
+    namespaces: &[ObjectMeta],
+) -> Option<String> {
+    let (instance_name, state) = (name(&instance.metadata), instance.state());
+    if !drill.skip_validation && !matches!(state, FsmState::Protected | FsmState::Active) {
+        return Some(format!(
+            "DisasterInstance {instance_name} is {state}. Wait until it is Protected, or set skipValidation."
+        ));
+    }
+    let (primary, secondary) = instance.roles().unwrap_or_default();
+    if cluster == primary {
+        return Some(format!(
+            "Cluster {cluster} is the primary of {instance_name}. Name another targetCluster."
+        ));
+    }
+    if drill
+        .velero_hooks
+        .as_ref()
+        .is_some_and(|hooks| hooks.data_backup.is_some())
+    {
+        return Some("A drill takes no backup. Remove veleroHooks.dataBackup.".into());
+    }
+    let mut used = BTreeSet::new();
+    mapping(instance, drill).into_iter().find_map(|(from, to)| {
+        let letters = to.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
+        let why = if !letters || !(1..=63).contains(&to.len()) || to.trim_matches('-') != to {
+            "is no valid name"
+        } else if cluster == secondary && instance.spec.namespaces.contains(&to) {
+            "holds the standby"
+        } else if namespaces.iter().any(|found| name(found) == to && label_of(found) != Some(mark)) {
+            "exists and was not made by this drill"
+        } else if !used.insert(to.clone()) {
+            "would get two namespaces"
+        } else {
+            return None;
+        };
+        Some(format!("Namespace {to} on cluster {cluster} {why}. Give {from} a new namespace in namespaceMapping."))
+    })
+}
+
+impl<'a> Step<'a> {
+    fn drill(&self) -> DrillConfig {
+        self.spec.drill_config.clone().unwrap_or_default()
+    }
+
+    pub(super) fn restore_resources(&mut self) -> Outcome {
+        let name = names::drill_resource_restore(&self.attempt());
+        if self.found(&name).is_none() {
+            restore_mode(&self.seen.syncs).or_else(|why| fail(BACKUP_UNAVAILABLE, why))?;
+            self.create_namespaces()?;
+        }
+        self.out.status.resource_restore_name = Some(name.clone());
+        self.restore(&self.seen.syncs.resources, &name, "resource")
+    }
+
+    pub(super) fn restore_data(&mut self) -> Outcome {
+        let name = names::drill_data_restore(&self.attempt());
+        if self.found(&name).is_none()
+            && restore_mode(&self.seen.syncs) == Ok(RestoreMode::ResourceOnly)
+        {
+            return skip("The application has no volumes.");
+        }
+        self.out.status.data_restore_name = Some(name.clone());
+        self.restore(&self.seen.syncs.data, &name, "data")
+    }
+
+    /// CronJobs and Jobs stay suspended: a copy must not send the invoices a second time.
+    pub(super) fn start_copy(&mut self) -> Outcome {
+        let restore = self
+            .out
+            .status
+            .resource_restore_name
+            .as_ref()
+            .and_then(|name| self.found(name));
+        let Some(restored) = restore.and_then(|restore| restore.status.as_ref()) else {
+            return fail(
+                reason::RESOURCE_NOT_FOUND,
+                "The AppRestore of the resources was deleted. Run the drill again.",
+            );
+        };
+        let mapping = mapping(self.instance()?, &self.drill());
+        let started = self.release(self.target, |workload| {
+            let (from, _) = mapping.iter().find(|(_, to)| **to == workload.namespace)?;
+            let replicas = *restored.replicas.get(&workload.key(from))?;
+            (!workload.kind.is_batch()).then_some(replicas.into())
+        })?;
+        match self.check_replicas() {
+            Ok(_) | Err(Halt::Skip(_)) => Ok(started),
+            waiting => waiting,
+        }
+    }
+
+    /// Restores go first: Velero would make a deleted namespace again, without the label.
+    pub(super) fn clean_up(&mut self) -> Outcome {
+        let mut outcome = Ok("Nothing of the drill is left.".into());
+        for restore in &self.seen.drill.restores {
+            let name = name(&restore.metadata);
+            if restore.metadata.deletion_timestamp.is_none() {
+                self.out.actions.push(Action::DeleteRestore(name.into()));
+            }
+            outcome = self.wait_for_restore(name, "is being deleted");
+        }
+        if !self.seen.drill.restores.is_empty() {
+            return outcome;
+        }
+        if self.seen.drill.namespaces.is_empty() {
+            return fail(
+                reason::RESOURCE_NOT_FOUND,
+                "It is not known where the drill ran. Set spec.drillConfig.targetCluster.",
+            );
+        }
+        let mark = mark(&self.seen.operation);
+        for (cluster, namespaces) in &self.seen.drill.namespaces {
+            for namespace in answered(cluster, namespaces)?
+                .iter()
+                .filter(|found| label_of(found) == Some(&mark))
+            {
+                let name = name(namespace);
+                if namespace.deletion_timestamp.is_none() {
+                    let uid = namespace.uid.clone().unwrap_or_default();
+                    self.out.actions.push(Action::DeleteNamespace {
+                        cluster: cluster.clone(),
+                        name: name.into(),
+                        uid,
+                    });
+                }
+                outcome = wait_for_namespace(cluster, name, "deleted");
+            }
+        }
+        outcome
+    }
+
+    /// What the names of this attempt's AppRestores are made of.
+    fn attempt(&self) -> String {
+        format!(
+            "{}-{}",
+            name(&self.seen.operation.metadata),
+            self.trigger().replace(|c: char| !c.is_ascii_digit(), "")
+        )
+    }
+
+    fn found(&self, restore: &str) -> Option<&'a AppRestore> {
+        self.seen
+            .drill
+            .restores
+            .iter()
+            .find(|found| name(&found.metadata) == restore)
+    }
+
+    fn wait_for_restore(&self, name: &str, clause: &str) -> Outcome {
+        wait(
+            format!("AppRestore {name} {clause}"),
+            format!("kubectl -n {} describe apprestore {name}", self.namespace()),
+        )
+    }
+
+    fn create_namespaces(&mut self) -> Outcome<()> {
+        let (instance, drill, cluster) = (self.instance()?, self.drill(), self.target.cluster);
+        let namespaces = answered(
+            cluster,
+            self.seen
+                .drill
+                .namespaces
+                .get(cluster)
+                .unwrap_or(&Seen::Absent),
+        )?;
+        let mark = mark(&self.seen.operation);
+        if let Some(why) = objection(instance, &drill, &mark, cluster, namespaces) {
+            return fail(VALIDATION_FAILED, why);
+        }
+        let find = |namespace: &str| namespaces.iter().find(|found| name(found) == namespace);
+        let mut outcome = Ok(());
+        for (from, to) in mapping(instance, &drill)
+            .into_iter()
+            .filter(|(_, to)| find(to).is_none())
+        {
+            // The copy's pods are admitted as the standby's would be.
+            let mut labels = find(&from)
+                .and_then(|standby| standby.labels.clone())
+                .unwrap_or_default();
+            labels.retain(|key, _| key.starts_with("pod-security.kubernetes.io/"));
+            labels.extend(labelled(&mark));
+            outcome = wait_for_namespace(cluster, &to, "created");
+            self.out.actions.push(Action::CreateNamespace {
+                cluster: cluster.into(),
+                name: to,
+                labels,
+            });
+        }
+        outcome
+    }
+
+    fn restore(&mut self, sync: &SyncView, name: &str, restore_type: &str) -> Outcome {
+        let Some(restore) = self.found(name) else {
+            let restore = self.new_restore(sync, name, restore_type)?;
+            self.out
+                .actions
+                .push(Action::CreateRestore(Box::new(restore)));
+            return self.wait_for_restore(name, "has not ended");
+        };
+        match restore.phase() {
+            RestorePhase::Succeeded => Ok(format!(
+                "Backup {} is restored.",
+                restore.spec.backup_source
+            )),
+            phase if phase.has_ended() => {
+                let why = restore
+                    .status
+                    .as_ref()
+                    .and_then(|status| status.message.as_deref());
+                fail(
+                    reason::STEP_FAILED,
+                    format!("AppRestore {name} is {phase}. {}", why.unwrap_or_default()),
+                )
+            }
+            _ => self.wait_for_restore(name, "has not ended"),
+        }
+    }
+
+    fn new_restore(
+        &self,
+        sync: &SyncView,
+        restore: &str,
+        restore_type: &str,
+    ) -> Outcome<AppRestore> {
+        let (instance, drill) = (self.instance()?, self.drill());
+        let Some(point) = &sync.status.last_success else {
+            return fail(
+                BACKUP_UNAVAILABLE,
+                format!("{sync} has no backup. Drill when it is Ready."),
+            );
+        };
+        let spec = templates::restore(&templates::Request {
+            part: sync.part,
+            instance,
+            config: &self.config()?.spec,
+            point,
+            trafficless: self.seen.syncs.trafficless.as_ref(),
+            first: false,
+            drill: Some(templates::Drill {
+                cluster: self.target.cluster,
+                mapping: &mapping(instance, &drill),
+                policy: drill.restore_policy.as_ref(),
+                hooks: drill
+                    .velero_hooks
+                    .as_ref()
+                    .and_then(|hooks| hooks.data_restore.as_ref()),
+            }),
+        });
+        let mut restore =
+            AppRestore::new(restore, spec.or_else(|why| fail(reason::STEP_FAILED, why))?);
+        // They would claim the hosts of the standby's. A policy of the drill's own can rename those.
+        if sync.part == Part::Resources && drill.restore_policy.is_none() {
+            restore
+                .spec
+                .template
+                .excluded_resources
+                .push("ingresses.networking.k8s.io".into());
+        }
+        let mut all = labelled(&mark(&self.seen.operation));
+        all.insert(
+            labels::INSTANCE.into(),
+            names::label(name(&instance.metadata)),
+        );
+        all.insert(labels::RESTORE_TYPE.into(), restore_type.into());
+        restore.metadata.labels = Some(all);
+        Ok(restore)
+    }
+}
+
+fn wait_for_namespace<T>(cluster: &str, name: &str, done: &str) -> Outcome<T> {
+    wait(
+        format!("namespace {name} on cluster {cluster} is being {done}"),
+        format!("kubectl --context {cluster} describe namespace {name}"),
+    )
+}

@@ -1,0 +1,270 @@
+//! The steps that stop the application on one cluster and start it on the other.
+
+use std::time::Duration;
+
+use farshore_api::testudo::instance::StandbyLock;
+use farshore_api::testudo::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
+use farshore_api::testudo::operation::{DisasterOperation, OperationType, reason};
+use serde_json::Value;
+
+use super::Action;
+use super::step::{Halt, Outcome, Side, Step, skip, wait};
+use crate::conditions::{self, Truth};
+use crate::testudo::application::Workload;
+use crate::{Note, words};
+
+/// How long a forced operation waits for pods to end on a cluster that answers. Those on a dead node never do.
+const FORCED_STOP: Duration = Duration::from_mins(2);
+
+/// Whether `spec.skipScaleDownSource` or its annotation is set.
+pub(super) fn skips_scale_down(operation: &DisasterOperation) -> bool {
+    let annotation = operation
+        .metadata
+        .annotations
+        .as_ref()
+        .and_then(|all| all.get(SKIP_SCALE_DOWN_SOURCE));
+    operation.spec.skip_scale_down_source || annotation.is_some_and(|value| value == "true")
+}
+
+impl Step<'_> {
+    pub(super) fn leaves_source_running(&self) -> bool {
+        skips_scale_down(&self.seen.operation)
+    }
+
+    pub(super) fn scale_down_source(&mut self) -> Outcome {
+        // First: a standby that is of no use must cost no downtime.
+        self.secure_standby()?;
+        if self.leaves_source_running() {
+            return self.leave_unfenced(self.source, "skipScaleDownSource is set");
+        }
+        self.fence(self.source)
+    }
+
+    /// A workload that is not in the record was deleted at the source, and stays held.
+    pub(super) fn scale_up_target(&mut self) -> Outcome {
+        let Some(record) = &self.seen.record else {
+            return self.release(self.target, |workload| workload.original_replicas);
+        };
+        self.release(self.target, |workload| {
+            record
+                .get(&workload.key(&workload.namespace))
+                .map(|n| (*n).into())
+        })
+    }
+
+    pub(super) fn check_replicas(&self) -> Outcome {
+        let own = self
+            .spec
+            .skip_pod_ready_check
+            .or(self.spec.wait_until_ready.then_some(false));
+        if own.or(self.instance()?.spec.skip_pod_ready_check) == Some(true) {
+            return skip("skipPodReadyCheck is set.");
+        }
+        let cluster = self.target.cluster;
+        let unready: Vec<_> = self
+            .target
+            .application()?
+            .running()
+            .filter(|workload| !workload.ready)
+            .collect();
+        match unready.first() {
+            None => Ok(format!("All pods are ready on cluster {cluster}.")),
+            Some(first) => wait(
+                format!(
+                    "pods of {} are not ready on cluster {cluster}",
+                    words::list_by(&unready, ToString::to_string)
+                ),
+                format!(
+                    "kubectl --context {cluster} -n {} get pods,pvc",
+                    first.namespace
+                ),
+            ),
+        }
+    }
+
+    pub(super) fn scale_down_target(&mut self) -> Outcome {
+        let untouched = if self.is_rollback() {
+            !self.target_was_started()
+        } else {
+            self.is(OperationType::Cancel) && self.lock().is_none()
+        };
+        if untouched {
+            return skip("Nothing was started on the target.");
+        }
+        if self.fencing_since(self.target).is_none() {
+            self.reach(
+                self.source,
+                "The application is not stopped on the only cluster that is left.",
+            )?;
+        }
+        if self.is(OperationType::Undo) {
+            self.set_lock(Some(StandbyLock::Undo))?;
+        }
+        self.fence(self.target)
+    }
+
+    pub(super) fn scale_up_source(&mut self) -> Outcome {
+        if self.lock().is_none()
+            || (self.is_rollback() && self.fencing_since(self.source).is_none())
+        {
+            return skip("Nothing was stopped on the source.");
+        }
+        self.release(self.source, |workload| workload.original_replicas)
+    }
+
+    /// For how long this operation has been stopping a side; None if it has written nothing there.
+    fn fencing_since(&self, side: Side) -> Option<Duration> {
+        let since = conditions::get(&self.out.status.conditions, side.fenced)?
+            .last_transition_time
+            .0;
+        Some(
+            self.now
+                .duration_since(since)
+                .try_into()
+                .unwrap_or_default(),
+        )
+    }
+
+    fn set_fenced(&mut self, side: Side, truth: Truth, reason: &str, message: &str) {
+        conditions::set(
+            &mut self.out.status.conditions,
+            side.fenced,
+            truth,
+            reason,
+            message,
+            None,
+            self.now,
+        );
+    }
+
+    /// Stops the application on a side and sees its pods gone; or, when forced, says that it could not.
+    fn fence(&mut self, side: Side) -> Outcome {
+        let stopped = self.stop(side);
+        let tried = self.fencing_since(side).unwrap_or(self.age);
+        match stopped {
+            Err(Halt::Wait { by, .. }) if self.gives_up_on(side, tried, FORCED_STOP) => {
+                self.leave_unfenced(side, &by)
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn stop(&mut self, side: Side) -> Outcome {
+        let (application, cluster) = (side.application()?, side.cluster);
+        let wait_for_unmanaged = || match application.unmanaged_pods.as_slice() {
+            [] => Ok(()),
+            pods => wait(
+                format!(
+                    "you must stop {} on cluster {cluster}, which can write to a volume and belongs to no workload that can be scaled down",
+                    words::list(pods)
+                ),
+                side.show_pods(),
+            ),
+        };
+        if self.fencing_since(side).is_none() {
+            if !self.spec.force {
+                wait_for_unmanaged()?;
+            }
+            // In status before the first write, so that a rollback knows whether there is anything to start again.
+            self.set_fenced(
+                side,
+                Truth::False,
+                reason::STILL_RUNNING,
+                &format!("The application is being stopped on cluster {cluster}."),
+            );
+            return wait(
+                format!("the application runs on cluster {cluster}"),
+                side.show_pods(),
+            );
+        }
+        self.patch(
+            side,
+            application
+                .running()
+                .map(|workload| (workload, workload.hold()))
+                .collect(),
+            "stopped",
+        )?;
+        if !application.pods.is_empty() {
+            return wait(
+                format!(
+                    "cluster {cluster} still has {}",
+                    words::list(&application.pods)
+                ),
+                side.show_pods(),
+            );
+        }
+        wait_for_unmanaged()?;
+        let message = format!("No pod of the application is left on cluster {cluster}.");
+        self.set_fenced(side, Truth::True, reason::STOPPED, &message);
+        Ok(message)
+    }
+
+    fn leave_unfenced(&mut self, side: Side, why: &str) -> Outcome {
+        let (truth, reason) = match side.seen.present() {
+            None => (Truth::Unknown, reason::CLUSTER_CONNECTION_FAILED),
+            Some(seen)
+                if seen.runs() || !seen.pods.is_empty() || !seen.unmanaged_pods.is_empty() =>
+            {
+                (Truth::False, reason::STILL_RUNNING)
+            }
+            Some(_) => {
+                let message = format!("The application does not run on cluster {}.", side.cluster);
+                self.set_fenced(side, Truth::True, reason::STOPPED, &message);
+                return skip(message);
+            }
+        };
+        let message = format!(
+            "The application may still run on cluster {}: {why}. Keep clients away from it.",
+            side.cluster
+        );
+        self.set_fenced(side, truth, reason, &message);
+        self.out.notes.push(Note::warning("NotFenced", &message));
+        skip(message)
+    }
+
+    /// Gives each held workload the replicas that `wanted` names. One that runs already keeps what it has.
+    pub(super) fn release(
+        &mut self,
+        side: Side,
+        wanted: impl Fn(&Workload) -> Option<i64>,
+    ) -> Outcome {
+        let application = side.application()?;
+        let patches = application.workloads.iter().filter_map(|workload| {
+            let replicas = if workload.replicas > 0 {
+                workload.replicas
+            } else {
+                wanted(workload).unwrap_or(0)
+            };
+            // A note of replicas that was left behind would start the workload at some later undo.
+            (replicas != workload.replicas || workload.original_replicas.is_some())
+                .then(|| (workload, workload.release(replicas)))
+        });
+        self.patch(side, patches.collect(), "started")?;
+        let all = words::count(application.workloads.len(), "workload");
+        Ok(format!(
+            "Started {} of {all} on cluster {}.",
+            application.running().count(),
+            side.cluster
+        ))
+    }
+
+    /// Sends the patches and waits, if there are any.
+    fn patch(&mut self, side: Side, patches: Vec<(&Workload, Value)>, done: &str) -> Outcome<()> {
+        if patches.is_empty() {
+            return Ok(());
+        }
+        let names = words::list_by(&patches, |(workload, _)| workload.to_string());
+        for (workload, patch) in patches {
+            self.out.actions.push(Action::PatchWorkload {
+                cluster: side.cluster.into(),
+                workload: workload.clone(),
+                patch,
+            });
+        }
+        wait(
+            format!("{names} must yet be {done} on cluster {}", side.cluster),
+            side.show_pods(),
+        )
+    }
+}

@@ -1,0 +1,233 @@
+//! The roles, and the lock that keeps syncs out of a cluster where the application may run.
+//!
+//! ```text
+//!            failover              SwitchRoles                    undo
+//! unlocked ───────────► Failover ─────────────► FormerPrimary ◄─────────► Undo
+//!    ▲                     │ cancel                  │ reprotect  cancel    │ SwitchRoles
+//!    └─────────────────────┴─────────────────────────┴──────────────────────┘
+//! ```
+
+use std::collections::BTreeSet;
+
+use farshore_api::testudo::app_restore::{Part, VolumeState};
+use farshore_api::testudo::instance::StandbyLock;
+use farshore_api::testudo::operation::{OperationType, RoleStatus, condition, reason};
+use farshore_api::testudo::sync::{Run, SyncState, condition::VOLUMES_SKIPPED};
+use serde_json::json;
+
+use super::step::{Outcome, Step, fail, wait};
+use super::{Action, name};
+use crate::testudo::application::Application;
+use crate::{conditions, words};
+
+impl Step<'_> {
+    pub(super) fn lock(&self) -> Option<StandbyLock> {
+        self.out.status.role_status.as_ref()?.standby_lock
+    }
+
+    pub(super) fn set_lock(&mut self, lock: Option<StandbyLock>) -> Outcome<()> {
+        let roles = self.out.status.role_status.clone().unwrap_or_default();
+        self.set_roles(&roles.primary_cluster, &roles.secondary_cluster, lock)
+            .map(drop)
+    }
+
+    /// Waits until the instance, which the syncs go by, has taken them over.
+    fn set_roles(&mut self, primary: &str, secondary: &str, lock: Option<StandbyLock>) -> Outcome {
+        self.out.status.role_status = Some(RoleStatus {
+            primary_cluster: primary.into(),
+            secondary_cluster: secondary.into(),
+            standby_lock: lock,
+        });
+        let instance = self.instance()?;
+        if instance.roles() == Some((primary, secondary)) && instance.standby_lock() == lock {
+            return Ok(format!("Cluster {primary} is the primary."));
+        }
+        let name = name(&instance.metadata);
+        wait(
+            format!("DisasterInstance {name} has not taken over status.roleStatus"),
+            format!(
+                "kubectl -n {} describe disasterinstance {name}",
+                self.namespace()
+            ),
+        )
+    }
+
+    pub(super) fn switch_roles(&mut self) -> Outcome {
+        let (source, target) = (self.source.cluster, self.target.cluster);
+        if self.is(OperationType::Undo) {
+            self.set_roles(source, target, None)
+        } else {
+            self.set_roles(target, source, Some(StandbyLock::FormerPrimary))
+        }
+    }
+
+    /// Makes sure that the application can start on the target: nothing restores there, nothing will, and its volumes
+    /// hold a whole backup. It needs neither the source nor, unless the standby is torn, the object store.
+    pub(super) fn secure_standby(&mut self) -> Outcome<()> {
+        self.set_lock(Some(StandbyLock::Failover))?;
+        let (syncs, target) = (&self.seen.syncs, self.target.cluster);
+        if let Some(sync) = syncs
+            .both()
+            .find(|sync| sync.status.state == Some(SyncState::InProgress))
+        {
+            return self.wait_for(sync, "may still write to the standby");
+        }
+        let standby = self.target.application()?;
+        let torn = syncs.data.is_torn_on(target);
+        if !self.spec.allow_incomplete_standby {
+            if torn {
+                self.repair()?;
+            }
+            if let Some(lack) = self.lack_of_standby(standby) {
+                return fail(
+                    reason::STANDBY_INCOMPLETE,
+                    format!(
+                        "{lack}. Sync and fail over again, or start on what is there with spec.allowIncompleteStandby: true."
+                    ),
+                );
+            }
+        }
+        // It would hold a volume, or the name of a StatefulSet's pod.
+        if let Some(pod) = standby.trafficless_pods.first() {
+            return wait(
+                format!("{pod} of a restore is still on cluster {target}"),
+                self.target.show_pods(),
+            );
+        }
+        let point = self
+            .instance()?
+            .status
+            .as_ref()
+            .and_then(|status| syncs.leading().current_success(status));
+        self.out.status.recovery_point = point.filter(|_| !torn).map(|run| run.backup_time.clone());
+        self.name_volumes_left_behind();
+        Ok(())
+    }
+
+    /// Has the backup that tore the standby restored once more.
+    fn repair(&mut self) -> Outcome<()> {
+        let (sync, trigger) = (&self.seen.syncs.data, Some(self.trigger()));
+        if sync.status.observed_repair == trigger {
+            return Ok(());
+        }
+        if sync.trigger.repair != trigger {
+            self.out.actions.push(Action::PatchSync(
+                Part::Data,
+                json!({"trigger": {"repair": trigger}}),
+            ));
+        }
+        self.wait_for(sync, "has yet to repair the half-written standby")
+    }
+
+    fn lack_of_standby(&self, standby: &Application) -> Option<String> {
+        let (syncs, target) = (&self.seen.syncs, self.target.cluster);
+        if syncs.data.is_torn_on(target) {
+            return Some(format!(
+                "{} left the volumes on cluster {target} half written and could not restore them again",
+                syncs.data
+            ));
+        }
+        // In a disaster, a namespace that was just added does not hold back the others.
+        let instance = self
+            .seen
+            .instance
+            .as_ref()
+            .and_then(|instance| instance.status.as_ref());
+        let changed = instance
+            .and_then(|status| status.scope_change_time.as_ref())
+            .filter(|_| !self.spec.force);
+        let arrived = |run: &Run| run.target_cluster == target && Some(&run.start_time) >= changed;
+        if let Some(sync) = syncs
+            .both()
+            .find(|sync| !sync.status.last_success.as_ref().is_some_and(arrived))
+        {
+            return Some(format!(
+                "{sync} has not copied the whole application to cluster {target}"
+            ));
+        }
+        let Some(record) = &self.seen.record else {
+            return Some(format!(
+                "The ConfigMap in which {} records replicas is gone",
+                syncs.resources
+            ));
+        };
+        // What arrived may have been deleted since, and a StatefulSet would start on a new, empty volume.
+        let there: BTreeSet<_> = standby
+            .workloads
+            .iter()
+            .map(|w| w.key(&w.namespace))
+            .collect();
+        let workloads = record
+            .iter()
+            .filter(|(key, n)| **n > 0 && !key.contains("/jobs/") && !there.contains(*key));
+        let claims = self
+            .claims(|state| state == VolumeState::Verified)
+            .into_iter()
+            .filter(|claim| !standby.claims.contains(claim));
+        let gone: Vec<_> = workloads
+            .map(|(key, _)| key.clone())
+            .chain(claims)
+            .collect();
+        (!gone.is_empty()).then(|| format!("Cluster {target} no longer has {}", words::list(&gone)))
+    }
+
+    /// The PVCs that the last data restore left in such a state.
+    fn claims(&self, such: fn(VolumeState) -> bool) -> Vec<String> {
+        let volumes = self
+            .seen
+            .syncs
+            .data
+            .status
+            .volumes
+            .iter()
+            .filter(|volume| such(volume.state));
+        volumes
+            .map(|volume| format!("PVC {}/{}", volume.namespace, volume.pvc))
+            .collect()
+    }
+
+    fn name_volumes_left_behind(&mut self) {
+        let left = self.claims(|state| !state.is_carried() && state != VolumeState::Excluded);
+        if !left.is_empty() {
+            let message = format!(
+                "The last sync did not copy {}: save that data from cluster {} before a reprotect.",
+                words::list(&left),
+                self.source.cluster
+            );
+            conditions::set(
+                &mut self.out.status.conditions,
+                condition::VOLUMES_LEFT_BEHIND,
+                true.into(),
+                VOLUMES_SKIPPED,
+                message,
+                None,
+                self.now,
+            );
+        }
+    }
+
+    /// A reset: the cluster that alone runs the application is the primary. Nothing is started or stopped.
+    pub(super) fn observe_roles(&mut self) -> Outcome {
+        let (source, target) = (self.source.cluster, self.target.cluster);
+        let both = "A reset must see both clusters.";
+        let (primary, secondary) = (
+            self.reach(self.source, both)?,
+            self.reach(self.target, both)?,
+        );
+        let half_stopped = primary
+            .workloads
+            .iter()
+            .find(|w| w.replicas == 0 && w.original_replicas.is_some());
+        let refuse = |why: String| fail(reason::INVALID_STATE, why);
+        match (primary.runs(), secondary.runs(), self.lock(), half_stopped) {
+            (true, true, ..) => refuse(format!(
+                "The application runs on both {source} and {target}. Stop it on one of them and reset again."
+            )),
+            (false, true, ..) => self.set_roles(target, source, Some(StandbyLock::FormerPrimary)),
+            (_, false, Some(_), Some(workload)) => refuse(format!(
+                "{workload} was stopped on cluster {source}. A cancel operation starts it again."
+            )),
+            (_, false, lock, _) => self.set_roles(source, target, lock),
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! One look of one step at the world, and what can come of it.
+
+use std::time::Duration;
+
+use farshore_api::testudo::config::DisasterConfig;
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::operation::{DisasterOperationSpec, OperationType, StepName, reason};
+use jiff::Timestamp;
+
+use super::{Decision, Observed, namespace};
+use crate::Seen;
+use crate::testudo::application::Application;
+
+/// How long a step asks a cluster again before it takes it for unreachable.
+pub(super) const SILENCE: Duration = Duration::from_secs(10);
+
+/// Why a step has not completed.
+pub(super) enum Halt {
+    /// It waits: for what, as a clause, and the command that shows it.
+    Wait { by: String, command: String },
+    /// It is left out, as this sentence says.
+    Skip(String),
+    /// It cannot succeed: a reason and a sentence.
+    Fail(&'static str, String),
+}
+
+/// A step that has completed says what it found.
+pub(super) type Outcome<T = String> = Result<T, Halt>;
+
+pub(super) fn wait<T>(by: String, command: String) -> Outcome<T> {
+    Err(Halt::Wait { by, command })
+}
+
+pub(super) fn skip<T>(why: impl Into<String>) -> Outcome<T> {
+    Err(Halt::Skip(why.into()))
+}
+
+pub(super) fn fail<T>(reason: &'static str, why: impl Into<String>) -> Outcome<T> {
+    Err(Halt::Fail(reason, why.into()))
+}
+
+/// What was read from a cluster; a wait while it does not answer.
+pub(super) fn answered<'a, T>(cluster: &str, seen: &'a Seen<T>) -> Outcome<&'a T> {
+    seen.present().ok_or_else(|| Halt::Wait {
+        by: format!(
+            "cluster {cluster} cannot be read ({})",
+            seen.unknown().unwrap_or("not found")
+        ),
+        command: format!("kubectl describe clusters.testudo.softcdata.com {cluster}"),
+    })
+}
+
+/// The source or the target.
+#[derive(Clone, Copy)]
+pub(super) struct Side<'a> {
+    pub cluster: &'a str,
+    pub seen: &'a Seen<Application>,
+    /// Type of the condition that says whether it was seen stopped.
+    pub fenced: &'static str,
+}
+
+impl<'a> Side<'a> {
+    pub fn application(self) -> Outcome<&'a Application> {
+        answered(self.cluster, self.seen)
+    }
+
+    pub fn show_pods(self) -> String {
+        format!("kubectl --context {} get pods -A", self.cluster)
+    }
+}
+
+/// A step at work.
+pub(super) struct Step<'a> {
+    pub seen: &'a Observed,
+    pub spec: &'a DisasterOperationSpec,
+    pub source: Side<'a>,
+    pub target: Side<'a>,
+    /// How long it has been at work.
+    pub age: Duration,
+    /// How long it may be.
+    pub timeout: Duration,
+    pub now: Timestamp,
+    pub out: &'a mut Decision,
+}
+
+impl<'a> Step<'a> {
+    pub fn run(&mut self, name: StepName) -> Outcome {
+        match name {
+            StepName::PreCheck if self.is(OperationType::Reprotect) => self.check_reprotect(),
+            StepName::PreCheck => self.check_failover(),
+            StepName::PauseSchedules => self.pause_schedules(),
+            StepName::FinalSync => self.final_sync(),
+            StepName::ScaleDownSource => self.scale_down_source(),
+            StepName::ScaleUpTarget => self.scale_up_target(),
+            StepName::CheckReplicas => self.check_replicas(),
+            StepName::SwitchRoles => self.switch_roles(),
+            StepName::ScaleDownTarget => self.scale_down_target(),
+            StepName::ScaleUpSource => self.scale_up_source(),
+            StepName::ResumeSchedules => self.resume_schedules(),
+            StepName::Sync => self.sync(),
+            StepName::ObserveRoles => self.observe_roles(),
+            StepName::RestoreResource => self.restore_resources(),
+            StepName::RestoreData => self.restore_data(),
+            StepName::ScaleUp => self.start_copy(),
+            StepName::Cleanup => self.clean_up(),
+        }
+    }
+
+    pub fn is(&self, operation: OperationType) -> bool {
+        self.spec.operation_type == operation
+    }
+
+    pub fn is_rollback(&self) -> bool {
+        self.out.status.auto_cancel_triggered
+    }
+
+    /// In a rollback: whether the failover had come that far.
+    pub fn target_was_started(&self) -> bool {
+        matches!(
+            self.out.status.auto_cancel_trigger_step,
+            Some(StepName::ScaleUpTarget | StepName::CheckReplicas)
+        )
+    }
+
+    pub fn namespace(&self) -> &'a str {
+        namespace(&self.seen.operation.metadata)
+    }
+
+    pub fn instance(&self) -> Outcome<&'a DisasterInstance> {
+        let gone = || {
+            Halt::Fail(
+                reason::RESOURCE_NOT_FOUND,
+                "The DisasterInstance was deleted.".into(),
+            )
+        };
+        self.seen.instance.as_ref().ok_or_else(gone)
+    }
+
+    pub fn config(&self) -> Outcome<&'a DisasterConfig> {
+        let name = &self.instance()?.spec.config;
+        let gone = || {
+            Halt::Fail(
+                reason::RESOURCE_NOT_FOUND,
+                format!("DisasterConfig {name} does not exist. Create it again."),
+            )
+        };
+        self.seen.config.as_ref().ok_or_else(gone)
+    }
+
+    /// The application on a side that must answer soon; `otherwise` tells a person what to do if it does not.
+    pub fn reach(&self, side: Side<'a>, otherwise: &str) -> Outcome<&'a Application> {
+        match side.application() {
+            Err(Halt::Wait { by, .. }) if self.age >= 3 * SILENCE => fail(
+                reason::CLUSTER_CONNECTION_FAILED,
+                format!("The {by}. {otherwise}"),
+            ),
+            answer => answer,
+        }
+    }
+
+    /// Whether a forced operation has tried long enough with this side: `patience`, or less if it does not answer.
+    pub fn gives_up_on(&self, side: Side, tried: Duration, patience: Duration) -> bool {
+        let patience = if side.seen.present().is_some() {
+            patience
+        } else {
+            SILENCE
+        };
+        self.spec.force && !self.is_rollback() && (tried >= patience || self.age >= self.timeout)
+    }
+}

@@ -1,0 +1,165 @@
+//! The steps that pause, trigger and resume the syncs.
+
+use std::time::Duration;
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::instance::StandbyLock;
+use farshore_api::testudo::operation::{OperationType, reason};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use super::Action;
+use super::step::{Halt, Outcome, Step, fail, skip, wait};
+use crate::Note;
+use crate::testudo::instance::SyncView;
+
+/// How long a forced failover waits for the final sync from a source that answers.
+const FORCED_SYNC: Duration = Duration::from_mins(5);
+
+impl Step<'_> {
+    /// The trigger of this attempt: the operation's start, with a fraction that sets it apart from any other attempt.
+    /// A run names the trigger that it answers, so no clock decides whether a run is new enough.
+    pub(super) fn trigger(&self) -> String {
+        let status = &self.out.status;
+        let attempt = json!([
+            self.seen.operation.metadata.uid,
+            status.retry_count,
+            status.auto_cancel_triggered
+        ]);
+        let hash = Sha256::digest(attempt.to_string());
+        let fraction = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]) % 1_000_000_000;
+        let start = status.start_time.as_ref().map_or(self.now, |start| start.0);
+        (start + Duration::new(0, fraction)).to_string()
+    }
+
+    pub(super) fn wait_for<T>(&self, sync: &SyncView, clause: &str) -> Outcome<T> {
+        wait(format!("{sync} {clause}"), sync.describe(self.namespace()))
+    }
+
+    fn set_syncs(&mut self, paused: bool, manual: Option<String>) -> Outcome<()> {
+        let mut outcome = Ok(());
+        for sync in self.seen.syncs.both().filter(|sync| sync.exists) {
+            let spec = match &manual {
+                Some(_) if sync.trigger.manual != manual => {
+                    json!({"paused": paused, "trigger": {"manual": manual}})
+                }
+                _ if sync.paused != paused => json!({"paused": paused}),
+                _ => continue,
+            };
+            self.out.actions.push(Action::PatchSync(sync.part, spec));
+            outcome = self.wait_for(sync, "is being changed");
+        }
+        outcome
+    }
+
+    pub(super) fn pause_schedules(&mut self) -> Outcome {
+        self.set_syncs(true, None)?;
+        Ok("The schedules are paused.".into())
+    }
+
+    pub(super) fn resume_schedules(&mut self) -> Outcome {
+        let failed_over = matches!(
+            self.lock(),
+            Some(StandbyLock::FormerPrimary | StandbyLock::Undo)
+        );
+        if failed_over && !self.is(OperationType::Reprotect) {
+            self.set_lock(Some(StandbyLock::FormerPrimary))?;
+            return skip("The secondary cluster keeps its data until a reprotect.");
+        }
+        self.set_lock(None)?;
+        // A standby that is not known to be good is synced now, not at the next tick.
+        let instance = self.instance()?.status.clone().unwrap_or_default();
+        let in_doubt = |sync: &SyncView| {
+            sync.current_success(&instance).is_none() || sync.current_failure(&instance).is_some()
+        };
+        // The target may have served clients. No timeout decides that their data is overwritten.
+        let paused = self.is_rollback()
+            && (self.out.status.schedules_were_paused || self.target_was_started());
+        let sync_now = if self.is(OperationType::Reprotect) {
+            !self.spec.skip_final_sync
+        } else {
+            !paused && self.seen.syncs.both().any(in_doubt)
+        };
+        self.set_syncs(paused, sync_now.then(|| self.trigger()))?;
+        if paused {
+            return skip(format!(
+                "The schedules stay paused; a resume operation overwrites what cluster {} holds.",
+                self.target.cluster
+            ));
+        }
+        Ok(format!(
+            "Syncs run from cluster {} to {}.",
+            self.source.cluster, self.target.cluster
+        ))
+    }
+
+    pub(super) fn final_sync(&mut self) -> Outcome {
+        if self.spec.skip_final_sync {
+            return skip("spec.skipFinalSync is set.");
+        }
+        if self.out.status.resumed {
+            return skip("An earlier failover has locked the standby.");
+        }
+        if !(self.spec.force && self.is(OperationType::Failover)) {
+            return self.sync();
+        }
+        let why = match self.source.application().and_then(|_| self.sync()) {
+            Err(Halt::Fail(_, why)) => why,
+            Err(Halt::Wait { by, .. }) if self.gives_up_on(self.source, self.age, FORCED_SYNC) => {
+                format!("{by}.")
+            }
+            outcome => return outcome,
+        };
+        let message = format!("The forced failover goes on without a final sync: {why}");
+        self.out.actions.clear();
+        self.out
+            .notes
+            .push(Note::warning("FinalSyncSkipped", &message));
+        skip(message)
+    }
+
+    /// Has the syncs run once, from a backup that is requested from now on.
+    pub(super) fn sync(&mut self) -> Outcome {
+        let left_out = match self.spec.operation_type {
+            OperationType::SyncData => Some(Part::Resources),
+            OperationType::SyncResource => Some(Part::Data),
+            _ => None,
+        };
+        let trigger = self.trigger();
+        let mut outcome = Ok(format!(
+            "Cluster {} holds a new backup of {}.",
+            self.target.cluster, self.source.cluster
+        ));
+        for sync in self
+            .seen
+            .syncs
+            .both()
+            .filter(|sync| Some(sync.part) != left_out)
+        {
+            match sync.status.answer_to(&trigger) {
+                Some(run) if run.succeeded() => {}
+                Some(run) => {
+                    let why = run.reason.as_deref().unwrap_or_default();
+                    return fail(
+                        reason::SYNC_FAILED,
+                        format!(
+                            "{sync} failed with {why}. Look with: {}",
+                            sync.describe(self.namespace())
+                        ),
+                    );
+                }
+                None => {
+                    if sync.trigger.manual.as_ref() != Some(&trigger) {
+                        self.out.actions.push(Action::PatchSync(
+                            sync.part,
+                            json!({"trigger": {"manual": trigger}}),
+                        ));
+                    }
+                    outcome =
+                        self.wait_for(sync, "has not ended the run that this operation asked for");
+                }
+            }
+        }
+        outcome
+    }
+}

@@ -1,0 +1,132 @@
+//! What belongs to an application, where a drill may go, and the order in a group.
+
+use farshore_api::testudo::operation::{DisasterOperation, OperationState};
+use jiff::Timestamp;
+use serde_json::{Value, from_value, json};
+
+use super::world::{World, object};
+use crate::testudo::application::{Application, WorkloadKind};
+use crate::testudo::operation::{Action, levels, name, rehearsal};
+
+#[test]
+fn an_application_is_what_the_selector_selects_and_what_that_makes() {
+    let meta = |name: &str, app: &str| json!({"namespace": "n", "name": name, "uid": name, "labels": {"app": app}});
+    let mut job = json!({"metadata": meta("report-1", "none"), "spec": {"selector": {"matchLabels": {"app": "run"}}}});
+    job["metadata"]["ownerReferences"] = json!([{"uid": "report"}]);
+    let done = json!({"conditions": [{"type": "Complete", "status": "True"}]});
+    let workloads = [
+        (
+            WorkloadKind::Deployment,
+            json!({"metadata": meta("blog", "blog")}),
+        ),
+        (
+            WorkloadKind::CronJob,
+            json!({"metadata": meta("report", "shop")}),
+        ),
+        (WorkloadKind::Job, job),
+        (
+            WorkloadKind::Job,
+            json!({"metadata": meta("migrate", "shop"), "status": done}),
+        ),
+    ];
+    let pod = |name, app, phase: &str| json!({"metadata": meta(name, app), "spec": {"volumes": [{"persistentVolumeClaim": {}}]}, "status": {"phase": phase}});
+    let pods = [
+        pod("a", "run", "Pending"),
+        pod("b", "run", "Failed"),
+        pod("c", "shop", "Running"),
+        pod("d", "blog", "Running"),
+    ];
+    let mut application = Application::default();
+    let selector = from_value(
+        json!({"matchExpressions": [{"key": "app", "operator": "In", "values": ["shop"]}]}),
+    )
+    .unwrap();
+    application.add(Some(&selector), &workloads, &pods);
+    let names: Vec<_> = application.running().map(ToString::to_string).collect();
+    assert_eq!(names, ["CronJob n/report", "Job n/report-1"]);
+    assert_eq!(application.pods, ["Pod n/a"]);
+    assert_eq!(application.unmanaged_pods, ["Pod n/c"]);
+}
+
+#[test]
+fn a_drill_goes_only_into_namespaces_of_its_own() {
+    let instance = World::protected().instance;
+    let namespaces: Vec<_> = from_value(json!([
+        {"name": "blog"},
+        {"name": "mine", "labels": rehearsal::labelled("me")},
+        {"name": "theirs", "labels": rehearsal::labelled("other")},
+    ]))
+    .unwrap();
+    for (cluster, to, expected) in [
+        ("west", "new", "allowed"),
+        ("west", "mine", "allowed"),
+        ("north", "shop", "allowed"),
+        ("east", "new", "is the primary"),
+        ("west", "shop", "holds the standby"),
+        ("west", "blog", "not made by this drill"),
+        ("west", "theirs", "not made by this drill"),
+        ("west", "", "no valid name"),
+    ] {
+        let drill = from_value(json!({"namespaceMapping": {"shop": to}})).unwrap();
+        let said = rehearsal::objection(&instance, &drill, "me", cluster, &namespaces)
+            .unwrap_or("allowed".into());
+        assert!(said.contains(expected), "{cluster} {to}: {said}");
+    }
+}
+
+/// The members that were begun together, in order, and how the whole ended.
+fn waves(policy: Value, failing: &str) -> String {
+    let mut seen = levels::Observed {
+        operation: object(
+            "op",
+            json!({"operationType": "failover", "groupName": "all"}),
+        ),
+        group: Some(object(
+            "all",
+            json!({"levels": [["a", "b", "c"], [], ["d"]], "policy": policy}),
+        )),
+        instances: Vec::new(),
+        operations: Vec::new(),
+    };
+    let mut waves = Vec::new();
+    for _ in 0..20 {
+        let mut wave = String::new();
+        // Twice: members at work must hold the others back.
+        for _ in 0..2 {
+            let decision = levels::decide(&seen, Timestamp::UNIX_EPOCH);
+            seen.operation.status = Some(decision.status);
+            for action in decision.actions {
+                let Action::CreateOperation(mut child) = action else {
+                    panic!("{action:?}")
+                };
+                child.metadata.owner_references = from_value(json!([{"uid": "op"}])).unwrap();
+                wave += child.spec.instance_name.as_ref().unwrap();
+                seen.operations.push(*child);
+            }
+        }
+        waves.extend((!wave.is_empty()).then_some(wave));
+        for DisasterOperation {
+            metadata, status, ..
+        } in &mut seen.operations
+        {
+            let state = if name(metadata) == failing {
+                OperationState::Failed
+            } else {
+                OperationState::Completed
+            };
+            status.get_or_insert_default().state = Some(state);
+        }
+    }
+    format!("{} {}", waves.join(" "), seen.operation.state())
+}
+
+#[test]
+fn a_group_goes_level_by_level_within_its_parallelism_and_fail_policy() {
+    assert_eq!(waves(json!({}), ""), "abc d Completed");
+    assert_eq!(waves(json!({"parallelism": 2}), ""), "ab c d Completed");
+    assert_eq!(waves(json!({"parallelism": 2}), "op-a"), "ab Failed");
+    assert_eq!(
+        waves(json!({"failPolicy": "Continue"}), "op-a"),
+        "abc d Failed"
+    );
+}

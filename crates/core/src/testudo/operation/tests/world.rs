@@ -1,0 +1,346 @@
+//! A small world around the decisions: one instance, two clusters whose pods follow their workloads a moment later, and
+//! syncs that take a few moments.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::config::DisasterConfig;
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::operation::{DisasterOperation, DisasterOperationStatus, StepName};
+use farshore_api::testudo::sync::{RunResult, SyncState};
+use jiff::Timestamp;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::testudo::application::{Application, WorkloadKind};
+use crate::testudo::instance::{self, Syncs};
+use crate::testudo::operation::{Action, Observed, decide, looks_at, step_at_work, time, turn};
+use crate::{Seen, conditions};
+
+const MOMENT: Duration = Duration::from_secs(5);
+
+pub fn object<T: DeserializeOwned>(name: &str, spec: Value) -> T {
+    serde_json::from_value(
+        json!({"metadata": {"name": name, "namespace": "dr", "uid": name}, "spec": spec}),
+    )
+    .unwrap()
+}
+
+#[derive(Clone)]
+pub struct World {
+    pub now: Timestamp,
+    pub instance: DisasterInstance,
+    pub config: DisasterConfig,
+    pub syncs: Syncs,
+    pub operations: Vec<DisasterOperation>,
+    pub clusters: BTreeMap<&'static str, Application>,
+    pub down: BTreeSet<&'static str>,
+    /// Pods there neither end nor become ready.
+    pub stuck: BTreeSet<&'static str>,
+    /// Whether an operation has said that a side may still run.
+    warned: bool,
+}
+
+impl World {
+    pub fn protected() -> Self {
+        let application = |replicas: i32| {
+            let web = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"replicas": replicas}});
+            let mut application = Application::default();
+            application.add(None, &[(WorkloadKind::Deployment, web)], &[]);
+            application
+        };
+        let sync = json!({"instance": "shop"});
+        let mut world = Self {
+            now: "2030-01-01T00:00:00Z".parse().unwrap(),
+            instance: object(
+                "shop",
+                json!({"config": "pair", "namespaces": ["shop"], "operationTimeoutMinutes": 3}),
+            ),
+            config: object(
+                "pair",
+                json!({"sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3"}),
+            ),
+            syncs: Syncs::of(
+                "shop",
+                Some(object("ds", sync.clone())),
+                Some(object("rs", sync)),
+            ),
+            operations: Vec::new(),
+            clusters: [("east", application(3)), ("west", application(0))].into(),
+            down: BTreeSet::new(),
+            stuck: BTreeSet::new(),
+            warned: false,
+        };
+        world.settle();
+        assert_eq!(world.summary(), "Protected east 3:0");
+        world
+    }
+
+    /// State, primary, and the replicas on east and west.
+    pub fn summary(&self) -> String {
+        let replicas = |cluster| self.clusters[cluster].workloads[0].replicas;
+        format!(
+            "{} {} {}:{}",
+            self.instance.state(),
+            self.instance.roles().unwrap().0,
+            replicas("east"),
+            replicas("west")
+        )
+    }
+
+    pub fn reason(&self) -> &str {
+        self.instance
+            .status
+            .as_ref()
+            .unwrap()
+            .reason
+            .as_deref()
+            .unwrap_or_default()
+    }
+
+    pub fn on(&mut self, cluster: &str) -> &mut Application {
+        self.clusters.get_mut(cluster).unwrap()
+    }
+
+    pub fn begin(&mut self, kind: &str, switches: &[&str]) -> usize {
+        let mut spec = json!({"operationType": kind, "instanceName": "shop"});
+        switches
+            .iter()
+            .for_each(|switch| spec[switch] = true.into());
+        let mut operation: DisasterOperation =
+            object(&format!("{kind}-{}", self.now.as_second()), spec);
+        operation.metadata.creation_timestamp = Some(time(self.now));
+        self.operations.push(operation);
+        self.operations.len() - 1
+    }
+
+    pub fn run(&mut self, kind: &str, switches: &[&str]) -> DisasterOperationStatus {
+        let operation = self.begin(kind, switches);
+        self.settle();
+        self.status(operation)
+    }
+
+    pub fn status(&self, operation: usize) -> DisasterOperationStatus {
+        self.operations[operation]
+            .status
+            .clone()
+            .unwrap_or_default()
+    }
+
+    pub fn until(&mut self, reached: impl Fn(&Self) -> bool) {
+        for _ in 0..500 {
+            if reached(self) {
+                return;
+            }
+            self.tick();
+        }
+        panic!("stuck: {}", json!(self.operations));
+    }
+
+    pub fn until_step(&mut self, operation: usize, step: StepName) {
+        self.until(|world| world.status(operation).current_step == Some(step));
+    }
+
+    pub fn settle(&mut self) {
+        self.until(|world| world.operations.iter().all(DisasterOperation::has_ended));
+        (0..12).for_each(|_| self.tick());
+    }
+
+    /// The world at each moment of an operation.
+    pub fn moments_of(mut self, kind: &str) -> Vec<Self> {
+        let operation = self.begin(kind, &[]);
+        let mut all = Vec::new();
+        while !self.operations[operation].has_ended() {
+            all.push(self.clone());
+            self.tick();
+        }
+        assert_eq!(self.status(operation).reason, None);
+        all
+    }
+
+    fn tick(&mut self) {
+        self.now += MOMENT;
+        for (_, application) in self
+            .clusters
+            .iter_mut()
+            .filter(|(name, _)| !self.stuck.contains(*name))
+        {
+            application.pods = Vec::from_iter(application.runs().then(|| "Pod shop/web-1".into()));
+            application.workloads[0].ready = application.runs();
+        }
+        self.reconcile_instance();
+        self.run_syncs();
+        (0..self.operations.len()).for_each(|operation| self.reconcile(operation));
+        let at_work = self
+            .operations
+            .iter()
+            .filter_map(|op| step_at_work(op.status.as_ref()?));
+        assert!(at_work.count() <= 1, "two operations at once");
+    }
+
+    fn look(&self, cluster: &str) -> Seen<Application> {
+        match self.clusters.get(cluster) {
+            Some(application) if !self.down.contains(cluster) => Seen::Present(application.clone()),
+            _ => Seen::Unknown("no answer".into()),
+        }
+    }
+
+    fn reconcile_instance(&mut self) {
+        let phase = if self.down.is_empty() {
+            "Ready"
+        } else {
+            "NotReady"
+        };
+        self.config.status = serde_json::from_value(json!({"status": phase})).unwrap();
+        let roles = self
+            .instance
+            .roles()
+            .filter(|_| turn::next(&self.operations).is_none());
+        let seen = instance::Observed {
+            instance: self.instance.clone(),
+            config: Some(self.config.clone()),
+            policies: Vec::new(),
+            syncs: self.syncs.clone(),
+            operations: self.operations.clone(),
+            applications: roles.map(|(a, b)| [self.look(a), self.look(b)]),
+        };
+        let decision = instance::decide(&seen, self.now);
+        self.instance.status = Some(decision.status);
+        for action in decision.actions {
+            let instance::Action::Trigger(part, trigger) = action else {
+                panic!("{action:?}")
+            };
+            self.act(Action::PatchSync(part, json!({"trigger": trigger})));
+        }
+    }
+
+    fn run_syncs(&mut self) {
+        let (source, target) = self.instance.roles().unwrap();
+        for sync in [&mut self.syncs.data, &mut self.syncs.resources] {
+            let status = &mut sync.status;
+            let asked = status.state.is_none() || status.observed_manual != sync.trigger.manual;
+            if let Some(mut run) = status
+                .run
+                .take_if(|run| self.now >= run.start_time.0 + 4 * MOMENT)
+            {
+                run.completion_time = Some(time(self.now));
+                run.status = Some(if self.down.is_empty() {
+                    RunResult::Completed
+                } else {
+                    RunResult::Failed
+                });
+                status.state = Some(if run.succeeded() {
+                    SyncState::Ready
+                } else {
+                    SyncState::Failed
+                });
+                if run.succeeded() {
+                    status.last_success = Some(run.clone());
+                }
+                status.history.push(run);
+            } else if status.observed_repair != sync.trigger.repair {
+                status.observed_repair = sync.trigger.repair.clone();
+                status.torn.take_if(|_| !self.down.contains("store"));
+            } else if status.run.is_none() && asked && !self.instance.standby_locked() {
+                assert!(
+                    self.warned || self.clusters[target].pods.is_empty(),
+                    "a sync into the live cluster {target}"
+                );
+                status.state = Some(SyncState::InProgress);
+                status.observed_manual = sync.trigger.manual.clone();
+                let run = json!({
+                    "trigger": "Manual", "manual": sync.trigger.manual, "sourceCluster": source, "targetCluster": target,
+                    "storageRepository": "s3", "startTime": self.now, "backupTime": self.now, "backupName": "b",
+                });
+                status.run = serde_json::from_value(run).unwrap();
+            }
+        }
+    }
+
+    fn reconcile(&mut self, operation: usize) {
+        if self.operations[operation].has_ended() {
+            return;
+        }
+        let status = self.status(operation);
+        let (source, target) = step_at_work(&status)
+            .map(|step| looks_at(step.name))
+            .unwrap_or_default();
+        let look = |wanted, cluster: &Option<String>| {
+            self.look(cluster.as_deref().filter(|_| wanted).unwrap_or_default())
+        };
+        let seen = Observed {
+            operation: self.operations[operation].clone(),
+            instance: Some(self.instance.clone()),
+            operations: self.operations.clone(),
+            config: Some(self.config.clone()),
+            syncs: self.syncs.clone(),
+            record: Some([("shop/deployments/web".into(), 3)].into()),
+            source: look(source, &status.source_cluster),
+            target: look(target, &status.target_cluster),
+            drill: Default::default(),
+            settings: Default::default(),
+        };
+        let decision = decide(&seen, self.now);
+        decision
+            .actions
+            .into_iter()
+            .for_each(|action| self.act(action));
+        self.warned |= decision.notes.iter().any(|note| note.reason == "NotFenced");
+        self.operations[operation].status = Some(decision.status);
+    }
+
+    fn act(&mut self, action: Action) {
+        match action {
+            Action::PatchSync(part, spec) => {
+                let sync = if part == Part::Data {
+                    &mut self.syncs.data
+                } else {
+                    &mut self.syncs.resources
+                };
+                sync.paused = spec["paused"].as_bool().unwrap_or(sync.paused);
+                for (field, value) in [
+                    ("manual", &mut sync.trigger.manual),
+                    ("repair", &mut sync.trigger.repair),
+                ] {
+                    *value = spec["trigger"][field]
+                        .as_str()
+                        .map(Into::into)
+                        .or(value.take());
+                }
+            }
+            Action::PatchWorkload { cluster, patch, .. } => {
+                let replicas = patch["spec"]["replicas"].as_i64().unwrap();
+                if replicas > 0 {
+                    let other = &self.clusters[if cluster == "east" { "west" } else { "east" }];
+                    assert!(
+                        self.warned || (!other.runs() && other.pods.is_empty()),
+                        "started on both clusters without a word"
+                    );
+                    let mut runs = self
+                        .syncs
+                        .both()
+                        .filter_map(|sync| sync.status.run.as_ref());
+                    assert!(
+                        self.instance.standby_locked()
+                            && runs.all(|run| run.target_cluster != cluster),
+                        "started under a restore"
+                    );
+                }
+                let original =
+                    patch["metadata"]["annotations"]["testudo.softcdata.com/original-replicas"]
+                        .as_str();
+                let workload = &mut self.on(&cluster).workloads[0];
+                workload.replicas = replicas;
+                workload.original_replicas = original.map(|n| n.parse().unwrap());
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+pub fn source_fenced(status: &DisasterOperationStatus) -> &str {
+    &conditions::get(&status.conditions, "SourceFenced")
+        .unwrap()
+        .status
+}

@@ -1,0 +1,107 @@
+//! One operation at a time: which may begin, and which gives way.
+//!
+//! The instance gives the turn, and takes it back only from an operation that has ended or is gone. An operation that is
+//! superseded ends itself, so it has made its last write before the next one makes its first.
+
+use farshore_api::testudo::instance::{
+    CurrentOperation, DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock,
+};
+use farshore_api::testudo::operation::OperationType::{self, *};
+use farshore_api::testudo::operation::{DisasterOperation, DisasterOperationSpec};
+
+use super::name;
+
+/// The operation whose turn it is, if it still exists.
+pub fn holder<'a>(
+    instance: &DisasterInstance,
+    operations: &'a [DisasterOperation],
+) -> Option<&'a DisasterOperation> {
+    let uid = &instance.current_operation()?.uid;
+    operations
+        .iter()
+        .find(|op| op.metadata.uid.as_ref() == Some(uid))
+}
+
+/// Whether it is a drill that waits for a person's word.
+pub(super) fn is_unconfirmed(spec: &DisasterOperationSpec) -> bool {
+    spec.operation_type == Drill
+        && spec
+            .directive
+            .as_ref()
+            .is_some_and(|directive| !directive.confirmed)
+}
+
+/// The oldest operation that waits. A clean-up touches nothing of the instance and needs no turn.
+pub fn next(operations: &[DisasterOperation]) -> Option<CurrentOperation> {
+    let oldest = operations
+        .iter()
+        .filter(|op| {
+            !op.has_ended() && op.spec.operation_type != DrillCleanup && !is_unconfirmed(&op.spec)
+        })
+        // Of two made in one second, a cancel is meant for the other.
+        .min_by_key(|op| {
+            (
+                &op.metadata.creation_timestamp,
+                op.spec.operation_type == Cancel,
+                &op.metadata.name,
+            )
+        })?;
+    Some(CurrentOperation {
+        name: name(&oldest.metadata).into(),
+        uid: oldest.metadata.uid.clone()?,
+        operation_type: oldest.spec.operation_type,
+    })
+}
+
+/// Whether `running` gives way to `new`. Nothing keeps a forced failover waiting but another one.
+pub(super) fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -> bool {
+    let forces = new.spec.force && !running.spec.force;
+    let outranks = match (new.spec.operation_type, running.spec.operation_type) {
+        (Cancel, Failover | Undo) | (Failover, SyncOnce | SyncData | SyncResource | Drill) => true,
+        (Failover, Failover) | (Cancel, Cancel) | (Undo, Undo) => forces,
+        (Failover, Cancel | Reprotect | Reset) | (Undo, Reprotect | Drill) => new.spec.force,
+        _ => false,
+    };
+    outranks
+        && !new.has_ended()
+        && new.metadata.creation_timestamp >= running.metadata.creation_timestamp
+}
+
+/// Whether an operation may begin. It goes by the lock rather than the state: a disaster makes an instance `Failed` or
+/// `ConfigError`, and that must not keep it from failing over.
+pub(super) fn allows(instance: &DisasterInstanceStatus, operation: OperationType) -> bool {
+    let lock = instance.standby_lock;
+    let failed = instance.fsm_state == Some(FsmState::Failed);
+    instance.primary_cluster.is_some()
+        && match operation {
+            Failover => matches!(lock, None | Some(StandbyLock::Failover)),
+            Reprotect => lock == Some(StandbyLock::FormerPrimary) || (lock.is_none() && failed),
+            Undo => matches!(lock, Some(StandbyLock::FormerPrimary | StandbyLock::Undo)),
+            Cancel => lock != Some(StandbyLock::FormerPrimary),
+            Reset => failed,
+            Pause | Resume | SyncOnce | SyncData | SyncResource => lock.is_none(),
+            Drill | DrillCleanup => true,
+        }
+}
+
+/// The operations to offer a person.
+pub fn available(instance: &DisasterInstanceStatus) -> Vec<OperationType> {
+    let locked = instance.standby_lock.is_some();
+    let useful: &[_] = match instance.fsm_state.unwrap_or(FsmState::Pending) {
+        FsmState::Pending => &[],
+        FsmState::Initializing => &[SyncOnce, SyncData, SyncResource],
+        FsmState::Protected => &[Failover, Pause, SyncOnce, SyncData, SyncResource],
+        FsmState::Paused => &[Resume],
+        FsmState::FailingBack if !locked => &[],
+        FsmState::FailingOver | FsmState::FailingBack => &[Cancel],
+        FsmState::Active => &[Reprotect, Undo],
+        FsmState::ConfigError => &[Failover],
+        FsmState::Failed if locked => &[Reset, Cancel, Failover, Undo],
+        FsmState::Failed => &[Reset, SyncData, SyncResource, Failover],
+    };
+    useful
+        .iter()
+        .copied()
+        .filter(|op| allows(instance, *op))
+        .collect()
+}

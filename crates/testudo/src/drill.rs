@@ -1,0 +1,108 @@
+//! Reconciles DisasterDrills.
+
+use std::collections::BTreeMap;
+
+use farshore_api::testudo::drill::DisasterDrill;
+use farshore_api::testudo::group::DisasterGroup;
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::meta::finalizers;
+use farshore_api::testudo::operation::DisasterOperation;
+use farshore_core::testudo::drill::{Action, Observed, decide, target, validates};
+use farshore_core::testudo::group::flaw;
+use farshore_core::testudo::instance::Syncs;
+use kube::{Resource, ResourceExt};
+use serde_json::json;
+
+use crate::{Context, Requeue, Result, application, instance};
+
+pub(crate) async fn reconcile(cx: &Context, mut drill: DisasterDrill) -> Result<Requeue> {
+    cx.add_finalizer(&mut drill, finalizers::COMMON).await?;
+    let seen = Box::pin(observe(cx, drill)).await?;
+    let decision = decide(&seen, cx.now());
+    let mut drill = seen.drill;
+    cx.write_status(&mut drill, &decision.status).await?;
+    cx.publish(&drill, &decision.notes).await;
+    let operations = cx.hub::<DisasterOperation>();
+    match decision.action {
+        Some(Action::Create(mut operation)) => {
+            operation
+                .owner_references_mut()
+                .extend(drill.owner_ref(&()));
+            operations.create(&operation).await?;
+        }
+        Some(Action::Abort(name)) => operations.delete(&name).await?,
+        Some(Action::Unconfirm) => {
+            let patch = json!({"spec": {"confirmed": false, "cleanup": false}});
+            cx.hub::<DisasterDrill>()
+                .merge(&drill.name_any(), &patch)
+                .await?;
+        }
+        Some(Action::Release) => cx.remove_finalizer(&mut drill, finalizers::COMMON).await?,
+        None => {}
+    }
+    Ok(Requeue::Change)
+}
+
+async fn observe(cx: &Context, drill: DisasterDrill) -> Result<Observed> {
+    let members = if validates(&drill) {
+        members(cx, &drill).await?
+    } else {
+        Ok(Vec::new())
+    };
+    let mut namespaces = BTreeMap::new();
+    for (instance, _) in members.as_deref().unwrap_or_default() {
+        if let Some(cluster) = target(&drill, instance)
+            && !namespaces.contains_key(cluster)
+        {
+            namespaces.insert(
+                cluster.to_owned(),
+                application::namespaces(cx, cluster).await,
+            );
+        }
+    }
+    let operation = match drill
+        .status
+        .as_ref()
+        .and_then(|status| status.operation_name.as_ref())
+    {
+        Some(name) => cx.hub().get(name).await?,
+        None => None,
+    };
+    Ok(Observed {
+        drill,
+        members,
+        namespaces,
+        operation,
+    })
+}
+
+/// The inner error says what the drill names in vain.
+async fn members(
+    cx: &Context,
+    drill: &DisasterDrill,
+) -> Result<Result<Vec<(DisasterInstance, Syncs)>, String>> {
+    let missing = |kind: &str, name: &str| {
+        Ok(Err(format!(
+            "{kind} {name} does not exist. Create it, or name another."
+        )))
+    };
+    let mut names = Vec::from_iter(drill.spec.instance_name.clone());
+    if let Some(name) = &drill.spec.group_name {
+        let Some(group) = cx.hub::<DisasterGroup>().get(name).await? else {
+            return missing("DisasterGroup", name);
+        };
+        if let Some(why) = flaw(&group) {
+            return Ok(Err(why));
+        }
+        names = group.spec.levels.concat();
+    }
+    let mut members = Vec::new();
+    for name in names {
+        let Some(instance) = cx.hub().get(&name).await? else {
+            return missing("DisasterInstance", &name);
+        };
+        let syncs = instance::syncs(cx, &instance).await?;
+        members.push((instance, syncs));
+    }
+    Ok(Ok(members))
+}

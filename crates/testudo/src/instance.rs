@@ -1,0 +1,270 @@
+//! Reconciles DisasterInstances.
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::config::DisasterConfig;
+use farshore_api::testudo::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
+use farshore_api::testudo::meta::{annotations, finalizers, labels};
+use farshore_api::testudo::operation::{DisasterOperation, OperationState};
+use farshore_api::testudo::sync::{DataSync, ResourceSync};
+use farshore_api::testudo::{API_VERSION, names};
+use farshore_core::conditions;
+use farshore_core::testudo::instance::{Action, Observed, Syncs, decide, policy_name};
+use farshore_core::testudo::operation::turn;
+use farshore_runtime::metrics::{self, Figures};
+use jiff::Timestamp;
+use kube::api::ObjectMeta;
+use kube::{Resource, ResourceExt};
+use serde_json::{Value, json};
+
+use crate::application::{self, Depth};
+use crate::{Context, Requeue, Result};
+
+pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> Result<Requeue> {
+    cx.add_finalizer(&mut instance, finalizers::INSTANCE)
+        .await?;
+    let operations = operations(cx, &instance).await?;
+    if instance.metadata.deletion_timestamp.is_some() {
+        // A failover is not left halfway. The syncs go with their owner; the application and its standby stay.
+        let busy = turn::holder(&instance, &operations)
+            .is_some_and(|op| op.state() == OperationState::Running);
+        let forced = instance
+            .annotations()
+            .get(annotations::FORCE_DELETE)
+            .is_some_and(|value| value == "true");
+        if !busy || forced {
+            cx.remove_finalizer(&mut instance, finalizers::INSTANCE)
+                .await?;
+            return Ok(Requeue::Change);
+        }
+    }
+    let seen = Box::pin(observe(cx, instance, operations)).await?;
+    let decision = decide(&seen, cx.now());
+    let mut instance = seen.instance;
+    cx.write_status(&mut instance, &decision.status).await?;
+    cx.publish(&instance, &decision.notes).await;
+    for action in decision.actions {
+        match action {
+            Action::Create(part, trigger) => create_sync(cx, &instance, part, trigger).await?,
+            Action::Trigger(part, trigger) => {
+                patch_sync(cx, &instance.name_any(), part, &json!({"trigger": trigger})).await?
+            }
+        }
+    }
+    Ok(Requeue::After(cx.settings().instance_interval))
+}
+
+async fn observe(
+    cx: &Context,
+    instance: DisasterInstance,
+    operations: Vec<DisasterOperation>,
+) -> Result<Observed> {
+    // Not while an operation moves the application, or waits for its turn while a lost cluster is asked in vain.
+    let mut applications = None;
+    if let Some((primary, secondary)) = instance.roles()
+        && turn::next(&operations).is_none()
+        && drift_is_due(cx, &instance)
+    {
+        let look = |cluster| {
+            application::look(
+                cx,
+                cluster,
+                &instance,
+                &instance.spec.namespaces,
+                Depth::Replicas,
+            )
+        };
+        applications = Some(
+            futures::future::join(look(primary), look(secondary))
+                .await
+                .into(),
+        );
+    }
+    let config = cx
+        .hub::<DisasterConfig>()
+        .get(&instance.spec.config)
+        .await?;
+    let mut policies = Vec::new();
+    for part in [Part::Resources, Part::Data] {
+        if let Some(name) = config
+            .as_ref()
+            .and_then(|config| policy_name(&instance, config, part))
+        {
+            policies.extend(cx.hub().get(name).await?);
+        }
+    }
+    let syncs = syncs(cx, &instance).await?;
+    Ok(Observed {
+        instance,
+        config,
+        policies,
+        syncs,
+        operations,
+        applications,
+    })
+}
+
+/// Every step of a sync wakes the instance, and most of them need no look at the workloads.
+fn drift_is_due(cx: &Context, instance: &DisasterInstance) -> bool {
+    let drift = instance
+        .status
+        .as_ref()
+        .and_then(|status| conditions::get(&status.conditions, condition::ROLE_DRIFT));
+    cx.is_due(cx.settings().instance_interval) || drift.is_none_or(|drift| drift.status == "True")
+}
+
+/// The operations on an instance, by the label that their reconciler gives them.
+pub(crate) async fn operations(
+    cx: &Context,
+    instance: &DisasterInstance,
+) -> Result<Vec<DisasterOperation>> {
+    let api = cx.hub::<DisasterOperation>();
+    let mut all = api
+        .list(&format!(
+            "{}={}",
+            labels::INSTANCE,
+            names::label(&instance.name_any())
+        ))
+        .await?;
+    // One whose label was taken off is not gone.
+    if let Some(current) = instance.current_operation()
+        && turn::holder(instance, &all).is_none()
+    {
+        all.extend(api.get(&current.name).await?);
+    }
+    all.retain(|operation| operation.spec.instance_name == instance.metadata.name);
+    Ok(all)
+}
+
+/// The syncs of an instance. Those that an earlier instance of its name has left behind do not count.
+pub(crate) async fn syncs(cx: &Context, instance: &DisasterInstance) -> Result<Syncs> {
+    let name = instance.name_any();
+    let data = cx.hub::<DataSync>().get(&names::data_sync(&name)).await?;
+    let resources = cx
+        .hub::<ResourceSync>()
+        .get(&names::resource_sync(&name))
+        .await?;
+    let ours = |sync: &ObjectMeta| {
+        sync.owner_references
+            .iter()
+            .flatten()
+            .all(|owner| Some(&owner.uid) == instance.metadata.uid.as_ref())
+    };
+    Ok(Syncs::of(
+        &name,
+        data.filter(|sync| ours(&sync.metadata)),
+        resources.filter(|sync| ours(&sync.metadata)),
+    ))
+}
+
+async fn create_sync(
+    cx: &Context,
+    instance: &DisasterInstance,
+    part: Part,
+    trigger: Value,
+) -> Result<()> {
+    let name = instance.name_any();
+    let manifest = |kind: &str, sync: String| {
+        json!({
+            "apiVersion": API_VERSION,
+            "kind": kind,
+            "metadata": {
+                "name": sync,
+                "labels": {labels::INSTANCE: names::label(&name)},
+                "ownerReferences": [instance.controller_owner_ref(&())],
+            },
+            "spec": {"instance": name, "trigger": trigger},
+        })
+    };
+    match part {
+        Part::Data => {
+            cx.hub::<DataSync>()
+                .create(&manifest("DataSync", names::data_sync(&name)))
+                .await?
+        }
+        Part::Resources => {
+            cx.hub::<ResourceSync>()
+                .create(&manifest("ResourceSync", names::resource_sync(&name)))
+                .await?
+        }
+    };
+    Ok(())
+}
+
+/// Merges `spec` into one of an instance's syncs.
+pub(crate) async fn patch_sync(
+    cx: &Context,
+    instance: &str,
+    part: Part,
+    spec: &Value,
+) -> Result<()> {
+    let patch = json!({"spec": spec});
+    match part {
+        Part::Data => {
+            cx.hub::<DataSync>()
+                .merge(&names::data_sync(instance), &patch)
+                .await
+        }
+        Part::Resources => {
+            cx.hub::<ResourceSync>()
+                .merge(&names::resource_sync(instance), &patch)
+                .await
+        }
+    }
+}
+
+/// The metrics of instances. The label is `name`, since Prometheus has its own `instance`.
+pub(crate) fn figures(instances: &[DisasterInstance], now: Timestamp, figures: &mut Figures) {
+    fn rpo(instance: &DisasterInstance) -> Option<&Rpo> {
+        instance.status.as_ref()?.rpo.as_ref()
+    }
+    let states = instances.iter().map(|i| {
+        (
+            metrics::labels([("name", &i.name_any()), ("state", i.state().as_str())]),
+            1,
+        )
+    });
+    figures.gauge(
+        "testudo_instance_state",
+        "1 for the state that a DisasterInstance is in",
+        states,
+    );
+    let mut gauge = |name, help, value: &dyn Fn(&DisasterInstance) -> Option<i64>| {
+        let samples = instances
+            .iter()
+            .filter_map(|i| Some((metrics::labels([("name", &i.name_any())]), value(i)?)));
+        figures.gauge(name, help, samples);
+    };
+    gauge(
+        "testudo_instance_protected",
+        "1 while it is Protected",
+        &|i| Some((i.state() == FsmState::Protected).into()),
+    );
+    gauge(
+        "testudo_instance_role_drift",
+        "1 while the application does not run on the primary alone",
+        &|i| {
+            Some(conditions::is_true(&i.status.as_ref()?.conditions, condition::ROLE_DRIFT).into())
+        },
+    );
+    gauge(
+        "testudo_instance_rpo_seconds",
+        "Age of the standby's recovery point",
+        &|i| Some(now.duration_since(rpo(i)?.recovery_point.0).as_secs()),
+    );
+    gauge(
+        "testudo_instance_rpo_worst_seconds",
+        "Greatest age that a recovery point reached in the sync's history",
+        &|i| rpo(i)?.worst_seconds,
+    );
+    gauge(
+        "testudo_instance_rpo_trend",
+        "1 worsening, 0 stable, -1 improving",
+        &|i| {
+            Some(match rpo(i)?.trend? {
+                Trend::Improving => -1,
+                Trend::Stable => 0,
+                Trend::Worsening => 1,
+            })
+        },
+    );
+}

@@ -1,0 +1,74 @@
+//! Carries out an operation's writes.
+
+use farshore_api::testudo::app_restore::AppRestore;
+use farshore_api::testudo::operation::DisasterOperation;
+use farshore_core::testudo::kinds;
+use farshore_core::testudo::operation::Action;
+use futures::future::BoxFuture;
+use kube::{Resource, ResourceExt};
+use serde_json::json;
+
+use crate::{Context, Result, instance};
+
+/// Tries each, since one workload that cannot be started is no reason to leave the others down. Returns the first error.
+pub(super) fn all<'a>(
+    cx: &'a Context,
+    operation: &'a DisasterOperation,
+    actions: Vec<Action>,
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        let mut outcome = Ok(());
+        for action in actions {
+            outcome = outcome.and(one(cx, operation, action).await);
+        }
+        outcome
+    })
+}
+
+async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Result<()> {
+    let owner = || operation.controller_owner_ref(&());
+    match action {
+        Action::PatchSync(part, spec) => {
+            let instance = operation.spec.instance_name.as_deref().unwrap_or_default();
+            instance::patch_sync(cx, instance, part, &spec).await
+        }
+        Action::PatchWorkload {
+            cluster,
+            workload,
+            patch,
+        } => {
+            let workloads = cx
+                .cluster(&cluster)
+                .await
+                .json(workload.kind.api(), &workload.namespace);
+            workloads.merge(&workload.name, &patch).await
+        }
+        Action::CreateNamespace {
+            cluster,
+            name,
+            labels,
+        } => {
+            let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}});
+            let namespaces = cx.cluster(&cluster).await.json(kinds::NAMESPACE, "");
+            namespaces.create(&namespace).await.map(drop)
+        }
+        Action::DeleteNamespace { cluster, name, uid } => {
+            let namespaces = cx.cluster(&cluster).await.json(kinds::NAMESPACE, "");
+            namespaces.delete_uid(&name, &uid).await
+        }
+        Action::CreateRestore(mut restore) => {
+            restore.owner_references_mut().extend(owner());
+            cx.hub::<AppRestore>().create(&restore).await.map(drop)
+        }
+        Action::DeleteRestore(name) => cx.hub::<AppRestore>().delete(&name).await,
+        Action::CreateOperation(mut child) => {
+            child.owner_references_mut().extend(owner());
+            cx.hub::<DisasterOperation>().create(&child).await.map(drop)
+        }
+        Action::PatchOperation(name, spec) => {
+            cx.hub::<DisasterOperation>()
+                .merge(&name, &json!({"spec": spec}))
+                .await
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Reconciles DisasterOperations.
+
+mod act;
+mod observe;
+
+use farshore_api::testudo::meta::labels;
+use farshore_api::testudo::names;
+use farshore_api::testudo::operation::{DisasterOperation, OperationType};
+use farshore_core::testudo::operation::{decide, levels, rehearsal};
+use kube::ResourceExt;
+use serde_json::json;
+
+use crate::{Context, Requeue, Result};
+
+pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) -> Result<Requeue> {
+    if operation.has_ended() {
+        return Ok(Requeue::Change);
+    }
+    // The instance finds its operations by this label.
+    let label = operation.spec.instance_name.as_deref().map(names::label);
+    if label.is_some()
+        && operation.labels().get(labels::INSTANCE) != label.as_ref()
+        && names_an_instance(cx, &operation).await?
+    {
+        let patch = json!({"metadata": {"labels": {labels::INSTANCE: label}}});
+        cx.hub::<DisasterOperation>()
+            .merge(&operation.name_any(), &patch)
+            .await?;
+        return Ok(Requeue::Change);
+    }
+
+    // All that a DisasterDrill has made has one label, whichever member it is of.
+    let by_label = operation.spec.operation_type == OperationType::DrillCleanup
+        && rehearsal::drill_of(&operation).is_some();
+    let mut decision = match &operation.spec.group_name {
+        Some(group) if !by_label => levels::decide(
+            &Box::pin(observe::group(cx, &operation, group)).await?,
+            cx.now(),
+        ),
+        _ => decide(
+            &Box::pin(observe::instance(cx, &operation)).await?,
+            cx.now(),
+        ),
+    };
+    // A write that is refused is told and tried again; it must not keep the step from its deadline.
+    if let Err(error) = act::all(cx, &operation, decision.actions).await {
+        let message = decision.status.message.unwrap_or_default();
+        decision.status.message = Some(format!("The last attempt failed: {error}. {message}"));
+    }
+    cx.write_status(&mut operation, &decision.status).await?;
+    cx.publish(&operation, &decision.notes).await;
+    Ok(Requeue::After(cx.settings().step_interval))
+}
+
+/// A mistyped name may be no valid label.
+async fn names_an_instance(cx: &Context, operation: &DisasterOperation) -> Result<bool> {
+    Ok(observe::instance_of(cx, operation).await?.is_some())
+}
