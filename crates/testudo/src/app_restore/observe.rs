@@ -9,6 +9,7 @@ use farshore_core::testudo::app_restore::{
 };
 use farshore_core::testudo::kinds;
 use farshore_core::testudo::readiness::Fault;
+use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
 
@@ -85,7 +86,8 @@ async fn target(
         target.results = Some(stored::results(cx, repository, source, &name).await);
     }
     if status.outcome.is_none() && is_overdue(&status, &cx.settings(), cx.now()) {
-        target.busy = is_busy(&cluster.unwatched(), &name).await?;
+        let since = status.last_progress_time.map(|at| at.0);
+        target.busy = is_busy(&cluster.unwatched(), &name, since).await?;
     }
     Ok(target)
 }
@@ -192,10 +194,15 @@ async fn read_leftovers(
 }
 
 /// Whether Velero works on another Restore than this, or its node agents on a backup.
-async fn is_busy(cluster: &Remote, restore: &str) -> Result<bool> {
+async fn is_busy(cluster: &Remote, restore: &str, since: Option<Timestamp>) -> Result<bool> {
     let mut busy = false;
     let mut look = |object: Value| {
-        busy |= is_active(&object) && object["metadata"]["name"] != restore;
+        // This look may fall between two restores.
+        let ended = object["status"]["completionTimestamp"]
+            .as_str()
+            .and_then(|at| at.parse().ok());
+        let moved = object["kind"] == kinds::RESTORE.kind && ended > since;
+        busy |= (moved || is_active(&object)) && object["metadata"]["name"] != restore;
         Ok(())
     };
     for kind in [kinds::RESTORE, kinds::POD_VOLUME_BACKUP] {

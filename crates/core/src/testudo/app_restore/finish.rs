@@ -114,8 +114,8 @@ impl Pass<'_> {
                     && (phase(copy) != "Canceled" || status["acceptedTimestamp"].is_string()))
         };
         // The pod alone empties a volume.
-        let empties = self.carried().any(|v| v.snapshot_id.is_none())
-            && target.pods.iter().any(|pod| self.owns(pod));
+        let empties =
+            self.carried().any(|v| v.bytes == 0) && target.pods.iter().any(|pod| self.owns(pod));
         if empties || target.volume_restores.iter().any(began) {
             self.assume_written();
         }
