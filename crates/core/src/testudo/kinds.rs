@@ -16,6 +16,7 @@ kinds! {
     PERSISTENT_VOLUME_CLAIM = "v1" "PersistentVolumeClaim" "persistentvolumeclaims";
     PERSISTENT_VOLUME = "v1" "PersistentVolume" "persistentvolumes";
     CONFIG_MAP = "v1" "ConfigMap" "configmaps";
+    SERVICE = "v1" "Service" "services";
     SECRET = "v1" "Secret" "secrets";
     DEPLOYMENT = "apps/v1" "Deployment" "deployments";
     STATEFUL_SET = "apps/v1" "StatefulSet" "statefulsets";

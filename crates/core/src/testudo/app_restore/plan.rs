@@ -38,6 +38,7 @@ impl Contents {
         let kind = DATA
             .into_iter()
             .chain(WORKLOADS)
+            .chain([kinds::SERVICE])
             .find(|kind| group_resource(*kind) == resource)?;
         (first && rest.ends_with(".json")).then_some(kind.plural)
     }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::object::{is_deleted, is_owned_by, label, name, namespace};
 use super::plan::mapped;
-use super::{Pass, Plan, SOON, Step, Target, prune};
+use super::{Pass, Plan, SOON, Step, Target, prune, skeleton};
 use crate::testudo::kinds;
 use crate::testudo::modifiers::system::{patch, rule};
 use crate::testudo::modifiers::{BackedUpPod, Refusal, for_velero};
@@ -142,7 +142,11 @@ impl Pass<'_> {
 
     fn modifiers(&self, plan: &Plan) -> Result<Option<String>, Refusal> {
         let spec = &self.observed.restore.spec;
-        let mut rules = spec.resource_modifier_rules.clone();
+        let mut rules = Vec::new();
+        if spec.standby.is_some() && spec.template.preserve_node_ports == Some(false) {
+            rules = skeleton::without_node_ports(plan.contents.of(kinds::SERVICE));
+        }
+        rules.extend_from_slice(&spec.resource_modifier_rules);
         if self.is_data() {
             let run = format!(
                 "/metadata/labels/{}",
@@ -178,7 +182,7 @@ impl Pass<'_> {
                 .collect();
             let extra = (self.is_data() && !volumes.is_empty()).then(|| prune::container(&volumes));
             BackedUpPod {
-                pod: pod.clone(),
+                pod: without_shared_claims(pod, there, plan),
                 extra,
             }
         };
@@ -239,4 +243,22 @@ fn collected(claim: &Value) -> ResourceModifierRule {
     rule.conditions.namespaces = vec![namespace(claim).into()];
     rule.conditions.resource_name_regex = Some(format!("^{}$", regex::escape(name(claim))));
     rule
+}
+
+/// Velero restores a shared claim through one of its pods. Another, on another node, could attach it first and keep that
+/// one from starting.
+fn without_shared_claims(pod: &Value, namespace: &str, plan: &Plan) -> Value {
+    let mut changed = pod.clone();
+    let volumes = changed.pointer_mut("/spec/volumes");
+    for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
+        let claim = &volume["persistentVolumeClaim"]["claimName"];
+        let mut planned = plan
+            .volumes
+            .iter()
+            .filter(|v| v.namespace == namespace && *claim == v.pvc);
+        if planned.any(|v| v.pod.as_deref() != Some(name(pod))) {
+            *volume = json!({"name": volume["name"], "emptyDir": {}});
+        }
+    }
+    changed
 }

@@ -1,7 +1,7 @@
 //! Workloads on a standby: how each kind is held still, and what it had on the source.
 
 use farshore_api::testudo::meta::annotations::ORIGINAL_REPLICAS;
-use farshore_api::testudo::restore_policy::ResourceModifierRule;
+use farshore_api::testudo::restore_policy::{FieldMatch, ResourceModifierRule};
 use serde_json::Value;
 
 use super::object::{is_owned_by, items, name, text, volumes_of};
@@ -31,6 +31,25 @@ pub fn rules() -> Vec<ResourceModifierRule> {
     ]
     .map(|(resource, path, value)| rule(resource, vec![patch("add", path, value)]))
     .into()
+}
+
+/// The rules under which these Services get new node ports. Even without `preserveNodePorts`, Velero keeps the ports that
+/// the user chose, and in a drill the standby's Services already have them.
+pub(super) fn without_node_ports(services: &[Value]) -> Vec<ResourceModifierRule> {
+    let mut rules = Vec::new();
+    for service in services {
+        let ports = 0..items(&service["spec"]["ports"]).count();
+        let paths = ports.map(|index| format!("/spec/ports/{index}/nodePort"));
+        for path in paths.chain(["/spec/healthCheckNodePort".into()]) {
+            if let Some(value) = service.pointer(&path).map(Value::to_string) {
+                let mut rule = rule("services", vec![patch("remove", &path, "")]);
+                // A node port is unique in its cluster, so it identifies the Service.
+                rule.conditions.matches = vec![FieldMatch { path, value }];
+                rules.push(rule);
+            }
+        }
+    }
+    rules
 }
 
 /// Whether a Job has completed or failed.

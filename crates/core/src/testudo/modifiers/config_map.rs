@@ -95,20 +95,34 @@ fn as_merge(patch: &JsonPatch) -> Option<Value> {
         .path
         .strip_prefix('/')?
         .rsplit('/')
-        .try_fold(leaf, |inner, key| {
-            let is_index = key == "-" || key.parse::<usize>().is_ok();
+        .enumerate()
+        .try_fold(leaf, |inner, (depth, key)| {
+            // Velero counts a negative index from the end.
+            let is_index = (key == "-" || key.parse::<isize>().is_ok())
+                && !(depth == 0 && is_in_string_map(&patch.path));
             (!is_index).then(|| json!({key.replace("~1", "/").replace("~0", "~"): inner}))
         })
+}
+
+/// Whether a path names an entry of a map whose values are strings.
+fn is_in_string_map(path: &str) -> bool {
+    match path.rsplit_once('/').unwrap_or_default() {
+        ("/data", _) => true,
+        // A Service's selector is such a map; a workload's holds one.
+        ("/spec/selector", key) => !matches!(key, "matchLabels" | "matchExpressions"),
+        (parent, _) => matches!(
+            parent.rsplit('/').next(),
+            Some("labels" | "annotations" | "matchLabels" | "nodeSelector")
+        ),
+    }
 }
 
 /// What a value means at a path: JSON, unless it is none or the field only takes strings.
 fn typed(path: &str, text: &str) -> Value {
     let mut keys = path.rsplit('/');
     let (key, parent, above) = (keys.next().unwrap_or_default(), keys.next(), keys.next());
-    let takes_strings = matches!(
-        parent,
-        Some("labels" | "annotations" | "matchLabels" | "nodeSelector" | "args" | "command")
-    ) || (parent, above) == (Some("data"), Some(""))
+    let takes_strings = is_in_string_map(path)
+        || matches!(parent, Some("args" | "command"))
         || (key, above) == ("value", Some("env"))
         || matches!(key, "name" | "image")
         || key.ends_with("Name");

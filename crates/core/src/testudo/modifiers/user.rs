@@ -139,6 +139,26 @@ fn written(policy: &RestorePolicy) -> Result<(&[ModifierRule], &'static str), Re
     Ok((all, list))
 }
 
+/// Velero compares `groupResource` as a glob with the full name. It knows no kinds or short names there.
+fn can_match(group_resource: &str) -> bool {
+    const CORE: [&str; 12] = [
+        "configmaps",
+        "endpoints",
+        "limitranges",
+        "persistentvolumeclaims",
+        "persistentvolumes",
+        "pods",
+        "podtemplates",
+        "replicationcontrollers",
+        "resourcequotas",
+        "secrets",
+        "serviceaccounts",
+        "services",
+    ];
+    !group_resource.contains(|c: char| c.is_uppercase() || c == '/')
+        && (group_resource.contains(['.', '*', '?', '[', '{']) || CORE.contains(&group_resource))
+}
+
 fn check_conditions(
     rule: &ModifierRule,
     field: &str,
@@ -147,6 +167,11 @@ fn check_conditions(
     let conditions = &rule.conditions;
     let problem = if conditions.group_resource.is_empty() {
         "groupResource is empty; name a resource, such as deployments.apps".into()
+    } else if !can_match(&conditions.group_resource) {
+        format!(
+            "groupResource {} would never match; write the lower-case plural and its group, such as services or deployments.apps (Velero modifies no namespaces)",
+            conditions.group_resource
+        )
     } else if conditions
         .resource_name_regex
         .as_ref()

@@ -1,0 +1,457 @@
+//! From a restore policy and a backup to the objects that Velero would create.
+
+use std::collections::BTreeMap;
+
+use farshore_api::testudo::app_restore::{AppRestore, Part};
+use farshore_apiserver::ApiServer;
+use farshore_core::testudo::app_restore::{Contents, Observed, Plan, Step, Target, decide};
+use farshore_core::testudo::modifiers::system;
+use farshore_core::testudo::sync::templates::{self, Drill, Request};
+use farshore_velero_sim::{Modifiers, Version, prepare_pod};
+use serde_json::{Value, from_value, json};
+
+const CLAIMS: &str = "persistentvolumeclaims";
+
+fn yaml(text: &str) -> Value {
+    serde_saphyr::from_str(text).unwrap()
+}
+
+fn object(kind: &str, spec: Value) -> Value {
+    json!({"apiVersion": "v1", "kind": kind, "metadata": {"namespace": "shop", "name": "db"}, "spec": spec})
+}
+
+fn names(list: &Value) -> Vec<&str> {
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|item| item["name"].as_str())
+        .collect()
+}
+
+/// A first restore of namespace `shop`.
+#[derive(Default)]
+struct Case {
+    /// Fields of the DisasterInstance's spec.
+    instance: Value,
+    /// Whether it is a drill into namespace `drill`.
+    drill: bool,
+    backup: Contents,
+}
+
+/// What Velero gets.
+struct Handed {
+    restore: Value,
+    modifiers: Modifiers,
+}
+
+impl Case {
+    fn with_rules(mut rules: Value) -> Self {
+        for rule in rules.as_array_mut().unwrap() {
+            rule["mode"] = "veleroNative".into();
+        }
+        let instance =
+            json!({"restorePolicy": {"useUnifiedDirectionResolver": true, "modifierRules": rules}});
+        Self {
+            instance,
+            ..Self::default()
+        }
+    }
+
+    /// Volume `data` of the first pod was backed up.
+    fn with_pods(mut self, pods: &[&Value]) -> Self {
+        self.backup.objects = [
+            ("pods", pods.iter().copied().cloned().collect()),
+            (CLAIMS, vec![object("PersistentVolumeClaim", json!({}))]),
+        ]
+        .into();
+        self.backup.volume_backups = vec![json!({
+            "metadata": {"name": "copy"}, "spec": {"pod": pods[0]["metadata"], "volume": "data"},
+            "status": {"phase": "Completed", "snapshotID": "s", "progress": {"totalBytes": 1}},
+        })];
+        self
+    }
+
+    fn hand_over(mut self, part: Part) -> Result<Handed, String> {
+        self.instance["config"] = "pair".into();
+        self.instance["namespaces"] = json!(["shop"]);
+        let now = jiff::Timestamp::UNIX_EPOCH;
+        let run = json!({"trigger": "Manual", "sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3", "backupName": "b", "startTime": now, "backupTime": now});
+        let mapping = BTreeMap::from([("shop".into(), "drill".into())]);
+        let spec = templates::restore(&Request {
+            part,
+            instance: &from_value(json!({"metadata": {}, "spec": self.instance})).unwrap(),
+            config: &from_value(run.clone()).unwrap(),
+            point: &from_value(run).unwrap(),
+            trafficless: None,
+            first: !self.drill,
+            drill: self.drill.then_some(Drill {
+                cluster: "west",
+                mapping: &mapping,
+                policy: None,
+                hooks: None,
+            }),
+        })?;
+        let observed = Observed {
+            target: Ok(Target {
+                volume_backups: self.backup.volume_backups.clone(),
+                ..Target::default()
+            }),
+            plan: Ok(Some(Plan::of(&spec, self.backup))),
+            restore: AppRestore::new("rec", spec),
+            settings: Default::default(),
+        };
+        let decision = decide(&observed, now);
+        let [Step::WriteModifiers(rules), Step::CreateRestore(restore)] = &decision.steps[..]
+        else {
+            panic!("{decision:?}")
+        };
+        Ok(Handed {
+            restore: restore.clone(),
+            modifiers: Modifiers::from_config_map(rules).unwrap(),
+        })
+    }
+}
+
+impl Handed {
+    #[track_caller]
+    fn restored(&self, resource: &str, mut object: Value) -> Value {
+        assert_eq!(self.modifiers.apply(&mut object, resource), [""; 0]);
+        object
+    }
+
+    fn pod(&self, saved: &Value, snapshots: &[&str]) -> Value {
+        self.restored(
+            "pods",
+            prepare_pod(saved, &self.restore, snapshots, Version::default()),
+        )
+    }
+}
+
+fn rule(resource: &str, path: &str, value: &str) -> Value {
+    json!({"conditions": {"groupResource": resource}, "veleroRule": {"patches": [{"operation": "add", "path": path, "value": value}]}})
+}
+
+/// Needs much that a standby cluster lacks.
+fn demanding_pod() -> Value {
+    yaml(
+        r#"
+apiVersion: v1
+kind: Pod
+metadata:
+  namespace: shop
+  name: db.0
+  labels: {app: db}
+  annotations: {container.apparmor.security.beta.kubernetes.io/shipper: runtime/default}
+  finalizers: [batch.kubernetes.io/job-tracking]
+spec:
+  nodeName: east-1
+  nodeSelector: {disk: fast}
+  priorityClassName: gold
+  runtimeClassName: kata
+  serviceAccountName: db
+  hostNetwork: true
+  securityContext: {runAsNonRoot: true, fsGroup: 5}
+  initContainers:
+  - {name: restore-wait, image: of-an-earlier-restore}
+  - {name: migrate, image: app}
+  - {name: proxy, image: app, restartPolicy: Always}
+  containers:
+  - name: db
+    image: app
+    args: [--serve]
+    ports: [{containerPort: 80, hostPort: 80}]
+    envFrom: [{secretRef: {name: absent}}]
+    livenessProbe: {tcpSocket: {port: 80}}
+    resources: {requests: {memory: 64Gi}}
+    volumeMounts: [{name: data, mountPath: /data}, {name: settings, mountPath: /etc/db}, {name: scratch, mountPath: /tmp}]
+  - {name: shipper, image: app}
+  ephemeralContainers: [{name: debug, image: app}]
+  volumes:
+  - {name: data, persistentVolumeClaim: {claimName: db, readOnly: true}}
+  - {name: settings, configMap: {name: settings}}
+  - {name: scratch, emptyDir: {}}
+  - {name: keys, projected: {sources: [{secret: {name: absent}}]}}
+  - {name: host, hostPath: {path: /absent}}
+status: {phase: Running}
+"#,
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trafficless_pod_keeps_restore_wait_and_needs_nothing_of_the_application() {
+    let server = ApiServer::new(Default::default());
+    let client = kube::Client::new(server.service(Some(&server.admin_token())), "default");
+    let (demanding, bare) = (
+        demanding_pod(),
+        object(
+            "Pod",
+            json!({"containers": [{"name": "db", "image": "app", "args": ["--serve"]}]}),
+        ),
+    );
+    let handed = Case::default()
+        .with_pods(&[&demanding, &bare])
+        .hand_over(Part::Data)
+        .unwrap();
+    let carrier = handed.pod(&demanding, &["data", "scratch"]);
+    assert_eq!(names(&carrier["spec"]["initContainers"]), ["restore-wait"]);
+    assert_eq!(
+        names(&carrier["spec"]["containers"]),
+        ["db", "testudo-prune"]
+    );
+    assert_eq!(carrier["spec"]["volumes"][1]["configMap"]["optional"], true);
+    // A volume that was empty brings no restore-wait.
+    for mut pod in [carrier, handed.pod(&demanding, &[]), handed.pod(&bare, &[])] {
+        assert_eq!(pod["metadata"]["labels"]["trafficless"], "true");
+        assert_eq!(
+            pod["spec"]["containers"][0]["command"],
+            json!(["sleep", "3600"])
+        );
+        for word in [
+            "\"app\"",
+            "--serve",
+            "absent",
+            "earlier",
+            "fast",
+            "hostPort",
+            "Probe",
+            "64Gi",
+            "readOnly",
+            "serviceAccountName",
+            "finalizers",
+        ] {
+            assert!(!pod.to_string().contains(word), "{word} is in {pod}");
+        }
+        pod["metadata"]["namespace"] = "default".into();
+        let create = http::Request::post(
+            "/api/v1/namespaces/default/pods?dryRun=All&fieldValidation=Strict",
+        )
+        .header("content-type", "application/json");
+        client
+            .request_text(create.body(pod.to_string().into()).unwrap())
+            .await
+            .unwrap();
+    }
+}
+
+#[test]
+fn a_shared_claim_is_mounted_only_by_the_pod_that_receives_its_files() {
+    let (carrier, mut other) = (demanding_pod(), demanding_pod());
+    other["metadata"]["name"] = "db-0".into();
+    for drill in [false, true] {
+        let handed = Case {
+            drill,
+            ..Case::default()
+        }
+        .with_pods(&[&carrier, &other])
+        .hand_over(Part::Data)
+        .unwrap();
+        let mounts = |pod: Value| pod.to_string().contains("claimName");
+        assert_eq!(
+            [handed.pod(&carrier, &["data"]), handed.pod(&other, &[])].map(mounts),
+            [true, false]
+        );
+    }
+}
+
+#[test]
+fn restore_hooks_find_their_pod_although_its_labels_are_replaced() {
+    let steps = json!([{"init": {"initContainers": [{"name": "hook", "image": "hook", "command": ["true"]}]}}, {"exec": {"command": ["true"]}}]);
+    let hooks = json!({"resources": [{"name": "db", "labelSelector": {"matchLabels": {"app": "db"}}, "postHooks": steps}]});
+    let case = Case {
+        instance: json!({"veleroHooks": {"dataRestore": hooks}}),
+        ..Case::default()
+    };
+    let handed = case
+        .with_pods(&[&demanding_pod()])
+        .hand_over(Part::Data)
+        .unwrap();
+    let pod = handed.pod(&demanding_pod(), &["data"]);
+    assert_eq!(
+        names(&pod["spec"]["initContainers"]),
+        ["restore-wait", "hook"]
+    );
+    let selector = &handed.restore["spec"]["hooks"]["resources"][1]["labelSelector"]["matchLabels"];
+    let (key, value) = selector.as_object().unwrap().iter().next().unwrap();
+    assert_eq!(pod["metadata"]["labels"][key], *value);
+}
+
+#[test]
+fn volume_name_is_cleared_without_an_error_where_velero_has_cleared_it() {
+    let claim = |spec| object("PersistentVolumeClaim", spec);
+    let as_printed =
+        json!({"version": "v1", "resourceModifierRules": [system::volume_name_cleanup(&[])]});
+    assert_eq!(
+        Modifiers::parse(&as_printed.to_string())
+            .unwrap()
+            .apply(&mut claim(json!({})), CLAIMS)
+            .len(),
+        1
+    );
+    for drill in [false, true] {
+        let against = Case::with_rules(json!([rule(CLAIMS, "/spec/volumeName", "mine")]));
+        for case in [Case::default(), against] {
+            let handed = Case { drill, ..case }.hand_over(Part::Data).unwrap();
+            for spec in [json!({}), json!({"volumeName": "of-the-source"})] {
+                assert_eq!(handed.restored(CLAIMS, claim(spec))["spec"], json!({}));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_rule_that_velero_would_never_match_is_refused() {
+    let in_drill = |resource, namespace| {
+        let mut rule = rule(resource, "/spec/paused", "true");
+        rule["conditions"]["namespaces"] = json!([namespace]);
+        Case {
+            drill: true,
+            ..Case::with_rules(json!([rule]))
+        }
+        .hand_over(Part::Resources)
+    };
+    for resource in ["deployments.apps", "*.apps"] {
+        let restored = in_drill(resource, "shop")
+            .unwrap()
+            .restored("deployments.apps", object("Deployment", json!({})));
+        assert_eq!(restored["spec"]["paused"], true);
+    }
+    for (resource, namespace) in [
+        ("deployments.apps", "drill"),
+        ("deployments", "shop"),
+        ("Deployment.apps", "shop"),
+        ("apps/deployments", "shop"),
+        ("pvc", "shop"),
+        ("namespaces", "shop"),
+    ] {
+        let refusal = in_drill(resource, namespace).err().unwrap_or_default();
+        assert!(
+            refusal.contains("would never match"),
+            "{resource} in {namespace}: {refusal}"
+        );
+    }
+}
+
+#[test]
+fn the_higher_priority_wins_and_no_priority_starts_the_standby() {
+    let mut rules = json!([
+        rule("*.apps", "/spec/minReadySeconds", "9"),
+        rule("deployments.apps", "/spec/minReadySeconds", "1"),
+        rule("*.apps", "/spec/replicas", "3")
+    ]);
+    rules[0]["priority"] = 9.into();
+    rules[2]["priority"] = i32::MAX.into();
+    let handed = Case::with_rules(rules).hand_over(Part::Resources).unwrap();
+    let spec = |resource| {
+        handed.restored(
+            resource,
+            object("Workload", json!({"template": {"spec": {}}})),
+        )["spec"]
+            .take()
+    };
+    assert_eq!(spec("deployments.apps")["minReadySeconds"], 9);
+    for (resource, field, held) in [
+        ("deployments.apps", "/replicas", json!(0)),
+        ("statefulsets.apps", "/replicas", json!(0)),
+        ("cronjobs.batch", "/suspend", json!(true)),
+        ("jobs.batch", "/suspend", json!(true)),
+        (
+            "daemonsets.apps",
+            "/template/spec/nodeSelector/testudo.softcdata.com~1standby",
+            json!("true"),
+        ),
+    ] {
+        assert_eq!(spec(resource).pointer(field), Some(&held), "{resource}");
+    }
+}
+
+#[test]
+fn class_mappings_do_not_chain() {
+    let mappings = json!([{"sourceClass": "fast", "targetClass": "007"}, {"sourceClass": "007", "targetClass": "slow"}]);
+    let instance = json!({"restorePolicy": {"storageClassMapping": {"mappings": mappings}}});
+    let handed = Case {
+        instance,
+        ..Case::default()
+    }
+    .hand_over(Part::Data)
+    .unwrap();
+    let mapped = |class: Option<&str>| {
+        handed.restored(
+            CLAIMS,
+            object("PersistentVolumeClaim", json!({"storageClassName": class})),
+        )["spec"]["storageClassName"]
+            .take()
+    };
+    assert_eq!(
+        json!([Some("fast"), Some("007"), Some("other"), None].map(mapped)),
+        json!(["007", "slow", "other", null])
+    );
+}
+
+#[test]
+fn a_text_arrives_as_it_was_written() {
+    let paths = [
+        "/metadata/annotations/a~1b",
+        "/metadata/annotations/443",
+        "/data/9000",
+        "/spec/selector/version",
+        "/spec/containers/0/env/0/value",
+    ];
+    let saved = object("Thing", json!({"containers": [{"env": [{}]}]}));
+    for text in [
+        "007",
+        "7",
+        "true",
+        "True",
+        "null",
+        "NaN",
+        "a\"b",
+        r"c:\dir",
+        "two\nlines",
+        "{\"a\": 1}",
+        "{{ x }}",
+        "",
+    ] {
+        for path in paths {
+            let handed = Case::with_rules(json!([rule("things.example.com", path, text)]))
+                .hand_over(Part::Resources)
+                .unwrap();
+            assert_eq!(
+                handed
+                    .restored("things.example.com", saved.clone())
+                    .pointer(path),
+                Some(&json!(text)),
+                "{path}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_mapped_drill_leaves_chosen_node_ports_to_the_standby() {
+    let chosen = json!({"healthCheckNodePort": 30008, "ports": [{"port": 80}, {"port": 443, "nodePort": 30007}]});
+    let services = [
+        chosen.clone(),
+        json!({"ports": [{"port": 80}]}),
+        json!({"type": "ExternalName"}),
+    ]
+    .map(|spec| object("Service", spec));
+    for (drill, expected) in [
+        (false, chosen),
+        (true, json!({"ports": [{"port": 80}, {"port": 443}]})),
+    ] {
+        let mut case = Case {
+            drill,
+            ..Case::default()
+        };
+        let resource = Contents::resource_of("resources/services/namespaces/shop/db.json").unwrap();
+        case.backup.objects.insert(resource, services.to_vec());
+        let handed = case.hand_over(Part::Resources).unwrap();
+        let restored = services
+            .clone()
+            .map(|service| handed.restored("services", service));
+        assert_eq!(
+            (&restored[0]["spec"], &restored[1..]),
+            (&expected, &services[1..])
+        );
+    }
+}
