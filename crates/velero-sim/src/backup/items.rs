@@ -203,12 +203,11 @@ impl<'a> Run<'a> {
 
     /// An additional item need not be included; it only must not be excluded.
     fn accepts(&self, id: &Id) -> bool {
-        let filter = if id.namespace.is_empty() {
-            &self.cluster_scoped
+        if id.namespace.is_empty() {
+            self.cluster != Some(false) && !self.cluster_scoped.excludes(&id.resource)
         } else {
-            &self.namespaced
-        };
-        !filter.excludes(&id.resource) && !(id.namespace.is_empty() && self.cluster == Some(false))
+            !self.namespaced.excludes(&id.resource)
+        }
     }
 
     async fn bring_along(&mut self, id: Id) -> Result {
