@@ -61,7 +61,7 @@ async fn figures() -> anyhow::Result<()> {
 }
 
 /// Runs it in a runtime of its own, on this thread alone.
-fn in_virtual_time<T>(what: impl Future<Output = T>) -> anyhow::Result<T> {
+pub(crate) fn in_virtual_time<T>(what: impl Future<Output = T>) -> anyhow::Result<T> {
     tokio::task::block_in_place(|| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Parser;
+use farshore_velero_sim::Velero;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -23,6 +24,8 @@ pub enum Fault {
     Site { cluster: String, up: bool },
     /// The replication link between the sites is cut or healed.
     Link { up: bool },
+    /// The object store of a Testudo lab is lost or returns.
+    Store { up: bool },
     /// A node loses power or gets it back.
     Node {
         cluster: String,
@@ -38,7 +41,7 @@ pub enum Fault {
 }
 
 /// What is accepted, for error messages.
-const GRAMMAR: &str = "`<cluster> down|up`, `link cut|heal`, `node <cluster>/<node> down|up`, `restart <process>`, `slow <cluster> <ms>` or `wire <kind>`";
+const GRAMMAR: &str = "`<cluster> down|up`, `link cut|heal`, `store down|up`, `node <cluster>/<node> down|up`, `restart <process>`, `slow <cluster> <ms>` or `wire <kind>`";
 
 impl std::str::FromStr for Fault {
     type Err = anyhow::Error;
@@ -63,6 +66,7 @@ impl std::str::FromStr for Fault {
             ["link", "cut"] => Ok(Self::Link { up: false }),
             ["link", "heal"] => Ok(Self::Link { up: true }),
             ["link", other] => bail!("the link can be cut or heal, not {other:?}"),
+            ["store", state] => Ok(Self::Store { up: power(state)? }),
             ["node", place, state] => {
                 let (name, node) = place
                     .split_once('/')
@@ -86,7 +90,7 @@ impl std::str::FromStr for Fault {
                 })
             }
             ["wire", ..] => Ok(Self::Wire(Words::try_parse_from(words)?.order()?)),
-            ["link" | "node" | "restart" | "slow", ..] => {
+            ["link" | "store" | "node" | "restart" | "slow", ..] => {
                 bail!("{text:?} says too little or too much; say {GRAMMAR}")
             }
             [name, state] => Ok(Self::Site {
@@ -122,6 +126,24 @@ impl Lab {
                 Ok(format!(
                     "node {cluster}/{node} is {}",
                     if *up { "up" } else { "down" }
+                ))
+            }
+            Fault::Store { up } => {
+                self.testudo()?.store.set_down(!up);
+                Ok(format!(
+                    "the object store is {}",
+                    if *up { "up" } else { "down" }
+                ))
+            }
+            Fault::Restart { process } if process == "velero" || process == "node-agent" => {
+                let part = if process == "velero" {
+                    Velero::restart_server
+                } else {
+                    Velero::restart_node_agents
+                };
+                let places = self.testudo()?.restart(part).join(", ");
+                Ok(format!(
+                    "killed {process} on {places}; it starts again by itself"
                 ))
             }
             Fault::Restart { process } => {
@@ -244,6 +266,7 @@ mod tests {
                     up: false,
                 },
             ),
+            ("store down", Fault::Store { up: false }),
             ("link cut", Fault::Link { up: false }),
             (
                 "node west/west-1 up",

@@ -25,6 +25,7 @@ use crate::guests::Guests;
 use crate::processes::{Processes, account_token};
 use crate::sim::{self, Addresses, Sim, Timings, node_names};
 use crate::storage::Storage;
+use crate::testudo::{self, Testudo};
 use crate::wire::{Endpoint, Wire};
 
 /// The lab's clusters: the hub first.
@@ -69,8 +70,16 @@ pub struct Lab {
     pub clock: Clock,
     /// How its processes reach its API servers.
     pub wire: Wire,
+    testudo: Option<Arc<Testudo>>,
     shutdown: CancellationToken,
     nodes: usize,
+}
+
+/// What runs on east and west.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Workload {
+    Vms,
+    Applications,
 }
 
 /// One cluster.
@@ -104,10 +113,44 @@ impl Lab {
         options: LabOptions,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
-        Box::pin(Self::clusters(options, shutdown))
+        Box::pin(Self::clusters(options, Workload::Vms, shutdown))
     }
 
-    async fn clusters(options: LabOptions, shutdown: CancellationToken) -> anyhow::Result<Self> {
+    /// Starts a lab for Testudo: Velero and an object store in place of KubeVirt and Site Recovery.
+    pub fn with_testudo(
+        options: LabOptions,
+        testudo: testudo::Options,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let dir = options.dir.clone();
+            let mut lab = Self::clusters(options, Workload::Applications, shutdown.clone()).await?;
+            let testudo = Testudo::install(&lab, testudo, &shutdown).await?;
+            if let Some(dir) = dir {
+                let list =
+                    json!({ "apiVersion": "v1", "kind": "List", "items": testudo.registration });
+                write_private(
+                    &dir.join(testudo::REGISTRATION),
+                    &serde_saphyr::to_string(&list)?,
+                )?;
+            }
+            lab.testudo = Some(testudo);
+            Ok(lab)
+        })
+    }
+
+    /// What a lab for Testudo has beside its clusters; an error in any other lab.
+    pub fn testudo(&self) -> anyhow::Result<&Arc<Testudo>> {
+        self.testudo.as_ref().context(
+            "this lab has no Velero and no object store; start one with `farshore up --testudo`",
+        )
+    }
+
+    async fn clusters(
+        options: LabOptions,
+        workload: Workload,
+        shutdown: CancellationToken,
+    ) -> anyhow::Result<Self> {
         let wire = Wire::default();
         let storage = Storage::new();
         let world = World::new(storage.clone(), options.drbd, shutdown.clone());
@@ -135,7 +178,10 @@ impl Lab {
             let (server, token) = (access.server, access.admin);
             wire.add(name, access.endpoint);
             let client = wire.own_client(name, &access.simulators).await?;
+            let runs = |what| name != "hub" && workload == what;
+            let vms = runs(Workload::Vms);
             let sim = Arc::new(Sim {
+                apps: runs(Workload::Applications).then(Arc::default),
                 cluster: name.into(),
                 index,
                 client,
@@ -151,15 +197,15 @@ impl Lab {
                 shutdown: shutdown.clone(),
             });
             let nodes = nodes_of(name, options.nodes);
-            sim.install(nodes, name != "hub")
+            sim.install(nodes, vms)
                 .await
                 .with_context(|| format!("preparing cluster {name}"))?;
             for node in node_names(name, nodes) {
                 sim::kubelet::serve(&sim, node).await?;
             }
-            sim.start(nodes, name != "hub");
+            sim.start(nodes, vms);
             let admin = wire.own_client(name, &token).await?;
-            if name != "hub" {
+            if vms {
                 for manifest in farshore_chart::zone_access()? {
                     apply(&admin, &manifest).await?;
                 }
@@ -182,11 +228,12 @@ impl Lab {
             processes,
             clock: options.clock,
             wire,
+            testudo: None,
             shutdown,
             nodes: options.nodes,
         };
         if let Some(dir) = &options.dir {
-            lab.write_kubeconfigs(dir).await?;
+            lab.write_kubeconfigs(dir, workload).await?;
         }
         Ok(lab)
     }
@@ -208,7 +255,11 @@ impl Lab {
         self.wire.kubeconfig(&[(cluster, &token)])
     }
 
-    async fn write_kubeconfigs(&self, dir: &std::path::Path) -> anyhow::Result<()> {
+    async fn write_kubeconfigs(
+        &self,
+        dir: &std::path::Path,
+        workload: Workload,
+    ) -> anyhow::Result<()> {
         std::fs::create_dir_all(dir).with_context(|| {
             let dir = dir.display();
             format!("creating the folder {dir}; --dir names another one")
@@ -221,7 +272,7 @@ impl Lab {
         for (name, token) in access {
             let own = self.wire.kubeconfig(&[(name, token)])?;
             write_private(&dir.join(format!("{name}.kubeconfig")), &own)?;
-            if name != "hub" {
+            if name != "hub" && workload == Workload::Vms {
                 let zone = self.zone_kubeconfig(name).await?;
                 write_private(&dir.join(format!("zone-{name}.kubeconfig")), &zone)?;
             }
@@ -285,6 +336,9 @@ impl Lab {
         let site = self.cluster(cluster);
         if up {
             site.server.set_down(false);
+        }
+        if let Some(testudo) = &self.testudo {
+            testudo.set_site(cluster, up);
         }
         for node in node_names(cluster, nodes_of(cluster, self.nodes)) {
             // The node's object cannot be written while its API server is away: the heartbeat does it.

@@ -10,7 +10,7 @@ use clap::{Parser, Subcommand};
 use farshore_lab::engine::Engine;
 use farshore_lab::faults::Words;
 use farshore_lab::lab::{Lab, LabOptions};
-use farshore_lab::{bench, bench_api, bench_memory, control, demo, drbd, logs, sim};
+use farshore_lab::{bench, bench_api, bench_memory, control, demo, drbd, logs, sim, testudo};
 use farshore_runtime::Clock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -45,12 +45,21 @@ enum Command {
     Up {
         #[command(flatten)]
         place: Place,
-        /// Leave the zone controller out, to install it yourself as docs/install.md says.
+        /// A lab for Testudo, with Velero and an object store, in place of one for Site Recovery.
+        #[arg(long)]
+        testudo: bool,
+        /// Leave the zone controller or Testudo's operator out, to install it yourself as docs/install.md says.
         #[arg(long)]
         bare: bool,
     },
-    /// Tell the story: protect virtual machines, move them to the other site, move them back.
-    Demo(Place),
+    /// Tell a story: protect a workload, move it to the other site, move it back.
+    Demo {
+        #[command(flatten)]
+        place: Place,
+        /// Which one.
+        #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
+        story: Story,
+    },
     /// Inject a fault into a running lab.
     #[command(disable_help_subcommand = true)]
     Fault {
@@ -61,6 +70,8 @@ enum Command {
         ///
         /// A process is named by its image: `tsr-manager`, `protectionzone`, `workload-manager`, `drbd-node-agent`. It
         /// starts again by itself. `slow <cluster> 0` takes the delay away.
+        ///
+        /// A Testudo lab has `store down|up`, and the processes `testudo-operator`, `velero` and `node-agent`.
         #[arg(num_args = 0..)]
         what: Vec<String>,
         #[command(subcommand)]
@@ -70,12 +81,15 @@ enum Command {
     Bench {
         /// `apiserver`: the API servers of both engines side by side; wants KUBEBUILDER_ASSETS.
         /// `site-recovery`: many VMs in one zone and one group, in virtual time, and then `memory`: the same in real
-        /// time, with each process as a program of its own.
+        /// time, with each process as a program of its own. `testudo`: many instances with a one-minute schedule.
         #[arg(value_enum)]
         what: Option<Bench>,
         /// Number of VMs. Each disk takes one of a zone's 1001 ports.
         #[arg(long, default_value_t = 1000)]
         vms: usize,
+        /// Number of Testudo's instances.
+        #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..))]
+        instances: u16,
     },
 }
 
@@ -84,7 +98,7 @@ enum Command {
 enum Wire {
     /// Let requests of the lab's processes to its API servers suffer: late, lost, refused, unanswered.
     ///
-    /// Only the processes of Site Recovery are hit; kubectl and the lab's own parts are not. Several faults
+    /// Only Farshore's processes are hit; kubectl and the lab's own parts are not. Several faults
     /// can be in force at once. Each ends by itself.
     Wire(Words),
 }
@@ -95,6 +109,15 @@ enum Bench {
     Apiserver,
     SiteRecovery,
     Memory,
+    Testudo,
+}
+
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+enum Story {
+    /// Virtual machines, replicated by DRBD.
+    SiteRecovery,
+    /// A namespace, copied by Velero on a schedule.
+    Testudo,
 }
 
 #[derive(clap::Args)]
@@ -144,15 +167,23 @@ async fn begin() -> ExitCode {
 
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
-        Command::Up { place, bare } => up(place, bare).await,
-        Command::Demo(place) => {
+        Command::Up {
+            place,
+            testudo,
+            bare,
+        } => up(place, testudo, bare).await,
+        Command::Demo { place, story } => {
             let begun = tokio::time::Instant::now();
             let mut interrupts = Interrupts::listen()?;
-            let lab = start(&place, false, &mut interrupts).await?;
+            let lab = start(&place, story == Story::Testudo, false, &mut interrupts).await?;
+            let telling = match story {
+                Story::SiteRecovery => demo::run(&lab, &place.dir, begun),
+                Story::Testudo => testudo::demo::run(lab.clone(), &place.dir, begun),
+            };
             let told = tokio::select! {
                 biased;
                 () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-                told = demo::run(&lab, &place.dir, begun) => told,
+                told = telling => told,
             };
             end(&place, &lab);
             Ok(if told? {
@@ -169,7 +200,11 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             println!("{}", control::send(&dir, &fault).await?);
             Ok(ExitCode::SUCCESS)
         }
-        Command::Bench { what, vms } => {
+        Command::Bench {
+            what,
+            vms,
+            instances,
+        } => {
             match what {
                 None => bench::run().await?,
                 Some(Bench::Apiserver) => bench_api::run().await?,
@@ -177,6 +212,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                     bench::scale(vms)?;
                     bench_memory::run(vms).await?;
                 }
+                Some(Bench::Testudo) => testudo::bench::run(instances.into()).await?,
                 Some(Bench::Memory) => bench_memory::run(vms).await?,
             }
             Ok(ExitCode::SUCCESS)
@@ -184,12 +220,19 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn up(place: Place, bare: bool) -> anyhow::Result<ExitCode> {
+async fn up(place: Place, testudo: bool, bare: bool) -> anyhow::Result<ExitCode> {
     let begun = tokio::time::Instant::now();
     let mut interrupts = Interrupts::listen()?;
-    let lab = start(&place, bare, &mut interrupts).await?;
+    let lab = start(&place, testudo, bare, &mut interrupts).await?;
+    let next = match testudo {
+        true => format!(
+            "apply -f {}",
+            place.dir.join(testudo::REGISTRATION).display()
+        ),
+        false => "get pz,pr,pg,fr,rgs -A".into(),
+    };
     say(&format!(
-        "lab is ready ({:.2} s)\n  export KUBECONFIG={}\n  kubectl --context hub get pz,pr,pg,fr,rgs -A",
+        "lab is ready ({:.2} s)\n  export KUBECONFIG={}\n  kubectl --context hub {next}",
         begun.elapsed().as_secs_f64(),
         place.dir.join("kubeconfig").display()
     ));
@@ -205,7 +248,12 @@ fn say(words: &str) {
     let _ = writeln!(std::io::stdout(), "{words}");
 }
 
-async fn start(place: &Place, bare: bool, interrupts: &mut Interrupts) -> anyhow::Result<Arc<Lab>> {
+async fn start(
+    place: &Place,
+    testudo: bool,
+    bare: bool,
+    interrupts: &mut Interrupts,
+) -> anyhow::Result<Arc<Lab>> {
     if control::answers(&place.dir).await {
         anyhow::bail!(
             "a lab runs in {} already; stop it, or choose another folder with --dir",
@@ -226,11 +274,21 @@ async fn start(place: &Place, bare: bool, interrupts: &mut Interrupts) -> anyhow
         seed: u64::from_str_radix(&drawn[..16], 16)?,
         webhooks: true,
     };
-    let begin = if bare { Lab::bare } else { Lab::start };
+    let begin = if testudo {
+        let testudo = testudo::Options {
+            operator: !bare,
+            ..Default::default()
+        };
+        Lab::with_testudo(options, testudo, shutdown.clone())
+    } else if bare {
+        Lab::bare(options, shutdown.clone())
+    } else {
+        Lab::start(options, shutdown.clone())
+    };
     let started = tokio::select! {
         biased;
         () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-        started = begin(options, shutdown.clone()) => started.context("the lab could not start"),
+        started = begin => started.context("the lab could not start"),
     };
     let lab = match started {
         Ok(lab) => Arc::new(lab),
@@ -262,6 +320,7 @@ fn clean(place: &Place) {
         "west.kubeconfig",
         "zone-east.kubeconfig",
         "zone-west.kubeconfig",
+        testudo::REGISTRATION,
         "control.sock",
     ] {
         let _ = std::fs::remove_file(place.dir.join(name));

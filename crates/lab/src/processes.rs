@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_api::meta::images;
+use farshore_api::testudo::meta::IMAGE as TESTUDO_OPERATOR;
 use farshore_runtime::{Clock, Process, ProcessError};
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::{Container, Pod, ServiceAccount};
@@ -25,11 +26,12 @@ use crate::sim::{Sim, SimError};
 use crate::wire::Wire;
 
 /// Images that are processes of ours.
-pub(crate) const OURS: [&str; 4] = [
+pub(crate) const OURS: [&str; 5] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
     images::DRBD_NODE_AGENT,
+    TESTUDO_OPERATOR,
 ];
 /// Longest pause before a process that ended is started again.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(10);
@@ -381,6 +383,7 @@ async fn run(
         images::TSR_MANAGER => farshore_manager::run(process).await,
         images::WORKLOAD_MANAGER => farshore_workload::run(process).await,
         images::DRBD_NODE_AGENT => farshore_agent::run(process, kernel).await,
+        TESTUDO_OPERATOR => farshore_testudo::run(process).await,
         other => Err(ProcessError::new(format!(
             "the lab has no program for the image {other}"
         ))),

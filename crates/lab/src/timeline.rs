@@ -48,7 +48,7 @@ impl Timeline {
     }
 
     /// A line about a subject, unless it is the last that was said about it.
-    fn news(&self, subject: &str, line: String) {
+    pub fn news(&self, subject: &str, line: String) {
         let known = self
             .said
             .lock()

@@ -2,7 +2,7 @@
 //! that virtual time is not misled by sockets.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -30,9 +30,16 @@ pub struct Endpoint {
     pub authority: Option<String>,
 }
 
-/// All API servers of the lab, and the faults on the way to them.
+/// The name of the object store in faults.
+pub const STORE: &str = "store";
+
+/// All API servers of the lab, the faults on the way to them, and its object store with the URL, if it has one.
 #[derive(Clone, Default)]
-pub struct Wire(Arc<Mutex<BTreeMap<String, Endpoint>>>, Faults);
+pub struct Wire(
+    Arc<Mutex<BTreeMap<String, Endpoint>>>,
+    Faults,
+    Arc<OnceLock<(String, Client)>>,
+);
 
 impl Wire {
     /// The faults that the lab's processes suffer.
@@ -46,6 +53,16 @@ impl Wire {
             .lock()
             .expect("no panic while held")
             .insert(cluster.into(), endpoint);
+    }
+
+    /// Adds the object store.
+    pub(crate) fn add_store(&self, url: &str, store: Client) {
+        self.2.get_or_init(|| (url.into(), store));
+    }
+
+    fn store_at(&self, url: &str) -> Option<Client> {
+        let (own, store) = self.2.get()?;
+        (own == url.trim_end_matches('/')).then(|| store.clone())
     }
 
     /// A cluster's endpoint.
@@ -103,6 +120,9 @@ impl Wire {
         let (wire, fence) = (self.clone(), fence.clone());
         if endpoints.values().any(|e| e.authority.is_some()) {
             return Connector::network_through(Arc::new(move |url, client| {
+                if wire.store_at(url).is_some() {
+                    return wire.suffering(as_server(client), STORE, &fence);
+                }
                 // A server that is none of the lab's goes by its address.
                 let cluster = wire
                     .at(url)
@@ -111,6 +131,9 @@ impl Wire {
             }));
         }
         Connector::in_process(Arc::new(move |url, token| {
+            if let Some(store) = wire.store_at(url) {
+                return Some(wire.suffering(as_server(store), STORE, &fence));
+            }
             let (cluster, endpoint) = wire.at(url)?;
             let server = endpoint.inside?.service(token);
             Some(wire.suffering(server, &cluster, &fence))

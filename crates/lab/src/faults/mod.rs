@@ -49,8 +49,8 @@ pub struct Whom {
     #[arg(long, value_parser = CLUSTERS)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
-    /// Hit only requests to the API server of this cluster.
-    #[arg(long, value_parser = CLUSTERS)]
+    /// Hit only requests to the API server of this cluster, or to the object store.
+    #[arg(long, value_parser = words::servers())]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }

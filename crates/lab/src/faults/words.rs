@@ -9,7 +9,9 @@ use clap::builder::PossibleValuesParser;
 use serde::{Deserialize, Serialize};
 
 use super::{Fault, Faults, What, Whom, short};
+use crate::lab::CLUSTERS;
 use crate::processes::OURS;
+use crate::wire::STORE;
 
 /// What `farshore fault wire` understands.
 #[derive(Clone, Debug, clap::Parser)]
@@ -83,6 +85,11 @@ pub enum Order {
 /// Names of our processes.
 pub(super) fn processes() -> PossibleValuesParser {
     PossibleValuesParser::new(OURS.map(short))
+}
+
+/// Names of what they call.
+pub(super) fn servers() -> PossibleValuesParser {
+    PossibleValuesParser::new(CLUSTERS.into_iter().chain([STORE]))
 }
 
 /// A time in words.

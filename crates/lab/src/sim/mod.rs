@@ -3,6 +3,7 @@
 //! thing it stands for.
 
 mod addresses;
+pub mod apps;
 pub(crate) mod kubelet;
 mod kubevirt;
 mod kubevirt_crds;
@@ -80,6 +81,8 @@ pub struct Sim {
     pub world: World,
     /// Running guests of all clusters.
     pub guests: Guests,
+    /// Files and containers of applications, on the workload clusters of a Testudo lab.
+    pub apps: Option<Arc<apps::Apps>>,
     /// Running processes of ours.
     pub processes: Processes,
     /// Where they answer.
@@ -119,11 +122,11 @@ impl Sim {
         down.get(node).map(Instant::elapsed)
     }
 
-    /// Creates what a cluster has from the start: nodes, storage class, KubeVirt.
-    pub async fn install(&self, nodes: usize, workload: bool) -> Result<(), SimError> {
+    /// Creates what a cluster has from the start: nodes, storage class, and KubeVirt if it runs VMs.
+    pub async fn install(&self, nodes: usize, vms: bool) -> Result<(), SimError> {
         nodes::install(self, nodes).await?;
         volumes::install(self).await?;
-        if workload {
+        if vms {
             kubevirt_crds::install(self).await?;
             snapshots::install(self).await?;
         }
@@ -131,12 +134,15 @@ impl Sim {
     }
 
     /// Starts the simulators; they end with the lab.
-    pub fn start(self: &Arc<Self>, nodes: usize, workload: bool) {
+    pub fn start(self: &Arc<Self>, nodes: usize, vms: bool) {
         tokio::spawn(nodes::heartbeats(self.clone(), nodes));
         workloads::start(self);
         pods::start(self);
         volumes::start(self);
-        if workload {
+        if let Some(apps) = &self.apps {
+            tokio::spawn(apps::write(self.clone(), apps.clone()));
+        }
+        if vms {
             kubevirt::start(self);
             snapshots::start(self);
         }
@@ -153,6 +159,9 @@ impl Sim {
             }
         }
         self.world.set_node(&self.cluster, node, up);
+        if let Some(apps) = &self.apps {
+            apps.set_node(node, up);
+        }
         if !up {
             self.guests.kill_on(&self.cluster, node);
             self.processes.kill_on(&self.cluster, node);

@@ -30,6 +30,15 @@ pub enum Choice {
 
 /// Chooses the first node in name order that fits.
 pub async fn choose(sim: &Sim, wish: &Wish<'_>) -> Result<Choice, SimError> {
+    choose_unless(sim, wish, &|_| None).await
+}
+
+/// The same, where there can be a further `objection` to a node.
+pub async fn choose_unless(
+    sim: &Sim,
+    wish: &Wish<'_>,
+    objection: &(dyn Fn(&Node) -> Option<String> + Sync),
+) -> Result<Choice, SimError> {
     let mut affinities = Vec::new();
     for claim in wish.claims {
         match bound_volume(sim, wish.namespace, claim).await? {
@@ -51,7 +60,7 @@ pub async fn choose(sim: &Sim, wish: &Wish<'_>) -> Result<Choice, SimError> {
     let mut why = String::from("the cluster has no node");
     for node in nodes.list(&ListParams::default()).await?.items {
         let name = node.metadata.name.clone().unwrap_or_default();
-        match refusal(sim, &node, &name, wish, &affinities) {
+        match refusal(sim, &node, &name, wish, &affinities).or_else(|| objection(&node)) {
             None => return Ok(Choice::Node(name)),
             Some(reason) => why = format!("node {name} {reason}"),
         }

@@ -5,16 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::Controller;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
+use super::apps::{containers, scheduler};
 use super::placement::{Choice, Wish, bound_volume, choose};
 use super::workloads::{JOB_DURATION, JOB_EXIT_CODE, is_ready};
 use super::{MANAGER, Sim, SimError, absent_is_fine, drive, watch};
 
 const RETRY: Duration = Duration::from_millis(500);
+
+/// How long an application goes on after it was told to stop, if its grace period allows. It still writes then.
+const SHUTDOWN_SECONDS: i64 = 2;
 
 /// How long pods tolerate a node that does not report, unless they say otherwise (DefaultTolerationSeconds).
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -53,8 +57,22 @@ async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Result<Option<Duration>, Sim
         .and_then(|s| s.phase.clone())
         .unwrap_or_else(|| "Pending".into());
     if pod.metadata.deletion_timestamp.is_some() {
+        let mut at_once = DeleteParams::default().grace_period(0);
+        if sim.apps.is_some() {
+            if spec.node_name.is_some_and(|node| !sim.is_up(&node)) {
+                return Ok(Some(RETRY));
+            }
+            let grace = pod.metadata.deletion_grace_period_seconds.unwrap_or(0);
+            tokio::time::sleep(Duration::from_secs(
+                grace.min(SHUTDOWN_SECONDS).unsigned_abs(),
+            ))
+            .await;
+            at_once = at_once.preconditions(Preconditions {
+                uid: pod.uid(),
+                resource_version: None,
+            });
+        }
         stop(&sim, &pod);
-        let at_once = DeleteParams::default().grace_period(0);
         absent_is_fine(pods.delete(&pod.name_any(), &at_once).await)?;
         return Ok(None);
     }
@@ -70,7 +88,18 @@ async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Result<Option<Duration>, Sim
         return Ok(Some(RETRY));
     }
     match phase.as_str() {
-        "Pending" => run(&sim, &pod, &pods, &node).await,
+        "Pending" => match &sim.apps {
+            Some(apps) => {
+                Box::pin(containers::advance(
+                    &sim,
+                    apps,
+                    &json!(*pod),
+                    &sim.addresses.of(&pod),
+                ))
+                .await
+            }
+            None => run(&sim, &pod, &pods, &node).await,
+        },
         "Running" => continue_running(&sim, &pod, &pods, &node).await,
         _ => Ok(None),
     }
@@ -90,7 +119,14 @@ async fn schedule(sim: &Sim, pod: &Pod, pods: &Api<Pod>) -> Result<Option<Durati
         tolerations: spec.tolerations.as_deref().unwrap_or_default(),
         claims: &claims(pod),
     };
-    match choose(sim, &wish).await? {
+    let (_turn, choice) = match &sim.apps {
+        Some(apps) => (
+            Some(apps.scheduling.lock().await),
+            Box::pin(scheduler::choose(sim, &json!(pod), wish)).await?,
+        ),
+        None => (None, choose(sim, &wish).await?),
+    };
+    match choice {
         Choice::Node(node) => {
             let binding = json!({
                 "apiVersion": "v1", "kind": "Binding", "metadata": { "name": pod.name_any(), "namespace": namespace },
@@ -239,7 +275,11 @@ async fn continue_running(
         let address = pod.status.as_ref().and_then(|s| s.pod_ip.as_deref());
         let address = address.unwrap_or_default();
         sim.processes.start(sim, pod, node, address).await?;
-        if !is_ready(pod) {
+        let containers = pod
+            .status
+            .as_ref()
+            .and_then(|s| s.container_statuses.as_ref());
+        if !is_ready(pod) && containers.is_none_or(|all| all.iter().all(|c| c.ready)) {
             tell_ready(sim, pod, pods, true).await?;
         }
         return Ok(Some(Duration::from_secs(5)));
@@ -255,6 +295,9 @@ async fn continue_running(
         .and_then(|v| v.parse::<i32>().ok())
         .unwrap_or(0);
     tokio::time::sleep(Duration::from_secs_f64(seconds.max(0.0))).await;
+    if let Some(apps) = &sim.apps {
+        apps.stop(&pod.uid().unwrap_or_default());
+    }
     let now = sim.clock.now().to_string();
     let (phase, reason) = if code == 0 {
         ("Succeeded", "Completed")
@@ -301,6 +344,9 @@ fn stop(sim: &Sim, pod: &Pod) {
     let uid = pod.uid().unwrap_or_default();
     sim.addresses.forget(&uid);
     sim.processes.stop(&uid);
+    if let Some(apps) = &sim.apps {
+        apps.stop(&uid);
+    }
     if let Some(node) = pod.spec.as_ref().and_then(|s| s.node_name.as_deref()) {
         sim.storage.detach(&sim.cluster, node, &uid);
     }

@@ -15,12 +15,15 @@ use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
+use super::apps::claims::{self, Source};
 use super::{MANAGER, Sim, SimError, absent_is_fine, drive, present_is_fine, snapshots, watch};
 
 /// The lab's storage class.
 pub const CLASS: &str = "lab-block";
 /// Its provisioner.
 pub(super) const PROVISIONER: &str = "lab.farshore.io";
+/// Annotation by which the scheduler tells a claim the node of its first consumer.
+pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
 pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
     let classes: Api<StorageClass> = Api::all(sim.client.clone());
@@ -67,20 +70,29 @@ async fn bind(
         .storage_class_name
         .clone()
         .unwrap_or_else(|| CLASS.into());
-    let name = match (&spec.volume_name, class.as_str()) {
+    let source = match (&spec.volume_name, class.as_str()) {
+        _ if sim.apps.is_some() => Box::pin(claims::source(&sim, &json!(*claim))).await?,
         (Some(name), _) => match absent_is_fine(volumes.get(name).await)? {
-            Some(_) => name.clone(),
-            None => return Ok(Some(Duration::from_secs(1))),
+            Some(_) => Source::Existing(name.clone()),
+            None => Source::None,
         },
-        (None, CLASS) => match provision(&sim, &claim, &namespace).await? {
-            Some(name) => name,
-            None => return Ok(Some(Duration::from_millis(500))), // its snapshot is not ready
-        },
+        (None, CLASS) => Source::New("Delete".into()),
         (None, _) => match volume_for(&sim, &namespace, &claim.name_any()).await? {
-            Some(name) => name,
+            Some(name) => Source::Existing(name),
             None => return Ok(None), // a volume that appears for it triggers this again
         },
     };
+    let name = match source {
+        Source::Existing(name) => name,
+        Source::New(policy) => match provision(&sim, &claim, &namespace, &policy).await? {
+            Some(name) => name,
+            None => return Ok(Some(Duration::from_millis(500))), // its snapshot is not ready
+        },
+        Source::None => return Ok(Some(Duration::from_secs(1))),
+    };
+    if let Some(apps) = &sim.apps {
+        apps.bind(&namespace, &claim.name_any(), &name);
+    }
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(sim.client.clone(), &namespace);
     let params = PatchParams::apply(MANAGER);
     let claim_ref = json!({ "spec": { "claimRef": {
@@ -147,11 +159,12 @@ async fn grow(sim: &Sim, claim: &PersistentVolumeClaim) -> Result<Option<Duratio
     Ok(None)
 }
 
-/// Makes a volume of the lab's class for a claim, once what it begins with is there.
+/// Makes a volume for a claim, once what it begins with is there.
 async fn provision(
     sim: &Sim,
     claim: &PersistentVolumeClaim,
     namespace: &str,
+    reclaim_policy: &str,
 ) -> Result<Option<String>, SimError> {
     let Some(bytes) = snapshots::restored(sim, claim).await? else {
         return Ok(None);
@@ -169,7 +182,8 @@ async fn provision(
         "spec": {
             "capacity": { "storage": size }, "accessModes": spec.access_modes,
             "volumeMode": spec.volume_mode.unwrap_or_else(|| "Filesystem".into()),
-            "storageClassName": CLASS, "persistentVolumeReclaimPolicy": "Delete",
+            "storageClassName": spec.storage_class_name.as_deref().unwrap_or(CLASS),
+            "persistentVolumeReclaimPolicy": reclaim_policy,
             "csi": { "driver": PROVISIONER, "volumeHandle": name },
             "claimRef": { "apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": namespace,
                 "name": claim.name_any(), "uid": claim.uid() },
@@ -208,7 +222,8 @@ async fn reclaim(
     let (Some(csi), Some(claim)) = (spec.csi, spec.claim_ref) else {
         return Ok(None);
     };
-    if csi.driver != PROVISIONER {
+    let retained = spec.persistent_volume_reclaim_policy.as_deref() == Some("Retain");
+    if csi.driver != PROVISIONER || retained || claim.uid.is_none() {
         return Ok(None);
     }
     let namespace = claim.namespace.unwrap_or_default();
@@ -224,5 +239,8 @@ async fn reclaim(
             .await,
     )?;
     sim.storage.remove(&sim.cluster, &volume.name_any());
+    if let Some(apps) = &sim.apps {
+        apps.destroy(&volume.name_any());
+    }
     Ok(None)
 }

@@ -21,23 +21,27 @@ pub const JOB_DURATION: &str = "lab.farshore.io/duration-seconds";
 /// Annotation on a Job or its pod template: exit code of its pod.
 pub const JOB_EXIT_CODE: &str = "lab.farshore.io/exit-code";
 /// Label with the hash of the template that a pod was made from.
-const TEMPLATE_HASH: &str = "pod-template-hash";
+pub(super) const TEMPLATE_HASH: &str = "pod-template-hash";
 
 pub(super) fn start(sim: &Arc<Sim>) {
     let client = || sim.client.clone();
     let pods = || Api::<Pod>::all(client());
-    drive(
-        sim,
-        "deployments",
-        Controller::new(Api::<Deployment>::all(client()), watch()).owns(pods(), watch()),
-        deployment,
-    );
-    drive(
-        sim,
-        "statefulsets",
-        Controller::new(Api::<StatefulSet>::all(client()), watch()).owns(pods(), watch()),
-        stateful_set,
-    );
+    if sim.apps.is_some() {
+        tokio::spawn(super::apps::replicas::run(sim.clone()));
+    } else {
+        drive(
+            sim,
+            "deployments",
+            Controller::new(Api::<Deployment>::all(client()), watch()).owns(pods(), watch()),
+            deployment,
+        );
+        drive(
+            sim,
+            "statefulsets",
+            Controller::new(Api::<StatefulSet>::all(client()), watch()).owns(pods(), watch()),
+            stateful_set,
+        );
+    }
     drive(
         sim,
         "jobs",
@@ -192,6 +196,17 @@ async fn job(sim: Arc<Sim>, object: Arc<Job>) -> Result<Option<Duration>, SimErr
     else {
         return Ok(None);
     };
+    if spec.suspend == Some(true) {
+        keep(&sim, object.as_ref(), &spec.template, &[]).await?;
+        let old = object.status.as_ref().map(|s| json!(s));
+        return write_status(
+            &sim,
+            object.as_ref(),
+            old,
+            json!({ "active": 0, "ready": 0 }),
+        )
+        .await;
+    }
     let mut template = spec.template;
     let meta = template.metadata.get_or_insert_default();
     for key in [JOB_DURATION, JOB_EXIT_CODE] {
@@ -269,11 +284,7 @@ async fn keep<K>(
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
 {
-    let hash: String = Sha256::digest(json!(template).to_string())
-        .iter()
-        .take(4)
-        .map(|b| format!("{b:02x}"))
-        .collect();
+    let hash = hash_of(&json!(template));
     let namespace = owner.meta().namespace.clone().unwrap_or_default();
     let pods: Api<Pod> = Api::namespaced(sim.client.clone(), &namespace);
     let wanted: Vec<String> = slots
@@ -315,6 +326,12 @@ where
         present_is_fine(pods.create(&PostParams::default(), &pod).await)?;
     }
     Ok(count)
+}
+
+/// Tells one pod template from another.
+pub(super) fn hash_of(template: &Value) -> String {
+    let digest = Sha256::digest(template.to_string());
+    digest.iter().take(4).map(|b| format!("{b:02x}")).collect()
 }
 
 async fn owned<K: Resource<DynamicType = ()>>(sim: &Sim, owner: &K) -> Result<Vec<Pod>, SimError> {

@@ -10,3 +10,4 @@ mod guest;
 mod pair;
 mod scenarios;
 mod simulators;
+mod testudo;

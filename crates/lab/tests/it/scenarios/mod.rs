@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use farshore_lab::bench::quiet_options;
 use farshore_lab::engine::Engine;
-use farshore_lab::lab::Lab;
+use farshore_lab::lab::{Lab, LabOptions};
 use farshore_lab::story::{User, Vm};
 use farshore_runtime::Clock;
 use kube::api::DynamicObject;
@@ -42,7 +42,7 @@ const ZONE: &str = "metro";
 const TASTE: u64 = 35;
 
 /// The API servers that the scenarios run on.
-fn engine() -> Engine {
+pub(crate) fn engine() -> Engine {
     match std::env::var("FARSHORE_ENGINE").as_deref() {
         Err(_) | Ok("" | "embedded") => Engine::Embedded,
         Ok("kube") => Engine::Kube,
@@ -56,8 +56,16 @@ async fn lab() -> Lab {
 
 /// A lab whose zones have admission webhooks, or not: then what they would refuse is told in conditions.
 async fn lab_of(webhooks: bool) -> Lab {
+    let options = LabOptions {
+        webhooks,
+        ..options()
+    };
+    Lab::start(options, CancellationToken::new()).await.unwrap()
+}
+
+/// Options of a lab on the chosen engine. For real servers, time goes on from here.
+pub(crate) fn options() -> LabOptions {
     let mut options = quiet_options(1);
-    options.webhooks = webhooks;
     options.engine = engine();
     if !options.engine.is_virtual() {
         if is_paused() {
@@ -65,7 +73,7 @@ async fn lab_of(webhooks: bool) -> Lab {
         }
         options.clock = Clock::system();
     }
-    Lab::start(options, CancellationToken::new()).await.unwrap()
+    options
 }
 
 /// Whether time stands still; it goes on by nanoseconds otherwise.
@@ -131,7 +139,7 @@ async fn assert_whole(lab: &Lab, cluster: &str, vms: &[Vm]) {
 }
 
 /// Lets time pass: as much as is said in virtual time, a taste of it on real servers.
-async fn pass(seconds: u64) {
+pub(crate) async fn pass(seconds: u64) {
     let seconds = if engine().is_virtual() {
         seconds
     } else {

@@ -1,0 +1,174 @@
+//! Objects of any kind as plain JSON, as kubectl shows them. No kind costs compile time this way.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::{BoxStream, StreamExt};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams};
+use kube::core::Request;
+use kube::runtime::watcher::{self, Event};
+use kube::{Api, Client, Resource};
+use serde_json::{Value, json};
+
+/// Group, version, whether namespaced, kinds.
+#[rustfmt::skip]
+const KINDS: [(&str, &str, bool, &str); 15] = [
+    ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event"),
+    ("", "v1", false, "Namespace Node PersistentVolume"),
+    ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet"),
+    ("batch", "v1", true, "Job CronJob"),
+    ("autoscaling", "v2", true, "HorizontalPodAutoscaler"),
+    ("networking.k8s.io", "v1", true, "Ingress NetworkPolicy"),
+    ("networking.k8s.io", "v1", false, "IngressClass"),
+    ("storage.k8s.io", "v1", false, "StorageClass"),
+    ("scheduling.k8s.io", "v1", false, "PriorityClass"),
+    ("rbac.authorization.k8s.io", "v1", true, "Role RoleBinding"),
+    ("rbac.authorization.k8s.io", "v1", false, "ClusterRole ClusterRoleBinding"),
+    ("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition"),
+    ("velero.io", "v1", true, "Backup Restore Schedule BackupStorageLocation PodVolumeBackup PodVolumeRestore \
+        DeleteBackupRequest ServerStatusRequest BackupRepository DataUpload DataDownload"),
+    ("testudo.softcdata.com", "v1", false, "Cluster DisasterConfig"),
+    ("testudo.softcdata.com", "v1", true, "StorageRepository DisasterPolicy DisasterInstance DataSync ResourceSync \
+        AppBackup AppRestore DisasterOperation DisasterDrill DisasterGroup BackupRestoreStatistics \
+        OperatorRuntimeConfig BackupPolicy DisasterBackup DisasterJob"),
+];
+
+/// The objects of one kind on one cluster.
+#[derive(Clone)]
+pub struct Objects {
+    client: Client,
+    resource: ApiResource,
+    request: Request,
+}
+
+impl Objects {
+    /// Those of a namespace; `""` is all. A kind without namespaces ignores it. Panics on a kind that `KINDS` lacks.
+    pub fn new(client: &Client, kind: &str, namespace: &str) -> Self {
+        let known = KINDS.iter().find(|k| k.3.split(' ').any(|k| k == kind));
+        let (group, version, namespaced, _) =
+            known.unwrap_or_else(|| panic!("add the kind {kind} to KINDS in {}", file!()));
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
+        let namespace = Some(namespace).filter(|n| *namespaced && !n.is_empty());
+        Self {
+            client: client.clone(),
+            request: Request::new(DynamicObject::url_path(&resource, namespace)),
+            resource,
+        }
+    }
+
+    /// Their kind.
+    pub fn kind(&self) -> &str {
+        &self.resource.kind
+    }
+
+    /// One of them, or `null` if there is none of this name.
+    pub async fn get(&self, name: &str) -> kube::Result<Value> {
+        or_null(self.send(self.request.get(name, &Default::default())).await)
+    }
+
+    /// Those that a label selector matches; `""` matches all.
+    pub async fn list(&self, labels: &str) -> kube::Result<Vec<Value>> {
+        let request = self.request.list(&ListParams::default().labels(labels));
+        match self.send(request).await?["items"].take() {
+            Value::Array(items) => Ok(items),
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// Creates one; `apiVersion` and `kind` are filled in.
+    pub async fn create(&self, mut object: Value) -> kube::Result<Value> {
+        object["apiVersion"] = json!(self.resource.api_version);
+        object["kind"] = json!(self.resource.kind);
+        let body = object.to_string().into_bytes();
+        self.send(self.request.create(&Default::default(), body))
+            .await
+    }
+
+    /// Applies a merge patch.
+    pub async fn patch(&self, name: &str, patch: Value) -> kube::Result<Value> {
+        let params = PatchParams::default();
+        self.send(self.request.patch(name, &params, &Patch::Merge(patch)))
+            .await
+    }
+
+    /// Merges fields into the status of an object, unless another has taken its name since.
+    pub async fn patch_status(&self, object: &Value, status: Value) -> kube::Result<Value> {
+        let patch = json!({ "metadata": { "uid": object["metadata"]["uid"] }, "status": status });
+        let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
+        let request = self
+            .request
+            .patch_subresource("status", name_of(object), &params, &patch);
+        or_null(self.send(request).await)
+    }
+
+    /// Deletes one, if it is there.
+    pub async fn delete(&self, name: &str) -> kube::Result<()> {
+        or_null(
+            self.send(self.request.delete(name, &Default::default()))
+                .await,
+        )
+        .map(drop)
+    }
+
+    /// Each object of all namespaces as it is now and after every change, and whether it is gone.
+    pub fn changes(&self) -> BoxStream<'static, (Value, bool)> {
+        let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &self.resource);
+        let events = watcher::watcher(api, watcher::Config::default().timeout(60));
+        let changes = events.filter_map(|event| async move {
+            match event {
+                Ok(Event::Apply(object) | Event::InitApply(object)) => Some((json!(object), false)),
+                Ok(Event::Delete(object)) => Some((json!(object), true)),
+                Ok(Event::Init | Event::InitDone) => None,
+                Err(_) => {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                    None
+                }
+            }
+        });
+        changes.boxed()
+    }
+
+    fn send(
+        &self,
+        request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
+    ) -> BoxFuture<'_, kube::Result<Value>> {
+        Box::pin(async move {
+            self.client
+                .request(request.map_err(kube::Error::BuildRequest)?)
+                .await
+        })
+    }
+}
+
+fn or_null(answer: kube::Result<Value>) -> kube::Result<Value> {
+    match answer {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Value::Null),
+        other => other,
+    }
+}
+
+/// A string, or `""` for anything else.
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The elements of an array; none of anything else.
+pub fn items(value: &Value) -> std::slice::Iter<'_, Value> {
+    value.as_array().map_or(&[][..], Vec::as_slice).iter()
+}
+
+/// `metadata.name`.
+pub fn name_of(object: &Value) -> &str {
+    text(&object["metadata"]["name"])
+}
+
+/// `metadata.namespace`.
+pub fn namespace_of(object: &Value) -> &str {
+    text(&object["metadata"]["namespace"])
+}
+
+/// The condition of this type, or `null`.
+pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
+    let found = items(&object["status"]["conditions"]).find(|c| c["type"] == kind);
+    found.unwrap_or(&Value::Null)
+}

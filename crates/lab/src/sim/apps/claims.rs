@@ -1,0 +1,74 @@
+//! Which volume a claim gets, by its class, the volume that it names, and the volumes that were made by hand.
+
+use farshore_core::quantity;
+use serde_json::{Value, json};
+
+use crate::objects::{Objects, name_of, text};
+use crate::sim::volumes::{PROVISIONER, SELECTED_NODE};
+use crate::sim::{Sim, SimError};
+
+/// What becomes of a claim that is not bound.
+pub(in crate::sim) enum Source {
+    /// It is bound to this PersistentVolume.
+    Existing(String),
+    /// It gets a new one, with this reclaim policy.
+    New(String),
+    /// It waits.
+    None,
+}
+
+pub(in crate::sim) async fn source(sim: &Sim, claim: &Value) -> Result<Source, SimError> {
+    let objects = |kind| Objects::new(&sim.client, kind, text(&claim["metadata"]["namespace"]));
+    let (spec, annotations) = (&claim["spec"], &claim["metadata"]["annotations"]);
+    let named = text(&spec["volumeName"]);
+    if !named.is_empty() {
+        let volume = objects("PersistentVolume").get(named).await?;
+        if !volume.is_null() && is_free_for(&volume, claim) {
+            return Ok(Source::Existing(named.into()));
+        }
+        if annotations["pv.kubernetes.io/bind-completed"] == "yes"
+            && claim["status"]["phase"] != "Lost"
+        {
+            objects("PersistentVolumeClaim")
+                .patch_status(claim, json!({ "phase": "Lost" }))
+                .await?;
+        }
+        return Ok(Source::None);
+    }
+    let class_name = text(&spec["storageClassName"]);
+    let size = |resources: &Value| quantity::bytes(text(&resources["storage"]));
+    let fits = |volume: &&Value| {
+        is_free_for(volume, claim)
+            && text(&volume["spec"]["storageClassName"]) == class_name
+            && size(&volume["spec"]["capacity"]) >= size(&spec["resources"]["requests"])
+    };
+    if let Some(volume) = objects("PersistentVolume")
+        .list("")
+        .await?
+        .iter()
+        .find(fits)
+    {
+        return Ok(Source::Existing(name_of(volume).into()));
+    }
+    if class_name.is_empty() {
+        return Ok(Source::None);
+    }
+    let class = objects("StorageClass").get(class_name).await?;
+    let placed = match annotations[SELECTED_NODE].as_str() {
+        Some(node) => !objects("Node").get(node).await?.is_null(),
+        None => class["volumeBindingMode"] != "WaitForFirstConsumer",
+    };
+    Ok(match placed && class["provisioner"] == PROVISIONER {
+        true => Source::New(text(&class["reclaimPolicy"]).into()),
+        false => Source::None,
+    })
+}
+
+fn is_free_for(volume: &Value, claim: &Value) -> bool {
+    let reserved = &volume["spec"]["claimRef"];
+    ["namespace", "name", "uid"].iter().all(|key| {
+        reserved
+            .get(key)
+            .is_none_or(|own| *own == claim["metadata"][key])
+    })
+}

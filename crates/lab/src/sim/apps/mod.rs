@@ -1,0 +1,264 @@
+//! Kubernetes as an application meets it: files in volumes, init containers, ReplicaSets, and the many reasons for
+//! which a pod does not start. Only the workload clusters of a Testudo lab have this. Site Recovery's own pods need none
+//! of it, and each request would be paid for in every simulated history.
+
+pub(super) mod claims;
+pub(super) mod containers;
+mod programs;
+pub(super) mod replicas;
+pub(super) mod scheduler;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use farshore_velero_sim::{Nodes, PodVolume, Tree, Volume, files};
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::Sim;
+use crate::objects::{items, text};
+
+/// The image of an application that creates, changes and deletes files in its volumes, from whichever registry.
+pub const WRITER: &str = "farshore/lab-writer:1";
+/// Between two writes of it.
+const WRITE_EVERY: Duration = Duration::from_secs(1);
+
+/// What a volume holds, in short.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Contents {
+    /// Number of files.
+    pub files: usize,
+    /// Their size.
+    pub bytes: u64,
+    /// SHA-256 of their paths and bytes.
+    pub checksum: String,
+}
+
+impl Contents {
+    /// Of these files.
+    pub fn of(tree: &Tree) -> Self {
+        Self {
+            files: tree.len(),
+            bytes: files::size(tree),
+            checksum: files::checksum(tree),
+        }
+    }
+}
+
+impl std::fmt::Display for Contents {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "{} files, {} bytes, checksum {:.8}",
+            self.files, self.bytes, self.checksum
+        )
+    }
+}
+
+/// The first start of a writer on a volume after a restore had begun there.
+#[derive(Clone, Debug)]
+pub struct Start {
+    /// Namespace of the claim.
+    pub namespace: String,
+    /// The claim.
+    pub claim: String,
+    /// What the backup holds.
+    pub restored: Contents,
+    /// What the writer found.
+    pub found: Contents,
+    /// When the newest file that it found was written.
+    pub last_write: Option<Timestamp>,
+}
+
+/// When the newest file of a volume was written.
+pub fn last_write(volume: &Volume) -> Option<Timestamp> {
+    volume.with(|tree| tree.values().map(|file| file.mtime).max())
+}
+
+/// The file systems and containers on the nodes of one cluster.
+#[derive(Default)]
+pub struct Apps {
+    state: Mutex<State>,
+    /// Held from the choice of a node to the binding, so that two pods do not take the same host port.
+    pub(super) scheduling: tokio::sync::Mutex<()>,
+}
+
+#[derive(Default)]
+struct State {
+    /// By PersistentVolume.
+    disks: BTreeMap<String, Disk>,
+    /// The PersistentVolume of each claim, by namespace and name.
+    claims: BTreeMap<(String, String), String>,
+    /// By the pod's UID.
+    pods: BTreeMap<String, Sandbox>,
+    starts: Vec<Start>,
+    refused_images: BTreeSet<String>,
+    nodes_down: BTreeSet<String>,
+    resting: bool,
+}
+
+#[derive(Default)]
+struct Disk {
+    volume: Volume,
+    /// What a restore has begun to put here since a writer last started.
+    restored: Option<Contents>,
+}
+
+/// A pod whose volumes are mounted.
+struct Sandbox {
+    namespace: String,
+    name: String,
+    node: String,
+    started: Timestamp,
+    /// By the volume's name in the pod.
+    mounts: BTreeMap<String, Mount>,
+    /// `state` of each container that has started, as in a pod's status.
+    containers: BTreeMap<String, Value>,
+}
+
+#[derive(Default)]
+struct Mount {
+    volume: Volume,
+    /// The claim and its PersistentVolume; an emptyDir has neither.
+    claim: Option<(String, String)>,
+    /// Whether a writer runs on it.
+    written: bool,
+}
+
+impl Mount {
+    fn is_of(&self, pv: &str) -> bool {
+        self.claim.as_ref().is_some_and(|(_, own)| own == pv)
+    }
+}
+
+impl State {
+    fn powered(&self) -> impl Iterator<Item = &Sandbox> {
+        self.pods
+            .values()
+            .filter(|pod| !self.nodes_down.contains(&pod.node))
+    }
+}
+
+impl Apps {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The files of each bound claim of a namespace.
+    pub fn claims(&self, namespace: &str) -> BTreeMap<String, Volume> {
+        let state = self.state();
+        let here = state.claims.iter().filter(|((n, _), _)| n == namespace);
+        here.map(|((_, claim), pv)| (claim.clone(), state.disks[pv].volume.clone()))
+            .collect()
+    }
+
+    /// Whether a writer of this namespace runs on a node that has power.
+    pub fn runs(&self, namespace: &str) -> bool {
+        self.state()
+            .powered()
+            .any(|pod| pod.namespace == namespace && pod.mounts.values().any(|m| m.written))
+    }
+
+    /// What writers found on restored volumes, oldest first.
+    pub fn starts(&self) -> Vec<Start> {
+        self.state().starts.clone()
+    }
+
+    /// Makes pulls of an image fail, or succeed again. Containers that run go on.
+    pub fn refuse_image(&self, image: &str, refused: bool) {
+        include(&mut self.state().refused_images, image, refused);
+    }
+
+    /// Lets the writers rest, or go on.
+    pub fn set_writing(&self, on: bool) {
+        self.state().resting = !on;
+    }
+
+    /// Notes that a restore writes into a pod's volume. Returns a pod whose writer runs on that volume, if any does.
+    pub(crate) fn restoring(
+        &self,
+        pod_uid: &str,
+        volume: &str,
+        backup: Option<Contents>,
+    ) -> Option<String> {
+        let mut state = self.state();
+        let (_, pv) = state.pods.get(pod_uid)?.mounts.get(volume)?.claim.clone()?;
+        state.disks.get_mut(&pv)?.restored = backup;
+        let live = state
+            .powered()
+            .find(|pod| pod.mounts.values().any(|m| m.written && m.is_of(&pv)))?;
+        Some(format!("{}/{}", live.namespace, live.name))
+    }
+
+    pub(super) fn set_node(&self, node: &str, up: bool) {
+        include(&mut self.state().nodes_down, node, !up);
+    }
+
+    pub(super) fn bind(&self, namespace: &str, claim: &str, pv: &str) {
+        let mut state = self.state();
+        state.disks.entry(pv.into()).or_default();
+        state
+            .claims
+            .insert((namespace.into(), claim.into()), pv.into());
+    }
+
+    pub(super) fn destroy(&self, pv: &str) {
+        let mut state = self.state();
+        state.disks.remove(pv);
+        state.claims.retain(|_, own| own != pv);
+    }
+
+    pub(super) fn stop(&self, pod_uid: &str) {
+        self.state().pods.remove(pod_uid);
+    }
+}
+
+impl Nodes for Apps {
+    fn volume(&self, wanted: &PodVolume) -> Option<Volume> {
+        let state = self.state();
+        let pod = state
+            .pods
+            .get(&wanted.pod_uid)
+            .filter(|pod| !state.nodes_down.contains(&pod.node))?;
+        Some(pod.mounts.get(&wanted.volume)?.volume.clone())
+    }
+}
+
+/// Runs every writer of a cluster.
+pub(super) async fn write(sim: Arc<Sim>, apps: Arc<Apps>) {
+    while !sim.shutdown.is_cancelled() {
+        tokio::time::sleep(WRITE_EVERY).await;
+        let state = apps.state();
+        for pod in state.powered().filter(|_| !state.resting) {
+            for mount in pod.mounts.values().filter(|mount| mount.written) {
+                programs::write(&mount.volume, &pod.name, sim.clock.now());
+            }
+        }
+    }
+}
+
+fn include(set: &mut BTreeSet<String>, member: &str, included: bool) {
+    if included {
+        set.insert(member.into());
+    } else {
+        set.remove(member);
+    }
+}
+
+/// Whether a label selector, or a term of a node selector, matches these labels.
+fn selects(selector: &Value, labels: &Value) -> bool {
+    let mut exact = selector["matchLabels"].as_object().into_iter().flatten();
+    exact.all(|(key, value)| labels[key] == *value)
+        && items(&selector["matchExpressions"]).all(|expression| {
+            let label = &labels[text(&expression["key"])];
+            let listed = items(&expression["values"]).any(|value| value == label);
+            match text(&expression["operator"]) {
+                "In" => listed,
+                "NotIn" => !listed,
+                "Exists" => !label.is_null(),
+                "DoesNotExist" => label.is_null(),
+                _ => false,
+            }
+        })
+}

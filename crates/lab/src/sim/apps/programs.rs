@@ -1,0 +1,68 @@
+//! What the containers that touch files do to them.
+
+use farshore_velero_sim::Volume;
+use farshore_velero_sim::files::DONE_DIRECTORY;
+use jiff::Timestamp;
+
+use crate::draw::Draw;
+
+const SEGMENTS: u64 = 6;
+const TABLES: u64 = 4;
+
+/// One step of the writer, which treats its volume as a database would: it adds a log segment, deletes the oldest,
+/// rewrites a table, and keeps its position in `head`. No two steps write the same bytes.
+pub(super) fn write(volume: &Volume, pod: &str, now: Timestamp) {
+    let head = volume.with(|tree| {
+        str::from_utf8(&tree.get("head")?.content)
+            .ok()?
+            .parse::<u64>()
+            .ok()
+    });
+    let step = head.unwrap_or(0) + 1;
+    let mut draw = Draw::new(step, pod);
+    let mut records = || format!("{now} {pod} {step}\n").repeat(draw.between(4, 40) as usize);
+    volume.write(&format!("log/{step:08}"), records(), now);
+    volume.write(&format!("tables/{}", step % TABLES), records(), now);
+    volume.write("head", step.to_string(), now);
+    volume.with(|tree| tree.remove(&format!("log/{:08}", step.saturating_sub(SEGMENTS))));
+}
+
+/// Velero's `restore-wait`: ends when each volume has the Restore's done file, and removes these.
+pub(super) fn restore_wait(volumes: &[Volume], restore_uid: &str) -> bool {
+    let done = volumes.iter().all(|volume| volume.is_restored(restore_uid));
+    for volume in volumes.iter().filter(|_| done) {
+        volume.with(|tree| tree.retain(|path, _| !path.starts_with(DONE_DIRECTORY)));
+    }
+    done
+}
+
+/// Stands in for the script of `testudo-prune` on one volume, and returns its line of the termination message. What was
+/// not written since the pod started is removed, provided that the rest is as large as the backup.
+pub(super) fn prune(
+    name: &str,
+    volume: &Volume,
+    backup_bytes: usize,
+    pod_start: Timestamp,
+) -> String {
+    volume.with(|tree| {
+        let counted = tree.iter().filter(|(path, _)| {
+            !path.starts_with(DONE_DIRECTORY) && !path.starts_with("lost+found/")
+        });
+        let (fresh, old): (Vec<_>, Vec<_>) = counted.partition(|(_, file)| file.ctime > pod_start);
+        let (files, bytes) = (
+            fresh.len(),
+            fresh
+                .iter()
+                .map(|(_, file)| file.content.len())
+                .sum::<usize>(),
+        );
+        let old: Vec<String> = old.into_iter().map(|(path, _)| path.clone()).collect();
+        if bytes < backup_bytes {
+            return format!("{name} {files} {bytes} 0 {} 0 0\n", old.len());
+        }
+        for path in &old {
+            tree.remove(path);
+        }
+        format!("{name} {files} {bytes} {} 0 0 0\n", old.len())
+    })
+}

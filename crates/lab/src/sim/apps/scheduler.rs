@@ -1,0 +1,111 @@
+//! What an application's pod asks of a node beyond `placement`: node affinity, host ports, memory, and claims that
+//! wait for their first consumer or serve one pod only.
+
+use farshore_core::quantity;
+use serde_json::{Value, json};
+
+use super::selects;
+use crate::objects::{Objects, items, namespace_of, text};
+use crate::sim::placement::{Choice, Wish, choose_unless};
+use crate::sim::volumes::SELECTED_NODE;
+use crate::sim::{Sim, SimError};
+
+/// Chooses a node for a pod, and tells it to the claims that waited for that.
+pub(in crate::sim) async fn choose(
+    sim: &Sim,
+    pod: &Value,
+    wish: Wish<'_>,
+) -> Result<Choice, SimError> {
+    let claims = Objects::new(&sim.client, "PersistentVolumeClaim", wish.namespace);
+    let (mut bound, mut late) = (Vec::new(), Vec::new());
+    for name in wish.claims {
+        let claim = claims.get(name).await?;
+        if items(&claim["spec"]["accessModes"]).any(|mode| mode == "ReadWriteOncePod") {
+            let uses = |p: &Value| {
+                items(&p["spec"]["volumes"])
+                    .any(|v| v["persistentVolumeClaim"]["claimName"] == *name)
+            };
+            if others(sim, pod, namespace_of(pod)).await?.iter().any(uses) {
+                return Ok(Choice::Wait(format!(
+                    "another pod uses the ReadWriteOncePod claim {name}"
+                )));
+            }
+        }
+        if waits_for_consumer(sim, &claim).await? {
+            late.push(name);
+        } else {
+            bound.push(name.clone());
+        }
+    }
+    let rivals = if host_ports(pod).is_empty() {
+        Vec::new()
+    } else {
+        others(sim, pod, "").await?
+    };
+    let wish = Wish {
+        claims: &bound,
+        ..wish
+    };
+    let choice = choose_unless(sim, &wish, &|node| refusal(pod, &json!(node), &rivals)).await?;
+    if let Choice::Node(node) = &choice {
+        for name in late {
+            claims
+                .patch(
+                    name,
+                    json!({ "metadata": { "annotations": { SELECTED_NODE: node } } }),
+                )
+                .await?;
+        }
+    }
+    Ok(choice)
+}
+
+async fn waits_for_consumer(sim: &Sim, claim: &Value) -> Result<bool, SimError> {
+    let class = text(&claim["spec"]["storageClassName"]);
+    if class.is_empty() || !text(&claim["spec"]["volumeName"]).is_empty() {
+        return Ok(false);
+    }
+    let class = Objects::new(&sim.client, "StorageClass", "")
+        .get(class)
+        .await?;
+    Ok(class["volumeBindingMode"] == "WaitForFirstConsumer")
+}
+
+/// The other pods that have a node and have not ended.
+async fn others(sim: &Sim, pod: &Value, namespace: &str) -> Result<Vec<Value>, SimError> {
+    let mut pods = Objects::new(&sim.client, "Pod", namespace).list("").await?;
+    pods.retain(|other| {
+        other["metadata"]["uid"] != pod["metadata"]["uid"]
+            && !text(&other["spec"]["nodeName"]).is_empty()
+            && !matches!(text(&other["status"]["phase"]), "Succeeded" | "Failed")
+    });
+    Ok(pods)
+}
+
+fn refusal(pod: &Value, node: &Value, rivals: &[Value]) -> Option<String> {
+    let required =
+        &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    let fits = |term| selects(term, &node["metadata"]["labels"]);
+    if !required.is_null() && !items(&required["nodeSelectorTerms"]).any(fits) {
+        return Some("does not match the pod's node affinity".into());
+    }
+    let here = rivals
+        .iter()
+        .filter(|p| p["spec"]["nodeName"] == node["metadata"]["name"]);
+    if let Some(port) = here
+        .flat_map(host_ports)
+        .find(|port| host_ports(pod).contains(port))
+    {
+        return Some(format!("has the host port {port} in use"));
+    }
+    let memory = |resources: &Value| quantity::bytes(text(&resources["memory"])).unwrap_or(0);
+    let asked: i64 = items(&pod["spec"]["containers"])
+        .map(|c| memory(&c["resources"]["requests"]))
+        .sum();
+    (asked > memory(&node["status"]["allocatable"])).then(|| "has insufficient memory".into())
+}
+
+fn host_ports(pod: &Value) -> Vec<u64> {
+    let ports = items(&pod["spec"]["containers"]).flat_map(|c| items(&c["ports"]));
+    ports.filter_map(|port| port["hostPort"].as_u64()).collect()
+}

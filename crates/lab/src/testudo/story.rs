@@ -1,0 +1,336 @@
+//! What a user of Testudo does, as functions. Objects are plain JSON, and every step goes through the API.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use farshore_chart::merged;
+use farshore_velero_sim::Volume;
+use futures::future::BoxFuture;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{App, NAMESPACE, SITES, Testudo};
+use crate::lab::{Lab, apply};
+use crate::objects::{Objects, items, name_of, text};
+use crate::sim::apps::{Apps, Contents};
+
+/// How long a story waits for anything before it gives up.
+const PATIENCE: Duration = Duration::from_secs(900);
+/// Between two looks at what is waited for.
+const GLANCE: Duration = Duration::from_millis(500);
+
+/// A user with a Testudo lab in front of them.
+pub struct User {
+    /// The lab; it ends with its user.
+    pub lab: Arc<Lab>,
+    /// Its Velero, its object store and its oracle.
+    pub testudo: Arc<Testudo>,
+    operations: AtomicU32,
+}
+
+impl User {
+    /// Fails if the lab was started without Testudo.
+    pub fn new(lab: Arc<Lab>) -> Result<Self> {
+        Ok(Self {
+            testudo: lab.testudo()?.clone(),
+            lab,
+            operations: AtomicU32::new(1),
+        })
+    }
+
+    /// Objects of a kind on a cluster; the namespace `""` is all.
+    pub fn objects(&self, cluster: &str, kind: &str, namespace: &str) -> Objects {
+        Objects::new(&self.lab.cluster(cluster).admin, kind, namespace)
+    }
+
+    /// Objects of a kind in Testudo's namespace on the hub.
+    pub fn hub(&self, kind: &str) -> Objects {
+        self.objects("hub", kind, NAMESPACE)
+    }
+
+    /// The nodes of a workload cluster: what runs there, and their switches.
+    pub fn apps(&self, cluster: &str) -> &Apps {
+        &self.testudo.site(cluster).apps
+    }
+
+    /// Applies a manifest on a cluster.
+    pub async fn apply(&self, cluster: &str, manifest: &Value) -> Result<()> {
+        apply(&self.lab.cluster(cluster).admin, manifest)
+            .await
+            .map(drop)
+    }
+
+    /// Applies every document of a manifest file.
+    pub async fn apply_all(&self, cluster: &str, yaml: &str) -> Result<()> {
+        for manifest in serde_saphyr::from_multiple::<Value>(yaml)? {
+            self.apply(cluster, &manifest).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates one of Testudo's objects.
+    pub async fn create(&self, kind: &str, name: &str, spec: Value) -> Result<Value> {
+        let object = json!({ "metadata": { "name": name }, "spec": spec });
+        let created = self.hub(kind).create(object).await;
+        created.with_context(|| format!("creating {kind} {name}"))
+    }
+
+    /// Merges fields into the spec of one of Testudo's objects.
+    pub async fn change(&self, kind: &str, name: &str, spec: Value) -> Result<Value> {
+        Ok(self.hub(kind).patch(name, json!({ "spec": spec })).await?)
+    }
+
+    /// The status of one of Testudo's objects; `null` if there is none.
+    pub async fn status(&self, kind: &str, name: &str) -> Result<Value> {
+        Ok(self.hub(kind).get(name).await?["status"].clone())
+    }
+
+    /// Waits until an object (`null` while it is absent) is as wanted, and returns it. The error describes the lab.
+    pub fn until_object<'a>(
+        &'a self,
+        objects: Objects,
+        name: &'a str,
+        wanted: &'a (dyn Fn(&Value) -> bool + Sync),
+    ) -> BoxFuture<'a, Result<Value>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + PATIENCE;
+            loop {
+                match objects.get(name).await {
+                    Ok(object) if wanted(&object) => return Ok(object),
+                    last if Instant::now() >= deadline => {
+                        let last = last.map_or_else(|e| e.to_string(), |o| o["status"].to_string());
+                        let (kind, lab) = (objects.kind(), self.describe().await);
+                        bail!("{kind} {name} was not as wanted within {PATIENCE:?}: {last}\n{lab}");
+                    }
+                    _ => sleep(GLANCE).await,
+                }
+            }
+        })
+    }
+
+    /// Waits until the status of one of Testudo's objects is as wanted, and returns it.
+    pub async fn until(
+        &self,
+        kind: &str,
+        name: &str,
+        wanted: impl Fn(&Value) -> bool + Sync,
+    ) -> Result<Value> {
+        let wanted = |object: &Value| wanted(&object["status"]);
+        Ok(self.until_object(self.hub(kind), name, &wanted).await?["status"].clone())
+    }
+
+    /// Waits until one of Testudo's objects is in a state (see [`state_of`]), and returns its status.
+    pub async fn in_state(&self, kind: &str, name: &str, state: &str) -> Result<Value> {
+        self.until(kind, name, |status| state_of(status) == state)
+            .await
+    }
+
+    /// Deletes one of Testudo's objects and waits until it is gone.
+    pub async fn delete(&self, kind: &str, name: &str) -> Result<()> {
+        self.hub(kind).delete(name).await?;
+        self.until_object(self.hub(kind), name, &Value::is_null)
+            .await
+            .map(drop)
+    }
+
+    /// Creates the Clusters `east` and `west`, the StorageRepository `lab`, the DisasterConfig `east-west` and the
+    /// policies `data-every-minute` and `resources-every-minute`, which no instance has unless it names them.
+    pub async fn register(&self) -> Result<()> {
+        for manifest in &self.testudo.registration {
+            self.apply("hub", manifest).await?;
+        }
+        self.apply_all(
+            "hub",
+            include_str!("../../../../examples/testudo/1-config.yaml"),
+        )
+        .await?;
+        self.in_state("DisasterConfig", "east-west", "Ready")
+            .await
+            .map(drop)
+    }
+
+    /// Creates an application's objects.
+    pub async fn install(&self, cluster: &str, app: &App) -> Result<()> {
+        let namespace =
+            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": app.name } });
+        self.apply(cluster, &namespace).await?;
+        for mut manifest in app.manifests.iter().cloned() {
+            manifest["metadata"]["namespace"] = json!(app.name);
+            self.apply(cluster, &manifest).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates an application and waits until it runs.
+    pub async fn deploy(&self, cluster: &str, app: &App) -> Result<()> {
+        self.install(cluster, app).await?;
+        self.rolled_out(cluster, &app.name).await
+    }
+
+    /// Waits until each Deployment and StatefulSet of a namespace has as many ready pods as it wants.
+    pub async fn rolled_out(&self, cluster: &str, namespace: &str) -> Result<()> {
+        let ready =
+            |o: &Value| o["spec"]["replicas"] == o["status"]["readyReplicas"].as_u64().unwrap_or(0);
+        for kind in ["Deployment", "StatefulSet"] {
+            let workloads = self.objects(cluster, kind, namespace);
+            for workload in workloads.list("").await? {
+                self.until_object(workloads.clone(), name_of(&workload), &ready)
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Creates the DisasterInstance of a namespace, under its name, with further fields of the spec.
+    pub async fn create_instance(&self, namespace: &str, more: Value) -> Result<Value> {
+        let spec = json!({ "config": "east-west", "namespaces": [namespace] });
+        self.create("DisasterInstance", namespace, merged(&spec, &more))
+            .await
+    }
+
+    /// Deploys an application on east, creates its instance and waits until that is Protected.
+    pub async fn protect(&self, app: &App, more: Value) -> Result<Value> {
+        self.deploy("east", app).await?;
+        self.create_instance(&app.name, more).await?;
+        self.in_state("DisasterInstance", &app.name, "Protected")
+            .await
+    }
+
+    /// Creates a DisasterOperation with further fields of the spec, and returns its name.
+    pub async fn begin(&self, instance: &str, operation: &str, more: Value) -> Result<String> {
+        let name = format!(
+            "{operation}-{}",
+            self.operations.fetch_add(1, Ordering::Relaxed)
+        );
+        let spec = json!({ "instanceName": instance, "operationType": operation });
+        self.create("DisasterOperation", &name, merged(&spec, &more))
+            .await?;
+        Ok(name)
+    }
+
+    /// Waits until a DisasterOperation is Completed or Failed, and returns its status.
+    pub async fn ended(&self, operation: &str) -> Result<Value> {
+        let ended = |status: &Value| matches!(state_of(status), "Completed" | "Failed");
+        self.until("DisasterOperation", operation, ended).await
+    }
+
+    /// Runs an operation and returns its status; fails unless it completed.
+    pub async fn operate(&self, instance: &str, operation: &str, more: Value) -> Result<Value> {
+        let status = self
+            .ended(&self.begin(instance, operation, more).await?)
+            .await?;
+        if state_of(&status) != "Completed" {
+            bail!(
+                "{operation} of {instance} failed: {status}\n{}",
+                self.describe().await
+            );
+        }
+        Ok(status)
+    }
+
+    /// Sets `trigger.manual` of a DataSync or ResourceSync, and returns its status when that run has ended either way.
+    pub async fn sync(&self, kind: &str, name: &str) -> Result<Value> {
+        // Only a new stamp starts a run.
+        sleep(Duration::from_secs(1)).await;
+        let stamp = format!("{:.0}", self.lab.clock.now());
+        self.change(kind, name, json!({ "trigger": { "manual": stamp } }))
+            .await?;
+        self.until(kind, name, |s| {
+            items(&s["history"]).any(|run| run["manual"] == stamp)
+        })
+        .await
+    }
+
+    /// Injects a fault in the words of `farshore fault`, such as `east down`, `store down` or `restart velero`.
+    pub async fn fault(&self, words: &str) -> Result<String> {
+        self.lab.inject(&words.parse()?).await
+    }
+
+    /// The files of a claim, to read or change them; its cluster may be down.
+    pub fn volume(&self, cluster: &str, namespace: &str, claim: &str) -> Result<Volume> {
+        let found = self.apps(cluster).claims(namespace).remove(claim);
+        found.with_context(|| format!("claim {namespace}/{claim} on {cluster} is not bound"))
+    }
+
+    /// What each bound claim of a namespace holds now.
+    pub fn files(&self, cluster: &str, namespace: &str) -> BTreeMap<String, Contents> {
+        let claims = self.apps(cluster).claims(namespace).into_iter();
+        claims
+            .map(|(claim, volume)| (claim, Contents::of(&volume.tree())))
+            .collect()
+    }
+
+    /// Lets the writers of both clusters rest, so that volumes can be compared, or go on. They keep running.
+    pub fn writing(&self, on: bool) {
+        for cluster in SITES {
+            self.apps(cluster).set_writing(on);
+        }
+    }
+
+    /// The clusters on which a writer of this namespace runs.
+    pub fn places(&self, namespace: &str) -> Vec<&'static str> {
+        SITES
+            .into_iter()
+            .filter(|c| self.apps(c).runs(namespace))
+            .collect()
+    }
+
+    /// Fails with what the oracle has seen, if anything.
+    pub fn promises_kept(&self) -> Result<()> {
+        let violations = self.testudo.oracle.take_violations();
+        ensure!(violations.is_empty(), "{}", violations.join("\n"));
+        Ok(())
+    }
+
+    /// The state of the newest objects of Testudo and Velero, a line each.
+    pub async fn describe(&self) -> String {
+        let ours = "Cluster StorageRepository DisasterConfig DisasterInstance DataSync ResourceSync AppBackup \
+                    AppRestore DisasterOperation DisasterDrill";
+        let theirs = "BackupStorageLocation Backup Restore PodVolumeRestore Pod";
+        let mut lines = String::new();
+        for (cluster, kinds) in [("hub", ours), ("east", theirs), ("west", theirs)] {
+            for kind in kinds.split(' ') {
+                let mut all = self
+                    .objects(cluster, kind, "")
+                    .list("")
+                    .await
+                    .unwrap_or_default();
+                all.sort_by_key(|o| text(&o["metadata"]["creationTimestamp"]).to_owned());
+                for object in all.iter().rev().take(3) {
+                    let status = &object["status"];
+                    let _ = write!(
+                        lines,
+                        "{cluster} {kind} {}: {}",
+                        name_of(object),
+                        state_of(status)
+                    );
+                    for key in [
+                        "currentStep",
+                        "reason",
+                        "message",
+                        "validationErrors",
+                        "failureReason",
+                    ] {
+                        if let Some(value) = status.get(key) {
+                            let _ = write!(lines, " {value}");
+                        }
+                    }
+                    lines.push('\n');
+                }
+            }
+        }
+        lines + &self.testudo.oracle.violations().join("\n")
+    }
+}
+
+/// The one word of a status, which each kind keeps in a field of another name.
+pub fn state_of(status: &Value) -> &str {
+    let mut fields = ["fsmState", "state", "status", "phase"].into_iter();
+    fields
+        .find_map(|field| status[field].as_str())
+        .unwrap_or_default()
+}

@@ -1,0 +1,12 @@
+# On the hub: start the standby without the primary cluster. What was written since the last sync is lost.
+apiVersion: testudo.softcdata.com/v1
+kind: DisasterOperation
+metadata:
+  name: shop-source-lost
+  namespace: disaster-system
+spec:
+  instanceName: shop
+  operationType: failover
+  force: true
+  skipFinalSync: true
+  skipScaleDownSource: true
