@@ -9,5 +9,6 @@ mod engine;
 mod guest;
 mod pair;
 mod scenarios;
+mod setting;
 mod simulators;
 mod testudo;

@@ -25,30 +25,15 @@ mod unprotecting;
 mod wire;
 mod zone;
 
-use std::time::Duration;
-
-use farshore_lab::bench::quiet_options;
-use farshore_lab::engine::Engine;
 use farshore_lab::lab::{Lab, LabOptions};
 use farshore_lab::story::{User, Vm};
-use farshore_runtime::Clock;
 use kube::api::DynamicObject;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-const ZONE: &str = "metro";
-/// Seconds after which a real lab has seen every periodic task at least once: probes and monitors
-/// look every 15 s.
-const TASTE: u64 = 35;
+use crate::setting::{engine, options, pass};
 
-/// The API servers that the scenarios run on.
-pub(crate) fn engine() -> Engine {
-    match std::env::var("FARSHORE_ENGINE").as_deref() {
-        Err(_) | Ok("" | "embedded") => Engine::Embedded,
-        Ok("kube") => Engine::Kube,
-        Ok(other) => panic!("FARSHORE_ENGINE is {other:?}; it can be embedded or kube"),
-    }
-}
+const ZONE: &str = "metro";
 
 async fn lab() -> Lab {
     lab_of(true).await
@@ -61,25 +46,6 @@ async fn lab_of(webhooks: bool) -> Lab {
         ..options()
     };
     Lab::start(options, CancellationToken::new()).await.unwrap()
-}
-
-/// Options of a lab on the chosen engine. For real servers, time goes on from here.
-pub(crate) fn options() -> LabOptions {
-    let mut options = quiet_options(1);
-    options.engine = engine();
-    if !options.engine.is_virtual() {
-        if is_paused() {
-            tokio::time::resume();
-        }
-        options.clock = Clock::system();
-    }
-    options
-}
-
-/// Whether time stands still; it goes on by nanoseconds otherwise.
-fn is_paused() -> bool {
-    let now = tokio::time::Instant::now();
-    (0..1000).all(|_| tokio::time::Instant::now() == now)
 }
 
 /// A lab with a ready zone.
@@ -136,16 +102,6 @@ async fn assert_whole(lab: &Lab, cluster: &str, vms: &[Vm]) {
         }
     }
     assert_eq!(lab.guests.violations(), Vec::<String>::new());
-}
-
-/// Lets time pass: as much as is said in virtual time, a taste of it on real servers.
-pub(crate) async fn pass(seconds: u64) {
-    let seconds = if engine().is_virtual() {
-        seconds
-    } else {
-        seconds.min(TASTE)
-    };
-    tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
 
 /// An object as plain JSON.

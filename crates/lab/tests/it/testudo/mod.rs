@@ -15,7 +15,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
-use crate::scenarios::{options, pass};
+use crate::setting::{options, pass};
 
 /// A user whose lab is judged when the test ends.
 struct Scene(User);

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{lab, lab_of, pass, protected_shop};
-use crate::scenarios::engine;
+use crate::setting::engine;
 
 #[tokio::test(start_paused = true)]
 async fn the_demo_keeps_its_promises() {
