@@ -3,8 +3,15 @@
 //! Each test starts a lab of its own, in virtual time, or on real API servers with `FARSHORE_ENGINE=kube`. Whatever
 //! else it asserts, it fails if the oracle saw a promise broken. `FARSHORE_LOG=farshore=debug` shows the logs.
 
+mod backups;
+mod compatibility;
+mod data_sync;
 mod kubernetes;
+mod operations;
+mod pitfalls;
+mod registration;
 mod story;
+mod sync_faults;
 
 use std::sync::Arc;
 

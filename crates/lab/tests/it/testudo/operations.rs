@@ -7,7 +7,7 @@ use farshore_lab::testudo::{App, User};
 use serde_json::{Value, json};
 
 use super::{lab, pass};
-use crate::scenarios::engine;
+use crate::setting::engine;
 
 const INSTANCE: &str = "DisasterInstance";
 const OPERATION: &str = "DisasterOperation";
