@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Pause before a failed probe is repeated.
+/// Pause before a failed probe is repeated: longer than a silent server is spared.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// Probes; twice if the first fails on something that `worked`. Every instance changes its state with the answer.

@@ -128,7 +128,12 @@ impl Context {
         Box::pin(async move {
             let read = async {
                 let repository = self.hub::<StorageRepository>().require(repository).await;
-                let store = self.store(&repository.map_err(|e| e.to_string())?).await?;
+                let repository = repository.map_err(|e| e.to_string())?;
+                // Else hundreds of restores would each wait out a silent store, with a failover queued behind them.
+                if !repository.is_available() {
+                    return Err("it is not Available".to_owned());
+                }
+                let store = self.store(&repository).await?;
                 let request =
                     store.sign(&store.bucket.get_object(Some(&store.credentials), key))?;
                 store.send(request, Some("NoSuchKey")).await

@@ -19,7 +19,7 @@ const TRUSTED_FOR: Duration = Duration::from_secs(10);
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// How long a server that has gone silent is not asked. Without this, hundreds of reconciles would each wait out a lost
 /// cluster, with the failover queued behind them.
-const SPARED_FOR: Duration = Duration::from_secs(5);
+const SPARED_FOR: Duration = Duration::from_secs(1);
 
 /// The way to one API server.
 pub(super) struct Connection {
@@ -177,5 +177,33 @@ impl Context {
                 .await
                 .map_err(|e| e.to_string())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn one_request_at_a_time_waits_for_a_silent_server() {
+        let connection = Connection::new(
+            farshore_velero_sim::S3::new(Arc::new(jiff::Timestamp::default)).client(),
+        );
+        let unanswered = || connection.ask::<()>(pending().boxed()).boxed();
+        assert!(unanswered().await.is_err());
+        tokio::time::sleep(SPARED_FOR).await;
+        let mut scout = unanswered();
+        assert!((&mut scout).now_or_never().is_none());
+        assert!(matches!(unanswered().now_or_never(), Some(Err(_))));
+        assert!(scout.await.is_err());
+
+        tokio::time::sleep(SPARED_FOR).await;
+        for _ in 0..2 {
+            connection.ask(ready(Ok(())).boxed()).await.unwrap();
+        }
     }
 }
