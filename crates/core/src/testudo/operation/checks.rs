@@ -1,6 +1,6 @@
 //! PreCheck: what can be known before anything is changed.
 
-use farshore_api::testudo::operation::reason;
+use farshore_api::testudo::operation::{OperationType, reason};
 use farshore_api::testudo::restore_policy::ApplyTo;
 
 use super::step::{Outcome, Step, fail, wait};
@@ -67,6 +67,37 @@ impl Step<'_> {
         Ok(format!(
             "Cluster {target} can become the standby of {source}."
         ))
+    }
+
+    /// Before the target is stopped. A lost cluster may have come back empty, and a sync from it would spread that.
+    pub(super) fn check_source_has_application(&self) -> Outcome<()> {
+        let stays = "The application is not stopped on the only cluster that has it.";
+        let source = self.reach(self.source, stays)?;
+        let had_workloads = self
+            .seen
+            .record
+            .as_ref()
+            .is_some_and(|record| !record.is_empty());
+        let had_volumes = self
+            .seen
+            .syncs
+            .data
+            .status
+            .volumes
+            .iter()
+            .any(|volume| volume.state.is_carried());
+        let empty = (source.workloads.is_empty() && had_workloads)
+            || (source.claims.is_empty() && had_volumes);
+        if empty && !self.is(OperationType::Reprotect) {
+            return fail(
+                reason::INVALID_STATE,
+                format!(
+                    "Cluster {} has no workloads or no volumes to return to. {stays} Reprotect first, then fail over.",
+                    self.source.cluster
+                ),
+            );
+        }
+        Ok(())
     }
 
     fn check_restore_policy(&self) -> Outcome<()> {

@@ -92,10 +92,7 @@ impl Step<'_> {
             return skip("Nothing was started on the target.");
         }
         if self.fencing_since(self.target).is_none() {
-            self.reach(
-                self.source,
-                "The application is not stopped on the only cluster that is left.",
-            )?;
+            self.check_source_has_application()?;
         }
         if self.is(OperationType::Undo) {
             self.set_lock(Some(StandbyLock::Undo))?;

@@ -368,3 +368,15 @@ fn a_namespace_that_is_added_is_synced_before_it_counts_as_protected() {
     assert_eq!(world.summary(), "Protected east 3:0");
     assert_eq!(world.syncs.data.status.history.len(), 2);
 }
+
+#[test]
+fn an_undo_does_not_return_to_a_cluster_that_has_lost_its_volumes() {
+    let mut world = active();
+    let volumes = serde_json::json!([{"namespace": "shop", "pvc": "db", "state": "Verified"}]);
+    world.syncs.data.status.volumes = serde_json::from_value(volumes).unwrap();
+    assert_eq!(world.run("undo", &[]).reason.unwrap(), "InvalidState");
+    assert_eq!(world.summary(), "Active west 0:3");
+    world.on("east").claims.push("PVC shop/db".into());
+    world.run("undo", &[]);
+    assert_eq!(world.summary(), "Protected east 3:0");
+}
