@@ -1,9 +1,12 @@
 //! Failovers and the ways back, drills and groups. The decisions' own tests go through every moment of an operation; these
 //! show that they fit the syncs, Velero and Kubernetes.
 
-use anyhow::Result;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
 use farshore_lab::objects::{items, name_of, text};
 use farshore_lab::testudo::{App, User};
+use futures::StreamExt;
 use serde_json::{Value, json};
 
 use super::{lab, pass};
@@ -25,10 +28,23 @@ fn fenced(status: &Value) -> &str {
 
 /// Waits until a step of an operation has begun.
 async fn reaches(user: &User, operation: &str, step: &str) -> Result<Value> {
-    user.until(OPERATION, operation, |s| {
-        items(&s["steps"]).any(|s| s["name"] == step && s["state"] != "Pending")
-    })
-    .await
+    let operations = user.hub(OPERATION);
+    // Watched: a step can begin and end between two looks.
+    let mut changes = operations.changes();
+    while let Ok(Some((object, _))) =
+        tokio::time::timeout(Duration::from_mins(15), changes.next()).await
+    {
+        let status = &object["status"];
+        if name_of(&object) == operation
+            && items(&status["steps"]).any(|s| s["name"] == step && s["state"] != "Pending")
+        {
+            return Ok(status.clone());
+        }
+    }
+    bail!(
+        "{operation} did not reach {step}\n{}",
+        user.describe().await
+    )
 }
 
 async fn protected_on(user: &User, cluster: &str) -> Result<()> {
