@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use farshore_api::DRBDResource;
-use farshore_core::drbd::node::{Applied, Claimed, Found, kernel_name};
+use farshore_core::drbd::model::ResourceState;
+use farshore_core::drbd::node::{Applied, Claimed, Found, kernel_name, stalled};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -33,6 +34,7 @@ impl Default for Memory {
 #[derive(Default)]
 struct Inner {
     applied: BTreeMap<String, Applied>,
+    drained_since: BTreeMap<String, Timestamp>,
     last_writes: BTreeMap<Key, Timestamp>,
     found: BTreeMap<Key, Found>,
     /// The holds that were carried out, each the last of its resource.
@@ -117,10 +119,28 @@ impl Memory {
 
     pub(crate) fn set_applied(&self, name: &str, applied: Option<Applied>) {
         let mut inner = self.lock();
+        inner.drained_since.remove(name);
         match applied {
             Some(applied) => inner.applied.insert(name.into(), applied),
             None => inner.applied.remove(name),
         };
+    }
+
+    /// Notes which of these resyncs have nothing left to send; since when each such one has not.
+    pub(crate) fn drained_since(
+        &self,
+        states: &[ResourceState],
+        now: Timestamp,
+    ) -> BTreeMap<String, Timestamp> {
+        let since = &mut self.lock().drained_since;
+        for state in states {
+            if stalled::is_drained(state) {
+                since.entry(state.name.clone()).or_insert(now);
+            } else {
+                since.remove(&state.name);
+            }
+        }
+        since.clone()
     }
 
     /// How the resource was when this process saw it first.

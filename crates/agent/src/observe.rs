@@ -57,6 +57,7 @@ pub(crate) async fn observe(
         anchor: None,
         secret: None,
         volumes: Vec::new(),
+        drained_since: memory.drained_since(&states, now),
         kernel: states
             .into_iter()
             .filter(|s| kernel_names.contains(&s.name))

@@ -8,6 +8,7 @@ mod config;
 pub mod leftovers;
 mod report;
 pub mod roles;
+pub mod stalled;
 mod standstill;
 pub mod taint;
 #[cfg(test)]
@@ -74,6 +75,9 @@ pub struct Observed {
     /// What this process has configured before, by the kernel's name.
     #[serde(default)]
     pub applied: BTreeMap<String, Applied>,
+    /// Since when each of the kernel's resources has been [`stalled::is_drained`] at every look.
+    #[serde(default)]
+    pub drained_since: BTreeMap<String, Timestamp>,
     /// How this process found the resource.
     #[serde(default)]
     pub found: Found,
@@ -491,6 +495,8 @@ fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut P
         plan.again(Duration::from_secs(
             u64::try_from(wait).unwrap_or(0).clamp(1, SLOW.as_secs()),
         ));
+    } else {
+        stalled::reconnect(seen, wanted, now, plan);
     }
 }
 

@@ -330,3 +330,28 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_resync_that_stands_at_its_end_is_reconnected_after_a_while() {
+    let mut seen = base();
+    let disk = state(&mut seen);
+    assert!(!stalled::is_drained(disk));
+    (disk.replication_state, disk.peer_disk_state) =
+        (ReplicationState::SyncSource, DiskState::Inconsistent);
+    assert!(stalled::is_drained(disk));
+    assert!(!stalled::is_drained(&ResourceState {
+        out_of_sync_bytes: 4096,
+        ..disk.clone()
+    }));
+    let name = disk.name.clone();
+    seen.drained_since.insert(name, now());
+
+    let early = decide(&seen, now() + SignedDuration::from_secs(29));
+    assert_eq!(early.steps, []);
+    assert!(early.requeue.is_some_and(|after| after <= SLOW));
+    let late = decide(&seen, now() + SignedDuration::from_secs(30)).steps;
+    assert!(
+        matches!(late[..], [Step::Disconnect(_), Step::Adjust(_)]),
+        "{late:?}"
+    );
+}
