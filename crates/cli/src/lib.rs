@@ -1,5 +1,6 @@
 //! The operator's tools. They work with the rights of who runs them.
 
+mod arguments;
 pub mod cluster;
 pub mod exit;
 pub mod gather;

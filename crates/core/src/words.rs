@@ -76,11 +76,16 @@ pub fn in_context(text: &str, context: &str) -> String {
 pub fn look_at_silent(cluster: &str, why: &str) -> String {
     match secret_at_fault(why) {
         Some((namespace, name)) => format!("kubectl -n {namespace} describe secret {name}"),
-        None if is_refused(why) => {
-            "The ProtectionZone says how it is renewed: kubectl describe protectionzones -A".into()
-        }
+        None if is_refused(why) => renew_credential("ZONE", cluster),
         None => format!("kubectl --context {cluster} get --raw /readyz"),
     }
+}
+
+/// The way out of a credential that a cluster does not accept.
+pub fn renew_credential(zone: &str, cluster: &str) -> String {
+    format!(
+        "Renew it as an administrator of that cluster with: tsrctl zone-credential rotate --zone {zone} --cluster {cluster} --source-context {cluster}"
+    )
 }
 
 /// Clause that says that nothing is known of a cluster, and why.
@@ -252,7 +257,7 @@ mod tests {
     fn a_refused_credential_is_not_called_silence() {
         let why = "Unauthorized (401 Unauthorized)";
         assert!(silent("east", why).contains("refuses the credential"));
-        assert!(look_at_silent("east", why).contains("how it is renewed"));
+        assert!(look_at_silent("east", why).contains("zone-credential rotate"));
     }
 
     #[test]

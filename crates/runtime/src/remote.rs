@@ -114,7 +114,7 @@ pub enum RemoteError {
         why: String,
     },
     /// The hub did not answer.
-    #[error("reading Secret {namespace}/{name} on the hub: {source}")]
+    #[error("reading Secret {namespace}/{name} on the hub: {}", in_words(source))]
     Hub {
         /// Namespace of the Secret.
         namespace: String,

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use farshore_core::words::{bytes, count};
 use farshore_runtime::{CancellationToken, Clock, Connector};
 use flate2::Compression;
@@ -69,7 +69,7 @@ fn own_context(text: &str) -> Result<((String, String), String), &'static str> {
 
 /// Runs `gather` with the arguments of this process.
 pub async fn main() -> ExitCode {
-    finish(run(Cli::parse()).await)
+    finish(run(crate::arguments::parse(Cli::command())).await)
 }
 
 async fn run(cli: Cli) -> anyhow::Result<()> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use farshore_api::conditions::failover::TARGET_RUNNING;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
-use farshore_core::conditions;
 use farshore_core::failover::plan::WHOLE;
+use farshore_core::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -47,7 +47,7 @@ pub struct Failover {
     #[command(flatten)]
     start: Start,
     #[command(subcommand)]
-    verb: Option<progress::Verb>,
+    pub(super) verb: Option<progress::Verb>,
 }
 
 #[derive(clap::Args)]
@@ -249,7 +249,9 @@ fn judge(plan: anyhow::Result<Vec<String>>, kind: FailoverType) -> anyhow::Resul
         }
     };
     let says = |words| lines.iter().any(|line| line.starts_with(words));
-    let lost = if unplanned {
+    let lost = if lines.iter().any(|line| words::is_refused(line)) {
+        " A cluster that refuses the zone's credential is not lost, and its VMs still run. Renew the credential first (tsrctl zone-credential rotate)."
+    } else if unplanned {
         ""
     } else {
         " A site that is lost is left with --type unplanned."
@@ -337,6 +339,16 @@ mod tests {
         assert!(warning.contains("not a whole plan"), "{warning}");
         assert!(judge(none(), FailoverType::Planned).is_err());
         assert!(judge(Err(Exit::Refused.because("no")), FailoverType::Unplanned).is_err());
+    }
+
+    #[test]
+    fn a_cluster_that_refuses_the_credential_is_not_taken_for_lost() {
+        let plan = vec!["It waits in Validating: Unauthorized (401 Unauthorized)".into()];
+        let advice = judge(Ok(plan), FailoverType::Planned).unwrap().unwrap();
+        assert!(
+            advice.contains("rotate") && !advice.contains("unplanned"),
+            "{advice}"
+        );
     }
 
     #[test]

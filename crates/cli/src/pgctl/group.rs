@@ -52,7 +52,12 @@ pub enum Verb {
     /// Start the VMs of a group
     Start(Power),
     /// Stop the VMs of a group
-    Stop(Power),
+    Stop {
+        #[command(flatten)]
+        power: Power,
+        #[command(flatten)]
+        consent: Consent,
+    },
     /// Delete a group; its VMs stay protected
     Delete {
         /// Name of the group
@@ -217,7 +222,14 @@ impl Verb {
                 members.change(session, remove).await
             }
             Self::Start(power) => power.run(session, DesiredState::Running).await,
-            Self::Stop(power) => power.run(session, DesiredState::Stopped).await,
+            Self::Stop { power, consent } => {
+                session.get::<ProtectionGroup>(&power.group).await?;
+                session.ask(
+                    &consent,
+                    &format!("Stop every VM of group {}?", power.group),
+                )?;
+                power.run(session, DesiredState::Stopped).await
+            }
             Self::Delete {
                 group,
                 consent,

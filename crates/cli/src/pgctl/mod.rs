@@ -16,7 +16,7 @@ mod zone;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use self::session::{Globals, Hub, Session};
 use crate::object::Object;
@@ -119,8 +119,7 @@ fn program() -> &'static str {
 
 /// Runs the command line of this process.
 pub async fn main() -> ExitCode {
-    let typed = Cli::command().bin_name(program()).get_matches();
-    let cli = Cli::from_arg_matches(&typed).unwrap_or_else(|error| error.exit());
+    let cli = crate::arguments::parse(Cli::command().bin_name(program()));
     exit::finish(run(cli).await)
 }
 
@@ -143,13 +142,32 @@ async fn run(
                 protect.take_namespace(&mut globals)?;
             }
             let hub = Hub::connect(globals).await?;
-            let done = async { command.run(&hub.session().await?).await };
+            let done = async {
+                let session = match command.only_waits() {
+                    Some(waiting) => hub.session_within(waiting).await?,
+                    None => hub.session().await?,
+                };
+                command.run(&session).await
+            };
             done.await.map_err(|error| hub.failed(error))
         }
     }
 }
 
 impl InZone {
+    /// The wait of a command that changes nothing, and so may begin before the hub answers.
+    fn only_waits(&mut self) -> Option<&mut session::Waiting> {
+        let waiting = match self {
+            Self::Status(status) => &mut status.waiting,
+            Self::Failover(failover::Failover {
+                verb: Some(progress::Verb::Status { waiting, .. }),
+                ..
+            }) => waiting,
+            _ => return None,
+        };
+        waiting.wait.then_some(waiting)
+    }
+
     async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         match self {
             Self::Status(status) => status.run(session).await,

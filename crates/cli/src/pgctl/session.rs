@@ -224,6 +224,28 @@ impl Hub {
         }
     }
 
+    /// [`Self::session`] as soon as the hub answers. The time until then is taken off the wait.
+    pub async fn session_within(&self, waiting: &mut Waiting) -> anyhow::Result<Session<'_>> {
+        let began = tokio::time::Instant::now();
+        let look = async || {
+            Ok(Progress {
+                lines: Vec::new(),
+                end: Some(self.session().await?),
+            })
+        };
+        let session = wait::until(
+            &self.cluster,
+            waiting.timeout,
+            "Run this command again.",
+            look,
+        )
+        .await?;
+        waiting.timeout = waiting
+            .timeout
+            .saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
+        Ok(session)
+    }
+
     pub async fn session_in(&self, namespace: &str) -> anyhow::Result<Session<'_>> {
         let zones: Vec<ProtectionZone> = self
             .api(namespace)
@@ -235,7 +257,7 @@ impl Hub {
             .find(|zone| names::zone_namespace(&zone.name_any()) == namespace)
         else {
             anyhow::bail!(
-                "there is no zone in namespace {namespace} of {}. List the zones with: {}",
+                "there is no zone in namespace {namespace} of {}. If that is not the hub, choose it with --context; else list the zones with: {}",
                 self.cluster.server(),
                 self.command("zone list")
             );

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use console::Term;
 use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
+use farshore_api::conditions::replication::REACHABLE;
 use farshore_api::meta::MANAGER_LEASE;
 use farshore_api::protection_group::CurrentState;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
-use farshore_core::words;
+use farshore_core::{conditions, words};
 use farshore_runtime::Clock;
 use kube::ResourceExt;
 use serde::Serialize;
@@ -37,7 +38,7 @@ pub struct Status {
     #[arg(short, long, conflicts_with = "wait")]
     watch: bool,
     #[command(flatten)]
-    waiting: Waiting,
+    pub(super) waiting: Waiting,
 }
 
 #[derive(Serialize)]
@@ -67,6 +68,12 @@ struct Vm {
     state: Option<CurrentState>,
     node: Option<String>,
     protection: ProtectionPhase,
+}
+
+/// What the monitor says of a cluster that it cannot read. The figures of the other one may look well.
+fn unreachable(replication: &ReplicationGroupStatusStatus) -> Option<String> {
+    let reachable = conditions::get(&replication.conditions, REACHABLE)?;
+    (reachable.status == "False").then(|| reachable.message.clone())
 }
 
 impl Group {
@@ -103,6 +110,7 @@ impl Group {
         let healthy = group::is_ready(group)
             && met(&status.conditions, FAILOVER_IN_PROGRESS).is_none()
             && replication.rpo_status == Some(RpoStatus::Compliant)
+            && unreachable(&replication).is_none()
             && vms
                 .iter()
                 .all(|vm| vm.protection == ProtectionPhase::Protected);
@@ -284,6 +292,11 @@ impl Status {
             .iter()
             .map(|group| Group::of(group, &requests, &replication))
             .collect();
+        problems.extend(
+            groups
+                .iter()
+                .find_map(|group| unreachable(&group.replication)),
+        );
         let healthy =
             silent.is_none() && !groups.is_empty() && groups.iter().all(|group| group.healthy);
         Ok(Report {

@@ -96,7 +96,7 @@ const AS_ADMINISTRATOR: &str = "Name an administrator's access to the workload c
 
 /// Runs the command line of this process.
 pub async fn main() -> ExitCode {
-    exit::finish(run(Cli::parse()).await)
+    exit::finish(run(crate::arguments::parse(Cli::command())).await)
 }
 
 async fn run(cli: Cli) -> anyhow::Result<()> {

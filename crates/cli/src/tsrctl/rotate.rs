@@ -94,6 +94,11 @@ impl Rotate {
                 accepted => accepted?,
             }
             self.grace(hub, UNFINISHED).await?;
+            if self.grace < Duration::from_secs(10) {
+                output::note(
+                    "warning: the zone's manager may use the old token for up to 10s more, and is refused until then.",
+                );
+            }
         }
         let finish = async {
             // Somebody who has put an older token back meanwhile must not lose it.

@@ -94,7 +94,12 @@ impl<'a> Part<'a> {
         match self {
             // These have done what they were for.
             Self::Failover(_) | Self::Test(_) => vec![],
-            _ => self.parts(world).into_iter().chain(world.zones()).collect(),
+            _ => self
+                .parts(world)
+                .into_iter()
+                .chain(world.zones())
+                .chain(world.silent())
+                .collect(),
         }
     }
 

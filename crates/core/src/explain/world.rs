@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_api::conditions::replication::REACHABLE;
 use farshore_api::failover_request::FailoverState;
 use farshore_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
@@ -13,8 +14,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::Asked;
 use super::part::Part;
-use crate::Seen;
 use crate::failover::resolve_members;
+use crate::{Seen, conditions};
 
 /// A zone: the objects of its namespace on the hub, and its workload clusters.
 #[derive(Clone, Debug, Default)]
@@ -104,7 +105,7 @@ impl World {
             .filter(|(name, _)| self.missed_since(name).is_none());
         here.map(|(name, why)| {
             format!(
-                "Cluster {name} could not be looked at from here ({why}). The hub has not missed it, and what is told of it is what the hub knows."
+                "Cluster {name} could not be looked at from here ({why}). The hub has not reported it as unreachable; the above relies on what the hub knows."
             )
         })
         .collect()
@@ -127,7 +128,17 @@ impl World {
             .flat_map(|s| &s.clusters)
             .filter(|c| c.cluster == cluster)
             .filter_map(|c| c.unreachable_since.as_ref());
-        by_zones.chain(by_groups).map(|t| t.0).min()
+        // The monitor asks most often. A watch outlives a revoked token, so it is the first to be refused.
+        let monitors = self.replication.iter().filter_map(|r| r.status.as_ref());
+        let by_monitors = monitors
+            .filter_map(|s| conditions::get(&s.conditions, REACHABLE))
+            .filter(|c| c.status == "False" && c.message.contains(&format!("cluster {cluster} (")))
+            .map(|c| &c.last_transition_time);
+        by_zones
+            .chain(by_groups)
+            .chain(by_monitors)
+            .map(|t| t.0)
+            .min()
     }
 
     /// The node of one side of a pair: Absent when its cluster answers and does not have it.

@@ -233,8 +233,11 @@ impl Judge<'_> {
                 format!(
                     "the API server of cluster {cluster} does not accept the credential in Secret {namespace}/{secret} (401); it may have expired"
                 ),
-                format!(
-                    "Put a kubeconfig that is accepted into it with: kubectl -n {namespace} create secret generic {secret} --from-file=kubeconfig=<file> --dry-run=client -o yaml | kubectl apply -f -"
+                crate::words::renew_credential(
+                    namespace
+                        .strip_prefix(farshore_api::meta::ZONE_NAMESPACE_PREFIX)
+                        .unwrap_or("ZONE"),
+                    cluster,
                 ),
             ),
             Some(Answer::Refused(why)) => fault(

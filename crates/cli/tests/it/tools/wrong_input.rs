@@ -24,6 +24,7 @@ fn wrong_input_gets_a_sentence_and_an_exit_code() {
     mistakes(&t);
     a_read_only_user(&t);
     a_narrow_terminal_and_a_broken_pipe(&t);
+    a_revoked_token_of_the_zone(&t);
     assert_eq!(
         t.does("kubectl -n dr-metro get fr -o name"),
         "",
@@ -75,6 +76,8 @@ fn mistakes(t: &Terminal) {
             "unprotect db01 --yes --context hub",
             "pgctl --context hub group delete shop",
         ),
+        (2, "group stop shop", "--yes"),
+        (1, "status --context east --zone metro", "with --context"),
         (4, "group remove shop --vm db01", "group delete"),
         (4, "group start shop --cluster west", "only a failover"),
         (4, "zone delete metro --yes", "still protects shop/db01"),
@@ -117,20 +120,42 @@ fn a_read_only_user(t: &Terminal) {
     says(&viewer(0, "pgctl status"), &["Compliant"]);
     for command in [
         "pgctl failover shop --to west --yes",
-        "pgctl group stop shop",
+        "pgctl group stop shop --yes",
         "tsrctl zone-credential rotate --cluster east",
     ] {
         says(&viewer(4, command), &["Ask an administrator of the hub"]);
     }
+    t.does("kubectl -n dr-metro create role viewer --verb=get,list --resource=pz,pg,pr,fr,rgs,testfailovers,leases --dry-run=client -o yaml | kubectl replace -f -");
+    let out = viewer(0, "pgctl explain pg/shop");
+    assert!(
+        out.contains("(403 Forbidden)") && !out.contains("Status {"),
+        "{out}"
+    );
     t.does("kubectl config set-credentials viewer --token=revoked");
     says(&viewer(4, "pgctl status"), &["expired", "Log in again"]);
+}
+
+fn a_revoked_token_of_the_zone(t: &Terminal) {
+    t.does(
+        "kubectl --context west -n site-recovery-access delete secrets --all
+        kubectl -n dr-metro wait --for=condition=Reachable=False rgs --all --timeout=120s",
+    );
+    says(&t.does("pgctl status"), &["401", "explain pg/shop"]);
+    says(
+        &t.does("pgctl explain pg/shop"),
+        &["tsrctl zone-credential rotate"],
+    );
+    let repair =
+        "tsrctl zone-credential rotate --zone metro --cluster west --source-context west --grace 0";
+    says(&t.does(repair), &["10s more"]);
+    t.does("pgctl status --wait");
 }
 
 fn a_narrow_terminal_and_a_broken_pipe(t: &Terminal) {
     let out = t.does(&on_tty(
         40,
         "n",
-        "pgctl plan shop --to west; pgctl status shop; pgctl vm list; pgctl group list",
+        "pgctl plan shop --to west; pgctl status shop; pgctl vm list; pgctl group list; pgctl events --help",
     ));
     says(&out, &["shop/db01", "Compliant"]);
     assert!(out.lines().all(|line| line.len() <= 40), "{out}");
@@ -194,7 +219,14 @@ fn waits_that_end_badly(t: &Terminal) {
         &t.exits(3, "pgctl status"),
         &["cannot be reached", "try again"],
     );
+    let mut late = Running::start(t, "pgctl status shop --wait");
+    late.says("does not answer");
+    says(
+        &t.exits(3, "pgctl failover status shop --wait --timeout 1s"),
+        &["The outcome is not known"],
+    );
     t.fault("link heal");
     t.fault("hub up");
     patient.exits(0);
+    late.exits(0);
 }
