@@ -23,6 +23,8 @@ LABEL org.opencontainers.image.licenses=Apache-2.0
 
 # One program, in one layer that four images share. It is the process whose name it is called by.
 FROM base AS operator
+# Huge pages and freed memory that is kept would count against the pod's limit.
+ENV MIMALLOC_ALLOW_THP=0 MIMALLOC_PURGE_DELAY=0
 COPY --from=programs /farshore-operator /usr/bin/farshore-operator
 RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent; do ln -s /usr/bin/farshore-operator "/$name"; done
 

@@ -71,6 +71,8 @@ impl Apart {
             .arg(&program)
             .arg(image.rsplit('/').next().unwrap_or(&image))
             .envs(env)
+            // As in the images.
+            .envs([("MIMALLOC_ALLOW_THP", "0"), ("MIMALLOC_PURGE_DELAY", "0")])
             .env("KUBECONFIG", file)
             // They are watched from outside.
             .env("RUST_LOG", "off")

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::bench::{memory_of, protect_all, quiet_options};
 use crate::engine::temporary;
 use crate::lab::Lab;
-use crate::story::{User, Vm};
+use crate::story::{PATIENCE, User, Vm};
 
 /// Time in which everything is looked at once more.
 const IDLE: Duration = Duration::from_secs(60);
@@ -64,7 +64,10 @@ async fn protect_and_move(lab: &Lab, count: usize) -> anyhow::Result<()> {
     user.create_group("shop", &vms).await?;
     tokio::time::sleep(IDLE).await;
     let begun = Instant::now();
-    user.fail_over("to-west", "shop", "west").await?;
+    let mut request = user.failover_manifest("to-west", "shop", "west");
+    // One machine does the work of three clusters here: a move that overruns the default budget is measured too.
+    request["spec"]["timeoutSeconds"] = PATIENCE.as_secs().into();
+    user.carry_out("to-west", &request).await?;
     println!("in real time: moved in {} s", begun.elapsed().as_secs());
     Ok(())
 }

@@ -360,7 +360,11 @@ impl<'a> User<'a> {
         self.carry_out(name, &manifest).await
     }
 
-    async fn carry_out(&self, name: &str, manifest: &Value) -> anyhow::Result<FailoverRequest> {
+    pub(crate) async fn carry_out(
+        &self,
+        name: &str,
+        manifest: &Value,
+    ) -> anyhow::Result<FailoverRequest> {
         self.apply("hub", manifest).await?;
         let request = self.failover_ended(name).await?;
         let status = request.status.clone().unwrap_or_default();

@@ -39,6 +39,10 @@ pub trait Reconciler<K>: Send + Sync + 'static {
     fn pace(&self, _object: &K) -> Duration {
         Duration::ZERO
     }
+    /// How many VMs a look at this object reads. The more they are, the longer it rests between looks.
+    fn vms(&self, _object: &K) -> usize {
+        0
+    }
     /// Looks at the world, decides and acts; says when to look again.
     fn reconcile(
         &self,
@@ -48,8 +52,14 @@ pub trait Reconciler<K>: Send + Sync + 'static {
 
 /// Shortest time from one look at a group of so many VMs to the next: 1 ms for each four. A look reads them all, and each
 /// of them wakes it, so that without a pause the work would grow with the square of their number.
-pub fn pace_of_group(vms: usize) -> Duration {
+fn pace_of_group(vms: usize) -> Duration {
     Duration::from_millis(vms as u64 / 4)
+}
+
+/// Pause after a look at a group that took so long: three times that, and at most 10 s for 1,000 VMs. Looks that take
+/// longer than their pace would follow each other without a gap, and starve the work on single VMs that they wait for.
+fn rest_of_group(vms: usize, took: Duration) -> Duration {
+    (took * 3).min(pace_of_group(vms) * 40)
 }
 
 /// When to look at an object again.
@@ -181,6 +191,17 @@ impl<R> Context<R> {
         None
     }
 
+    /// Puts the next look at this object off until the pause is over, at least.
+    fn rest(&self, key: &str, pause: Duration) {
+        if pause.is_zero() {
+            return;
+        }
+        let end = Instant::now() + pause;
+        let mut rests = self.rests.lock().unwrap_or_else(PoisonError::into_inner);
+        let until = rests.entry(key.to_owned()).or_insert(end);
+        *until = end.max(*until);
+    }
+
     /// Counts a failure of this object; returns how many came in a row.
     fn failed(&self, key: String) -> u32 {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
@@ -266,10 +287,12 @@ where
     R: Reconciler<K>,
 {
     let key = key(&*object);
-    let pace = context.reconciler.pace(&object);
+    let vms = context.reconciler.vms(&object);
+    let pace = context.reconciler.pace(&object).max(pace_of_group(vms));
     if let Some(rest) = context.not_before(&key, pace) {
         return Ok(Action::requeue(rest));
     }
+    let began = Instant::now();
     let requeue = tokio::time::timeout(RECONCILE_LIMIT, context.reconciler.reconcile(object))
         .await
         .map_err(|_| {
@@ -279,6 +302,7 @@ where
             ))
         })??;
     context.succeeded(&key);
+    context.rest(&key, rest_of_group(vms, began.elapsed()));
     Ok(match requeue {
         Requeue::Change => Action::await_change(),
         Requeue::After(pause) => Action::requeue(pause),
@@ -309,6 +333,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::api::core::v1::ConfigMap;
+
     use super::*;
 
     #[test]
@@ -324,6 +350,44 @@ mod tests {
             error.to_string(),
             "persistentvolumeclaims \"db01-drbd\" already exists (409 AlreadyExists)"
         );
+    }
+
+    struct Slow;
+
+    impl Reconciler<ConfigMap> for Slow {
+        fn name(&self) -> &'static str {
+            "slow"
+        }
+
+        fn vms(&self, group: &ConfigMap) -> usize {
+            group.name_any().parse().unwrap()
+        }
+
+        async fn reconcile(&self, _: Arc<ConfigMap>) -> Result<Requeue, ReconcileError> {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            Ok(Requeue::Change)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_look_at_a_large_group_leaves_time_for_other_work() {
+        let context = Arc::new(Context {
+            reconciler: Slow,
+            failures: Mutex::default(),
+            rests: Mutex::default(),
+        });
+        let later = |seconds| Action::requeue(Duration::from_secs(seconds));
+        for (vms, next) in [
+            ("1000", later(6)),
+            ("100", later(1)),
+            ("3", Action::await_change()),
+        ] {
+            let mut group = ConfigMap::default();
+            group.metadata.name = Some(vms.into());
+            let look = || reconcile(Arc::new(group.clone()), context.clone());
+            assert_eq!(look().await.unwrap(), Action::await_change());
+            assert_eq!(look().await.unwrap(), next, "{vms} VMs");
+        }
     }
 
     #[test]

@@ -179,8 +179,8 @@ impl Reconciler<FailoverRequest> for FailoverController {
         managers::FAILOVER
     }
 
-    fn pace(&self, request: &FailoverRequest) -> Duration {
-        pace(request)
+    fn vms(&self, request: &FailoverRequest) -> usize {
+        vms(request)
     }
 
     async fn reconcile(&self, request: Arc<FailoverRequest>) -> Result<Requeue, ReconcileError> {
@@ -200,10 +200,10 @@ impl Reconciler<FailoverRequest> for FailoverController {
 }
 
 /// The pace of a group, but for a request that has ended: it lets go of its lock at once, others wait for that.
-fn pace(request: &FailoverRequest) -> Duration {
+fn vms(request: &FailoverRequest) -> usize {
     let status = request.status.as_ref();
     let running = status.filter(|s| s.completion_time.is_none());
-    controller::pace_of_group(running.map_or(0, |s| s.vm_statuses.len()))
+    running.map_or(0, |s| s.vm_statuses.len())
 }
 
 /// Runs the failover-controller of a zone until the process shuts down.

@@ -91,8 +91,12 @@ impl Reconciler<ProtectionGroup> for Groups {
         managers::PG_SYNC
     }
 
-    fn pace(&self, group: &ProtectionGroup) -> Duration {
-        PACE.max(controller::pace_of_group(group.spec.members.len()))
+    fn pace(&self, _group: &ProtectionGroup) -> Duration {
+        PACE
+    }
+
+    fn vms(&self, group: &ProtectionGroup) -> usize {
+        group.spec.members.len()
     }
 
     async fn reconcile(&self, object: Arc<ProtectionGroup>) -> Result<Requeue, ReconcileError> {

@@ -114,8 +114,8 @@ impl Reconciler<ProtectionGroup> for LocalGroups {
         managers::PROTECTION_GROUP
     }
 
-    fn pace(&self, group: &ProtectionGroup) -> Duration {
-        controller::pace_of_group(group.spec.members.len())
+    fn vms(&self, group: &ProtectionGroup) -> usize {
+        group.spec.members.len()
     }
 
     async fn reconcile(&self, object: Arc<ProtectionGroup>) -> Result<Requeue, ReconcileError> {
