@@ -1,4 +1,4 @@
-# Every image of Site Recovery, a target each:
+# Every image of Farshore, a target each:
 #
 #   podman build --target tsr-manager -t registry.example/farshore/tsr-manager:0.1.0 .
 #
@@ -21,12 +21,12 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 COPY LICENSE /licenses/LICENSE
 LABEL org.opencontainers.image.licenses=Apache-2.0
 
-# One program, in one layer that four images share. It is the process whose name it is called by.
+# One program, in one layer that five images share. It is the process whose name it is called by.
 FROM base AS operator
 # Huge pages and freed memory that is kept would count against the pod's limit.
 ENV MIMALLOC_ALLOW_THP=0 MIMALLOC_PURGE_DELAY=0
 COPY --from=programs /farshore-operator /usr/bin/farshore-operator
-RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent; do ln -s /usr/bin/farshore-operator "/$name"; done
+RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator; do ln -s /usr/bin/farshore-operator "/$name"; done
 
 # Users are numbers, so that a kubelet can check runAsNonRoot. Any other user works too, as OpenShift needs.
 FROM operator AS protectionzone
@@ -40,6 +40,10 @@ ENTRYPOINT ["/tsr-manager"]
 FROM operator AS workload-manager
 USER 65532:65532
 ENTRYPOINT ["/workload-manager"]
+
+FROM operator AS testudo-operator
+USER 65532:65532
+ENTRYPOINT ["/testudo-operator"]
 
 # The tools only: the kernel module is the node's.
 FROM operator AS drbd-node-agent

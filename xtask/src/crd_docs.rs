@@ -24,9 +24,14 @@ pub fn render() -> anyhow::Result<String> {
     let mut out = String::from(
         "# Kinds\n\nGenerated from the types in `crates/api` by `cargo xtask docs`; a test keeps it in step.\n\
          [S1] and [S2] are the two documents that Site Recovery comes from; [differences.md](../site-recovery/differences.md)\n\
-         says where Farshore differs from them.\n",
+         says where Farshore differs from them. [S3] is the document that [Testudo](../testudo/differences.md) comes from.\n",
     );
-    for crd in farshore_api::crds::all() {
+    for crd in [
+        farshore_api::crds::all(),
+        farshore_api::testudo::crds::all(),
+    ]
+    .concat()
+    {
         let crd = serde_json::to_value(crd)?;
         let names = &crd["spec"]["names"];
         let version = &crd["spec"]["versions"][0];
@@ -45,7 +50,11 @@ pub fn render() -> anyhow::Result<String> {
             text(&crd["spec"]["group"]),
             text(&version["name"]),
             text(&names["plural"]),
-            short.join(", ")
+            if short.is_empty() {
+                "none".into()
+            } else {
+                short.join(", ")
+            }
         )?;
         let about = &schema["properties"]["spec"]["description"];
         if about.is_string() {

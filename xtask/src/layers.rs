@@ -13,6 +13,7 @@ const LAYERS: [&[&str]; 7] = [
         "farshore-apiserver",
         "farshore-chart",
         "farshore-detshim",
+        "farshore-velero-sim",
     ],
     &["farshore-core"],
     &["farshore-runtime"],
@@ -22,6 +23,7 @@ const LAYERS: [&[&str]; 7] = [
         "farshore-workload",
         "farshore-agent",
         "farshore-cli",
+        "farshore-testudo",
     ],
     &["farshore-lab", "farshore-operator", "farshore-e2e-drbd"],
     &["farshore-sim"],
@@ -29,7 +31,7 @@ const LAYERS: [&[&str]; 7] = [
 ];
 
 /// Crates that may depend on nothing of ours.
-const ALONE: [&str; 1] = ["farshore-apiserver"];
+const ALONE: [&str; 2] = ["farshore-apiserver", "farshore-velero-sim"];
 
 /// Crates that one other alone may use: the lab is no library, and the determinism shim must never
 /// reach a shipped binary.

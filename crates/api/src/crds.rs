@@ -8,7 +8,7 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 
 /// Every CRD of Site Recovery. All of them are installed on the hub and on both workload clusters.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    let mut all = vec![
+    finished(vec![
         crate::ProtectionZone::crd(),
         crate::DRBDReplicationPolicy::crd(),
         crate::ProtectionRequest::crd(),
@@ -19,7 +19,11 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         crate::RPOEvent::crd(),
         crate::DRBDResource::crd(),
         crate::DRBDVolume::crd(),
-    ];
+    ])
+}
+
+/// Derived CRDs, made ready to install.
+pub(crate) fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinition> {
     for version in all.iter_mut().flat_map(|crd| &mut crd.spec.versions) {
         let root = version.schema.as_mut();
         if let Some(schema) = root.and_then(|s| s.open_api_v3_schema.as_mut()) {

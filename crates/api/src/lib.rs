@@ -3,7 +3,7 @@
 //!
 //! Types here carry the schema that the API server enforces; they know no client and no clock.
 //! Sources are cited as `[S1]` (the newer Site Recovery architecture document) and `[S2]` (the
-//! older one, whose contracts hold inside the newer process layout).
+//! older one, whose contracts hold inside the newer process layout). `[S3]` is Testudo's "Data Sync Internals".
 
 #![allow(
     clippy::duplicated_attributes,
@@ -27,6 +27,7 @@ pub mod replication_group_status;
 pub mod replication_policy;
 pub mod rpo_event;
 pub mod test_failover;
+pub mod testudo;
 pub mod zone;
 
 pub use drbd_resource::DRBDResource;

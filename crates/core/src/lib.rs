@@ -21,6 +21,7 @@ pub mod replication;
 pub mod seen;
 pub mod status;
 pub mod test_failover;
+pub mod testudo;
 pub mod vm;
 pub mod words;
 pub mod zone;

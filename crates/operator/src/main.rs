@@ -1,10 +1,11 @@
-//! `farshore-operator`: the processes of Site Recovery as they run in containers. It is one file, and does what its name
+//! `farshore-operator`: the processes of Farshore as they run in containers. It is one file, and does what its name
 //! says, as in `/tsr-manager` [S1], or its first argument.
 
 use std::path::Path;
 use std::process::ExitCode;
 
 use farshore_api::meta::images;
+use farshore_api::testudo;
 use farshore_runtime::{CancellationToken, Clock, Connector, Process, ProcessError};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -13,16 +14,23 @@ use tokio::signal::unix::{SignalKind, signal};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The images whose process is in here.
-const IMAGES: [&str; 4] = [
+const IMAGES: [&str; 5] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
     images::DRBD_NODE_AGENT,
+    testudo::meta::IMAGE,
 ];
 
 fn main() -> ExitCode {
+    // At debug level the client logs URLs, and those of an object store are signed.
+    let levels = std::env::var("RUST_LOG").unwrap_or_else(|_| "error".into());
+    let is_verbose = ["debug", "trace"]
+        .iter()
+        .any(|level| levels.to_lowercase().contains(level));
+    let quiet = if is_verbose { ",kube_client=info" } else { "" };
     tracing_subscriber::fmt()
-        .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
+        .with_env_filter(levels + quiet)
         .with_writer(std::io::stderr)
         .with_ansi(false)
         .init();
@@ -91,6 +99,7 @@ async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
         images::PROTECTIONZONE => farshore_zone::run(process).await,
         images::TSR_MANAGER => farshore_manager::run(process).await,
         images::DRBD_NODE_AGENT => farshore_agent::run_on_host(process).await,
+        testudo::meta::IMAGE => farshore_testudo::run(process).await,
         _ => farshore_workload::run(process).await,
     }
 }

@@ -171,6 +171,12 @@ impl Recorder {
         // The time first: events of one second are told in the order of their names.
         let order = now.as_microsecond();
         let once = fnv1a(identity.as_bytes()) & 0xffff_ffff;
+        let domain = match &about.api_version {
+            Some(version) if version.starts_with(farshore_api::testudo::GROUP) => {
+                farshore_api::testudo::GROUP
+            }
+            _ => farshore_api::GROUP,
+        };
         Event {
             metadata: ObjectMeta {
                 name: Some(format!("{object}.{order:x}{once:08x}")),
@@ -187,7 +193,7 @@ impl Recorder {
                 component: Some(self.controller.clone()),
                 host: None,
             }),
-            reporting_component: Some(format!("siterecovery.trilio.io/{}", self.controller)),
+            reporting_component: Some(format!("{domain}/{}", self.controller)),
             reporting_instance: Some(cut(&self.instance, LONGEST_REASON)),
             type_: Some(if key.warning { "Warning" } else { "Normal" }.into()),
             ..Event::default()

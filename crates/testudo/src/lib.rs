@@ -5,16 +5,16 @@
 
 mod app_backup;
 mod app_restore;
+mod application;
 mod cluster;
 mod config;
-mod application;
 mod drill;
 mod frame;
 mod group;
-mod instance;
-mod operation;
 mod in_use;
+mod instance;
 mod location;
+mod operation;
 mod policy;
 mod probe;
 mod runtime_config;

@@ -5,7 +5,7 @@ use kube::CustomResourceExt;
 
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    vec![
+    crate::crds::finished(vec![
         super::Cluster::crd(),
         super::StorageRepository::crd(),
         super::DisasterConfig::crd(),
@@ -23,5 +23,5 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         super::legacy::BackupPolicy::crd(),
         super::legacy::DisasterBackup::crd(),
         super::legacy::DisasterJob::crd(),
-    ]
+    ])
 }

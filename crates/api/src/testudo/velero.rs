@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
-use kube::core::{ApiResource, GroupVersionKind};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -23,11 +22,6 @@ pub const RESTORE_UID: &str = "velero.io/restore-uid";
 pub const POD_VOLUME_TIMEOUT: &str = "velero.io/pod-volume-timeout";
 /// The phase of a Backup, a Restore or one of their volumes that ended well.
 pub const COMPLETED: &str = "Completed";
-
-/// One of Velero's kinds, such as `Backup`, for a dynamic client.
-pub fn resource(kind: &str) -> ApiResource {
-    ApiResource::from_gvk(&GroupVersionKind::gvk("velero.io", "v1", kind))
-}
 
 /// Whether a Backup, a Restore or one of their volumes stays in this phase.
 pub fn has_ended(phase: &str) -> bool {

@@ -13,13 +13,14 @@ fn charts() -> Vec<Chart> {
 }
 
 #[test]
-fn the_program_contains_the_three_documented_charts() {
+fn the_program_contains_the_documented_charts() {
     assert_eq!(
         Chart::names(),
         [
             farshore_chart::MANAGER_CONTROL_PLANE,
             farshore_chart::PROTECTIONZONE_CONTROLLER,
-            farshore_chart::WORKLOAD_CONTROL_PLANE
+            farshore_chart::WORKLOAD_CONTROL_PLANE,
+            "testudo-operator"
         ]
     );
 }

@@ -1,21 +1,21 @@
 //! The decisions of Testudo [S3].
 
 pub mod app_backup;
+pub mod app_restore;
+pub mod application;
 pub mod cluster;
 pub mod config;
-pub mod app_restore;
-pub mod sync;
+pub mod drill;
+pub mod group;
+pub mod instance;
 pub mod kinds;
 pub mod location;
 pub mod modifiers;
+pub mod operation;
 pub mod policy;
 pub mod readiness;
 pub mod schedule;
 pub mod settings;
 pub mod statistics;
 pub mod storage;
-pub mod application;
-pub mod drill;
-pub mod group;
-pub mod instance;
-pub mod operation;
+pub mod sync;

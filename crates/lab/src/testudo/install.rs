@@ -188,7 +188,9 @@ async fn operator(lab: &Lab) -> Result<()> {
         name: "testudo".into(),
         namespace: NAMESPACE.into(),
     };
-    for manifest in super::scaffolding::chart("testudo-operator")?.render(&release, &json!({}))? {
+    for manifest in
+        farshore_chart::Chart::embedded("testudo-operator")?.render(&release, &json!({}))?
+    {
         apply(hub, &manifest).await?;
     }
     all_have(lab, "hub", "Deployment", "Available").await

@@ -5,7 +5,6 @@ pub mod bench;
 pub mod demo;
 mod install;
 mod oracle;
-mod scaffolding;
 mod story;
 
 use std::collections::BTreeMap;

@@ -199,7 +199,7 @@ impl Reconciler<FailoverRequest> for FailoverController {
     }
 }
 
-/// The pace of a group, but for a request that has ended: it lets go of its lock at once, others wait for that.
+/// The size of its group, but none for a request that has ended: it lets go of its lock at once, others wait for that.
 fn vms(request: &FailoverRequest) -> usize {
     let status = request.status.as_ref();
     let running = status.filter(|s| s.completion_time.is_none());
@@ -241,9 +241,9 @@ mod tests {
             "status": {"vmStatuses": vec![vm; 1000]},
         }))
         .unwrap();
-        assert_eq!(pace(&request), Duration::from_millis(250));
+        assert_eq!(vms(&request), 1000);
         let ended = serde_json::from_value(serde_json::json!("2026-01-01T00:00:00Z")).unwrap();
         request.status.as_mut().unwrap().completion_time = Some(ended);
-        assert_eq!(pace(&request), Duration::ZERO);
+        assert_eq!(vms(&request), 0);
     }
 }

@@ -5,7 +5,6 @@ mod observe;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use farshore_api::meta::{labels, managers};
 use farshore_api::{DRBDResource, ProtectionGroup, VmRef};
