@@ -57,7 +57,7 @@ impl<'a> Direction<'a> {
             return refuse(
                 "DirectionResolveFailed",
                 format!(
-                    "cluster {from} is neither spec.sourceCluster ({source}) nor spec.targetCluster ({target}) of the DisasterConfig; name it there again"
+                    "cluster {from} is neither the source ({source}) nor the target ({target}) of the DisasterConfig; name it there again"
                 ),
             );
         }

@@ -1,9 +1,11 @@
 //! PreCheck: what can be known before anything is changed.
 
+use farshore_api::testudo::meta::annotations::ORIGINAL_REPLICAS;
 use farshore_api::testudo::operation::{OperationType, reason};
 use farshore_api::testudo::restore_policy::ApplyTo;
 
 use super::step::{Outcome, Step, fail, wait};
+use crate::testudo::application::WorkloadKind;
 use crate::testudo::modifiers::{Direction, compile};
 
 impl Step<'_> {
@@ -93,6 +95,25 @@ impl Step<'_> {
                 reason::INVALID_STATE,
                 format!(
                     "Cluster {} has no workloads or no volumes to return to. {stays} Reprotect first, then fail over.",
+                    self.source.cluster
+                ),
+            );
+        }
+        // Whoever scaled it down by hand left no note of its replicas, and nothing would be started.
+        let scaled = || {
+            source
+                .workloads
+                .iter()
+                .filter(|w| WorkloadKind::SCALED.contains(&w.kind))
+        };
+        if self.is(OperationType::Undo)
+            && scaled().all(|w| w.replicas == 0 && w.original_replicas.is_none())
+            && let Some(workload) = scaled().next()
+        {
+            return fail(
+                reason::INVALID_STATE,
+                format!(
+                    "{workload} was scaled down by hand on cluster {}, so an undo would start nothing. Annotate each workload there with {ORIGINAL_REPLICAS}=<count>, and undo again.",
                     self.source.cluster
                 ),
             );

@@ -92,6 +92,12 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
             );
             return out.fail(reason::INVALID_STATE, message, now);
         };
+        if kind == OperationType::Cancel && is_overtaken_by_undo(seen) {
+            let message = format!(
+                "The undo has completed first, and syncs now overwrite cluster {secondary}. A pause operation stops further ones."
+            );
+            return out.fail(reason::INVALID_STATE, message, now);
+        }
         let drill_target = spec
             .drill_config
             .as_ref()
@@ -114,6 +120,18 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     out.start(kind, now);
     out.status.steps = pending(plan(kind));
     out.start_next_step(now);
+}
+
+fn is_overtaken_by_undo(seen: &Observed) -> bool {
+    let created = &seen.operation.metadata.creation_timestamp;
+    seen.operations.iter().any(|other| {
+        other.spec.operation_type == OperationType::Undo
+            && other.state() == OperationState::Completed
+            && other
+                .status
+                .as_ref()
+                .is_some_and(|s| s.completion_time >= *created)
+    })
 }
 
 fn queue(seen: &Observed, instance: &DisasterInstance, out: &mut Decision, now: Timestamp) {

@@ -43,7 +43,10 @@ impl Step<'_> {
     /// A workload that is not in the record was deleted at the source, and stays held.
     pub(super) fn scale_up_target(&mut self) -> Outcome {
         let Some(record) = &self.seen.record else {
-            return self.release(self.target, |workload| workload.original_replicas);
+            // Only allowIncompleteStandby gets here. A skeleton has no note of replicas: one of each beats none.
+            return self.release(self.target, |w| {
+                w.original_replicas.or((!w.kind.is_batch()).then_some(1))
+            });
         };
         self.release(self.target, |workload| {
             record

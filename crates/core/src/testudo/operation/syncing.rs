@@ -52,6 +52,21 @@ impl Step<'_> {
         outcome
     }
 
+    /// A manual trigger that the lock has kept waiting would run although the schedules are paused.
+    fn withdraw_triggers(&mut self) -> Outcome<()> {
+        let is_pending = |sync: &&SyncView| {
+            sync.trigger.manual.is_some() && sync.trigger.manual != sync.status.observed_manual
+        };
+        let Some(sync) = self.seen.syncs.both().find(is_pending) else {
+            return Ok(());
+        };
+        let answered = json!({"trigger": {"manual": sync.status.observed_manual}});
+        self.out
+            .actions
+            .push(Action::PatchSync(sync.part, answered));
+        self.wait_for(sync, "is being changed")
+    }
+
     pub(super) fn pause_schedules(&mut self) -> Outcome {
         self.set_syncs(true, None)?;
         Ok("The schedules are paused.".into())
@@ -65,6 +80,9 @@ impl Step<'_> {
         if failed_over && !self.is(OperationType::Reprotect) {
             self.set_lock(Some(StandbyLock::FormerPrimary))?;
             return skip("The secondary cluster keeps its data until a reprotect.");
+        }
+        if self.is_rollback() && self.target_was_started() {
+            self.withdraw_triggers()?;
         }
         self.set_lock(None)?;
         // A standby that is not known to be good is synced now, not at the next tick.

@@ -53,9 +53,13 @@ pub fn next(operations: &[DisasterOperation]) -> Option<CurrentOperation> {
     })
 }
 
-/// Whether `running` gives way to `new`. Nothing keeps a forced failover waiting but another one.
+/// Whether `running` gives way to `new`. Nothing keeps a forced failover waiting but another one that still goes forward.
 pub(super) fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -> bool {
-    let forces = new.spec.force && !running.spec.force;
+    let rolls_back = running
+        .status
+        .as_ref()
+        .is_some_and(|s| s.auto_cancel_triggered);
+    let forces = new.spec.force && (!running.spec.force || rolls_back);
     let outranks = match (new.spec.operation_type, running.spec.operation_type) {
         (Cancel, Failover | Undo) | (Failover, SyncOnce | SyncData | SyncResource | Drill) => true,
         (Failover, Failover) | (Cancel, Cancel) | (Undo, Undo) => forces,
@@ -63,6 +67,7 @@ pub(super) fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -
         _ => false,
     };
     outranks
+        && new.metadata.uid != running.metadata.uid
         && !new.has_ended()
         && new.metadata.creation_timestamp >= running.metadata.creation_timestamp
 }

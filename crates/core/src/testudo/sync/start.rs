@@ -8,6 +8,7 @@ use farshore_api::testudo::config::DisasterConfigSpec;
 use farshore_api::testudo::instance::DisasterInstance;
 use farshore_api::testudo::names;
 use farshore_api::testudo::sync::{Cause, Run, SyncState, reason};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
@@ -16,6 +17,9 @@ use crate::testudo::app_restore::object::{matches, name, namespace, volumes_of};
 use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
 use crate::testudo::readiness::Fault;
 use crate::words;
+
+/// On a PVC that was deleted and created again: its content may replace the standby's.
+const ACCEPT_RECREATED: &str = "testudo.softcdata.com/accept-recreated";
 
 /// Both clusters before a run.
 #[derive(Clone, Debug, Default)]
@@ -157,6 +161,15 @@ impl<'a> Pass<'a> {
         let status = &self.observed.sync.status;
         let had_data = status.torn.is_some() || !status.volumes.is_empty();
         let selected = survey.selected(instance);
+        if let Some(claim) = selected.iter().find(|claim| self.is_recreated(claim, run)) {
+            let (cluster, namespace, name) = (&run.source_cluster, namespace(claim), name(claim));
+            return Err(Fault::new(
+                reason::DEPENDENCY_FAILED,
+                format!(
+                    "PVC {namespace}/{name} was created anew on cluster {cluster}, and a sync would erase the standby's copy of the old one. If that is a loss, fail over with skipFinalSync; if not: kubectl --context {cluster} -n {namespace} annotate pvc {name} {ACCEPT_RECREATED}=true"
+                ),
+            ));
+        }
         let (kind, field) = match self.observed.sync.part {
             Part::Data if selected.is_empty() && had_data => {
                 return lost("PVC of the instance any more");
@@ -182,6 +195,31 @@ impl<'a> Pass<'a> {
             .map_err(|refusal| Fault::new(BUILD_RESTORE_SPEC_FAILED, refusal.to_string()))?;
         }
         Ok(true)
+    }
+
+    /// Whether a PVC is younger than the standby's copy of it. A StatefulSet replaces a lost one by an empty one at once.
+    fn is_recreated(&self, claim: &Value, run: &Run) -> bool {
+        let (status, metadata) = (&self.observed.sync.status, &claim["metadata"]);
+        let restored = status
+            .history
+            .iter()
+            .rfind(|run| run.restore_name.is_some())
+            .or(status.last_success.as_ref());
+        let copied = restored
+            .filter(|last| last.source_cluster == run.source_cluster)
+            .and_then(|last| last.completion_time.as_ref());
+        let created = metadata["creationTimestamp"]
+            .as_str()
+            .and_then(|at| at.parse::<Timestamp>().ok());
+        let is_ephemeral = metadata["ownerReferences"][0]["kind"] == "Pod";
+        created
+            .zip(copied)
+            .is_some_and(|(created, copied)| created > copied.0)
+            && status.volumes.iter().any(|v| {
+                v.namespace == namespace(claim) && v.pvc == name(claim) && v.state.is_carried()
+            })
+            && !is_ephemeral
+            && metadata["annotations"][ACCEPT_RECREATED] != "true"
     }
 
     pub(super) fn parents(&self) -> Result<(&'a DisasterInstance, &'a DisasterConfigSpec), Fault> {

@@ -349,3 +349,34 @@ fn a_source_that_lost_all_its_pvcs_does_not_replace_the_restore_point() {
         Some(good.backup_source)
     );
 }
+
+#[test]
+fn a_pvc_that_was_created_anew_erases_the_standby_only_on_request() {
+    let mut world = World::new();
+    world.run(succeeded(&["Verified"]));
+    let mut claim = json!({"metadata": {"namespace": "shop", "name": "v0", "creationTimestamp": "1970-01-01T00:01:00Z"}});
+    let survey = |claim: &Value| {
+        Some(Ok(Survey {
+            objects: vec![claim.clone()],
+            ..Survey::default()
+        }))
+    };
+    world.0.survey = survey(&claim);
+    for second in [100, 200] {
+        world.due(second);
+        world.ask();
+        world.look();
+        assert!(
+            world
+                .status()
+                .message
+                .as_ref()
+                .unwrap()
+                .contains("PVC shop/v0 was created anew")
+        );
+    }
+    claim["metadata"]["annotations"]["testudo.softcdata.com/accept-recreated"] = "true".into();
+    world.0.survey = survey(&claim);
+    world.again(succeeded(&["Verified"]));
+    assert_eq!(world.status().state, Some(SyncState::Ready));
+}

@@ -380,3 +380,57 @@ fn an_undo_does_not_return_to_a_cluster_that_has_lost_its_volumes() {
     world.run("undo", &[]);
     assert_eq!(world.summary(), "Protected east 3:0");
 }
+
+#[test]
+fn no_operation_completes_with_the_application_running_nowhere() {
+    let mut world = active();
+    world.on("east").workloads[0].original_replicas = None;
+    assert!(world.run("undo", &[]).message.unwrap().contains("by hand"));
+    assert_eq!(world.summary(), "Active west 0:3");
+
+    let mut world = World::protected();
+    world.record = None;
+    world.run("failover", &["allowIncompleteStandby"]);
+    assert_eq!(world.summary(), "Active west 0:1");
+}
+
+#[test]
+fn a_trigger_that_waited_for_the_lock_does_not_overwrite_a_target_after_its_rollback() {
+    let mut world = World::protected();
+    world.stuck.insert("west");
+    let failover = world.begin("failover", &[]);
+    world.until_step(failover, StepName::CheckReplicas);
+    let runs = world.syncs.data.status.history.len();
+    world.syncs.data.trigger.manual = Some(world.now.to_string());
+    world.settle();
+    assert_eq!(world.summary(), "Paused east 3:0");
+    assert_eq!(world.syncs.data.status.history.len(), runs);
+}
+
+#[test]
+fn a_rollback_to_a_lost_source_gives_way_to_a_forced_failover() {
+    let mut world = World::protected();
+    world.stuck.insert("west");
+    let first = world.begin("failover", &["force"]);
+    world.until(|world| {
+        world.status(first).auto_cancel_current_step == Some(StepName::ScaleUpSource)
+    });
+    world.down.insert("east");
+    world.stuck.clear();
+    world.run("failover", &["force"]);
+    assert_eq!(world.summary(), "Active west 0:3");
+}
+
+#[test]
+fn a_cancel_that_comes_too_late_for_an_undo_says_so() {
+    let mut world = active();
+    let undo = world.begin("undo", &[]);
+    world.until_step(undo, StepName::SwitchRoles);
+    assert!(
+        world
+            .run("cancel", &[])
+            .message
+            .unwrap()
+            .contains("has completed first")
+    );
+}
