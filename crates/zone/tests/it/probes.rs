@@ -22,7 +22,11 @@ async fn refused(world: &World, reason: &str) -> String {
         (None, None)
     );
     let told = world.event("dr-metro1", reason).await;
-    assert!(told.contains(" with: kubectl "), "{told}");
+    let command = match reason {
+        "AuthenticationFailed" => " with: tsrctl zone-credential rotate --zone metro1 ",
+        _ => " with: kubectl ",
+    };
+    assert!(told.contains(command), "{told}");
     condition.message
 }
 
