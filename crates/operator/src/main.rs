@@ -1,6 +1,8 @@
 //! `farshore-operator`: the processes of Farshore as they run in containers. It is one file, and does what its name
 //! says, as in `/tsr-manager` [S1], or its first argument.
 
+mod logs;
+
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -8,6 +10,7 @@ use farshore_api::meta::images;
 use farshore_api::testudo;
 use farshore_runtime::{CancellationToken, Clock, Connector, Process, ProcessError};
 use tokio::signal::unix::{SignalKind, signal};
+use tracing_subscriber::util::SubscriberInitExt;
 
 /// It gives back what it does not need any more: a manager reads much at once, and keeps little.
 #[global_allocator]
@@ -23,17 +26,8 @@ const IMAGES: [&str; 5] = [
 ];
 
 fn main() -> ExitCode {
-    // At debug level the client logs URLs, and those of an object store are signed.
     let levels = std::env::var("RUST_LOG").unwrap_or_else(|_| "error".into());
-    let is_verbose = ["debug", "trace"]
-        .iter()
-        .any(|level| levels.to_lowercase().contains(level));
-    let quiet = if is_verbose { ",kube_client=info" } else { "" };
-    tracing_subscriber::fmt()
-        .with_env_filter(levels + quiet)
-        .with_writer(std::io::stderr)
-        .with_ansi(false)
-        .init();
+    logs::subscriber(&levels, std::io::stderr).init();
     let arguments: Vec<String> = std::env::args().collect();
     let own = arguments.first().map(Path::new).and_then(Path::file_name);
     let own = own.and_then(|n| n.to_str()).unwrap_or_default();
