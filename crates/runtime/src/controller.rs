@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use kube::runtime::controller::{Action, Config, Controller, Error as ControllerError};
+use kube::runtime::controller::{Action, Controller, Error as ControllerError};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, reflector};
 use kube::runtime::utils::Backoff;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::{Process, list};
@@ -170,6 +171,9 @@ impl Backoff for WatchBackoff {
 
 struct Context<R> {
     reconciler: R,
+    /// A permit for each reconcile at a time, given in the order of arrival. kube's own limit serves waiting objects in
+    /// the order of their hashes: while work comes faster than it is done, the last ones are never reached.
+    turns: Arc<Semaphore>,
     failures: Mutex<BTreeMap<String, u32>>,
     /// Until when an object is not looked at again.
     rests: Mutex<BTreeMap<String, Instant>>,
@@ -227,8 +231,8 @@ fn key<K: Resource>(object: &K) -> String {
 }
 
 /// Runs a reconciler for every object of `api` that matches `watch`, on changes of the object and
-/// on `triggers`, at most `concurrency` at a time (never two for one object), until the process
-/// shuts down. A trigger for an object that is not in the watch is ignored.
+/// on `triggers`, at most `concurrency` at a time (never two for one object; first come, first served), until the
+/// process shuts down. A trigger for an object that is not in the watch is ignored.
 pub async fn run<K, R>(
     process: &Process,
     api: Api<K>,
@@ -242,8 +246,10 @@ pub async fn run<K, R>(
     R: Reconciler<K>,
 {
     let name = reconciler.name();
+    let turns = Arc::new(Semaphore::new(concurrency.into()));
     let context = Arc::new(Context {
         reconciler,
+        turns: turns.clone(),
         failures: Mutex::default(),
         rests: Mutex::default(),
     });
@@ -254,7 +260,6 @@ pub async fn run<K, R>(
         .modify(|object| object.meta_mut().managed_fields = None);
     let changes = reflector(writer, kept).applied_objects();
     let results = Controller::for_stream_with(changes, store, K::DynamicType::default())
-        .with_config(Config::default().concurrency(concurrency))
         .trigger_backoff(WatchBackoff(0))
         .reconcile_on(triggers)
         .graceful_shutdown_on(process.shutdown.clone().cancelled_owned())
@@ -272,6 +277,7 @@ pub async fn run<K, R>(
     });
     let overtime = async {
         process.shutdown.cancelled().await;
+        turns.close();
         tokio::time::sleep(GRACE).await;
     };
     tokio::select! {
@@ -286,6 +292,10 @@ where
     K: Resource + Send + Sync + 'static,
     R: Reconciler<K>,
 {
+    let Ok(_turn) = context.turns.acquire().await else {
+        // The process shuts down.
+        return Ok(Action::await_change());
+    };
     let key = key(&*object);
     let vms = context.reconciler.vms(&object);
     let pace = context.reconciler.pace(&object).max(pace_of_group(vms));
@@ -293,7 +303,9 @@ where
         return Ok(Action::requeue(rest));
     }
     let began = Instant::now();
-    let requeue = tokio::time::timeout(RECONCILE_LIMIT, context.reconciler.reconcile(object))
+    // On the heap, so that an object that waits for its turn takes no room for it.
+    let look = Box::pin(context.reconciler.reconcile(object));
+    let requeue = tokio::time::timeout(RECONCILE_LIMIT, look)
         .await
         .map_err(|_| {
             ReconcileError::new(format!(
@@ -373,6 +385,7 @@ mod tests {
     async fn a_slow_look_at_a_large_group_leaves_time_for_other_work() {
         let context = Arc::new(Context {
             reconciler: Slow,
+            turns: Arc::new(Semaphore::new(1)),
             failures: Mutex::default(),
             rests: Mutex::default(),
         });

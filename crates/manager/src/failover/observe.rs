@@ -25,7 +25,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::ListParams;
 use kube::core::DynamicObject;
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client, Resource, ResourceExt};
 use tokio::time::timeout;
 
 use super::FailoverController;
@@ -111,7 +111,7 @@ pub(super) async fn look(
     }
     if let Some(group) = &seen.group {
         let requests: Api<ProtectionRequest> = Api::namespaced(hub.clone(), namespace);
-        let all = list::filter_map(&requests, &ListParams::default(), Some)
+        let all = list::filter_map(&requests, &ListParams::default(), |r| Some(slim(r)))
             .await
             .during(format!("listing ProtectionRequests in {namespace}"))?;
         (seen.members, seen.unresolved) = resolve_members(group, &all);
@@ -207,13 +207,22 @@ async fn side(controller: &FailoverController, cluster: &ZoneCluster, group: &st
     }
     let resources: Api<DRBDResource> = Api::all(client);
     let of_zone = ListParams::default().labels(&format!("{}={}", labels::ZONE, controller.zone));
-    let all = list::look(&resources, &of_zone, LOOK_LIMIT, |r| Some((vm_of(&r), r))).await;
+    let by_vm = |r| Some((vm_of(&r), slim(r)));
+    let all = list::look(&resources, &of_zone, LOOK_LIMIT, by_vm).await;
     Side {
         cluster: cluster.name.clone(),
         mirror,
         resources: all.map_into(BTreeMap::from_iter),
         nodes: BTreeMap::new(),
     }
+}
+
+/// A round holds three objects for each VM of the zone. No decision of a failover reads these fields of theirs.
+fn slim<K: Resource + Clone>(mut object: K) -> K {
+    let meta = object.meta_mut();
+    (meta.labels, meta.owner_references) = (None, None);
+    // A parsed list has room for at least four items, and its clone has none to spare.
+    object.clone()
 }
 
 /// What is looked at on the target beside the group itself.
