@@ -129,6 +129,9 @@ impl Reconciler<DRBDResource> for Agent {
                 self.tell(&seen, &decision).await?;
                 return Ok(decision.requeue.into());
             }
+            if let Some(warning) = &decision.warning {
+                self.recorder.publish(&seen.resource, warning).await;
+            }
             match act::act(
                 &self.client,
                 &self.kernel,

@@ -73,10 +73,10 @@ pub fn in_context(text: &str, context: &str) -> String {
 /// The command that helps with a cluster of which nothing is known, by why: a cluster that was not
 /// asked at all, for a fault of its kubeconfig, is not to be looked at, but the Secret is. Its content
 /// is not printed by it.
-pub fn look_at_silent(cluster: &str, why: &str) -> String {
+pub fn look_at_silent(zone: &str, cluster: &str, why: &str) -> String {
     match secret_at_fault(why) {
         Some((namespace, name)) => format!("kubectl -n {namespace} describe secret {name}"),
-        None if is_refused(why) => renew_credential("ZONE", cluster),
+        None if is_refused(why) => renew_credential(zone, cluster),
         None => format!("kubectl --context {cluster} get --raw /readyz"),
     }
 }
@@ -242,12 +242,12 @@ mod tests {
             "Secret dr-m/east: invalid YAML",
             "cluster east has not confirmed that it is the one that the zone knows, so nothing is sent to it with the kubeconfig in Secret dr-m/east: timed out",
         ] {
-            let command = look_at_silent("east", why);
+            let command = look_at_silent("m", "east", why);
             assert_eq!(command, "kubectl -n dr-m describe secret east", "{why}");
             assert!(!silent("east", why).contains("does not answer"), "{why}");
         }
         for why in ["timed out after 5 s", "Secret", "a Secret is not it"] {
-            let command = look_at_silent("east", why);
+            let command = look_at_silent("m", "east", why);
             assert_eq!(command, "kubectl --context east get --raw /readyz", "{why}");
             assert!(silent("east", why).contains("does not answer"));
         }
@@ -257,7 +257,7 @@ mod tests {
     fn a_refused_credential_is_not_called_silence() {
         let why = "Unauthorized (401 Unauthorized)";
         assert!(silent("east", why).contains("refuses the credential"));
-        assert!(look_at_silent("east", why).contains("zone-credential rotate"));
+        assert!(look_at_silent("m", "east", why).contains("rotate --zone m --cluster east"));
     }
 
     #[test]

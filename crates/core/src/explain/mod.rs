@@ -162,7 +162,7 @@ fn descend(
         return;
     }
     let below = part.leans_on(world, &trouble.reason);
-    let link = part.link(trouble);
+    let link = part.link(world, trouble);
     if path.iter().any(|l| l.object == link.object) {
         return;
     }

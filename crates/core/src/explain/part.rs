@@ -154,12 +154,12 @@ impl<'a> Part<'a> {
         }
     }
 
-    pub fn link(&self, trouble: Trouble) -> Link {
+    pub fn link(&self, world: &World, trouble: Trouble) -> Link {
         Link {
             object: self.name(),
             trouble: trouble.what,
             since: trouble.since,
-            look: self.look(),
+            look: self.look(world),
         }
     }
 
@@ -192,7 +192,7 @@ impl<'a> Part<'a> {
     }
 
     /// The command that shows it.
-    fn look(&self) -> String {
+    fn look(&self, world: &World) -> String {
         let on_hub = |kind: &str, meta: &ObjectMeta| {
             let (namespace, name) = (&meta.namespace, &meta.name);
             format!(
@@ -208,7 +208,10 @@ impl<'a> Part<'a> {
             Self::Failover(o) => on_hub("failoverrequest", &o.metadata),
             Self::Test(o) => on_hub("testfailover", &o.metadata),
             Self::Replication(o) => on_hub("replicationgroupstatus", &o.metadata),
-            Self::Cluster(name, why, _) => words::look_at_silent(name, why),
+            Self::Cluster(name, why, _) => {
+                let zone = world.zones.first().and_then(|z| z.metadata.name.as_deref());
+                words::look_at_silent(zone.unwrap_or("ZONE"), name, why)
+            }
             Self::Resource(o) | Self::Connection(o, _) => {
                 let there = on_hub("drbdresource", &o.metadata);
                 words::in_context(&there, &o.spec.cluster)

@@ -296,7 +296,7 @@ impl<'a> Scene<'a> {
             by: words::silent(cluster, why),
             since: None,
             next: "It goes on as soon as the cluster answers; nothing there is taken for gone meanwhile",
-            command: words::look_at_silent(cluster, why),
+            command: words::look_at_silent(self.zone_name, cluster, why),
         }
     }
 }

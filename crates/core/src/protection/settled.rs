@@ -696,7 +696,7 @@ fn phase(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64, jo
         since: None,
         next,
         command: if let Some((cluster, why)) = silent {
-            words::look_at_silent(cluster, why)
+            words::look_at_silent(scene.zone_name, cluster, why)
         } else if trouble.reason == condition::SPLIT_BRAIN_DETECTED {
             scene.choose_data()
         } else if scene.s.resource.is_absent() && scene.t.resource.is_absent() {

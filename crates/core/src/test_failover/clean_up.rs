@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use farshore_api::conditions::test as condition;
+use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::test_failover::TestPhase;
 use serde_json::Value;
 
@@ -20,12 +21,13 @@ pub(super) fn decide(scene: &Scene, decision: &mut Decision) {
     decision.steps.extend(snapshots::let_go(scene));
     let Some(made) = scene.seen.target.made.present() else {
         let why = scene.silence().unwrap_or("it was not looked at");
+        let zone = scene.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
         decision.requeue = Some(STANDING);
         return waits(
             scene,
             decision,
             words::silent(&scene.target, why),
-            words::look_at_silent(&scene.target, why),
+            words::look_at_silent(zone.unwrap_or("ZONE"), &scene.target, why),
         );
     };
     if made.is_empty() {

@@ -231,6 +231,9 @@ pub struct Decision {
     pub status: DRBDResourceStatus,
     /// What a person should hear.
     pub notes: Vec<Note>,
+    /// Why the steps disturb replication, if they do so unasked. It is told before them: status follows only after.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<Note>,
     /// When to look again.
     pub requeue: Option<Duration>,
 }
@@ -260,6 +263,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 #[derive(Default)]
 struct Plan {
     steps: Vec<Step>,
+    warning: Option<Note>,
     /// What it waits for or what is wrong: reason and sentence.
     hold: Option<Hold>,
     /// Whether the manager is asked if the role still holds.

@@ -68,6 +68,7 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
     };
     Decision {
         steps: plan.steps,
+        warning: plan.warning,
         status,
         notes,
         requeue: Some(requeue),

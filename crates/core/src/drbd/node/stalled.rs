@@ -8,6 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::super::model::{ResourceConfig, ResourceState};
 use super::{Observed, Plan, SLOW, Step};
+use crate::Note;
 
 /// A resync ends within milliseconds of its last block.
 const PATIENCE: SignedDuration = SignedDuration::from_secs(30);
@@ -22,6 +23,12 @@ pub(super) fn reconnect(seen: &Observed, wanted: ResourceConfig, now: Timestamp,
         return;
     };
     if now.duration_since(*since) >= PATIENCE {
+        let message = format!(
+            "the resync of {} has had nothing left to send for {} s and has not ended, so the peers are connected anew. The VM keeps running",
+            wanted.name,
+            PATIENCE.as_secs()
+        );
+        plan.warning = Some(Note::warning("ResyncStalled", message));
         plan.steps
             .extend([Step::Disconnect(wanted.name.clone()), Step::Adjust(wanted)]);
     }

@@ -349,9 +349,11 @@ fn a_resync_that_stands_at_its_end_is_reconnected_after_a_while() {
     let early = decide(&seen, now() + SignedDuration::from_secs(29));
     assert_eq!(early.steps, []);
     assert!(early.requeue.is_some_and(|after| after <= SLOW));
-    let late = decide(&seen, now() + SignedDuration::from_secs(30)).steps;
+    assert_eq!(early.warning, None);
+    let late = decide(&seen, now() + SignedDuration::from_secs(30));
+    assert_eq!(late.warning.as_ref().unwrap().reason, "ResyncStalled");
     assert!(
-        matches!(late[..], [Step::Disconnect(_), Step::Adjust(_)]),
+        matches!(late.steps[..], [Step::Disconnect(_), Step::Adjust(_)]),
         "{late:?}"
     );
 }

@@ -164,10 +164,11 @@ impl Hub<'_> {
     }
 
     fn tell_mirrors(&mut self) {
-        if self.seen.zone.is_none() {
+        let Some(zone) = &self.seen.zone else {
             let message = "there is no ProtectionZone in this namespace; create one, or wait until it is back";
             return self.set(condition::SYNCED, Truth::Unknown, "ZoneNotFound", message);
-        }
+        };
+        let zone = zone.metadata.name.as_deref().unwrap_or_default();
         for (cluster, mirror) in &self.seen.mirrors {
             let Some(why) = mirror.unknown() else {
                 continue;
@@ -180,7 +181,7 @@ impl Hub<'_> {
                 by: words::silent(cluster, why),
                 since: None,
                 next: "It is brought in step as soon as the cluster answers; the other cluster goes on",
-                command: words::look_at_silent(cluster, why),
+                command: words::look_at_silent(zone, cluster, why),
             };
             return self.wait(
                 (condition::SYNCED, Truth::Unknown, "ClusterUnreachable"),
