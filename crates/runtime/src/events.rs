@@ -28,6 +28,7 @@ const LONGEST_NOTE: usize = 1024;
 #[derive(Clone)]
 pub struct Recorder {
     client: Client,
+    group: &'static str,
     controller: String,
     instance: String,
     clock: Clock,
@@ -56,11 +57,18 @@ impl Recorder {
     pub fn new(client: Client, controller: &str, instance: &str, clock: Clock) -> Self {
         Self {
             client,
+            group: farshore_api::GROUP,
             controller: controller.into(),
             instance: instance.into(),
             clock,
             said: Arc::default(),
         }
+    }
+
+    /// Names the controller as one of this API group, in place of Site Recovery's.
+    #[must_use]
+    pub fn of_group(self, group: &'static str) -> Self {
+        Self { group, ..self }
     }
 
     /// Publishes a note about an object. The same note again within 10 minutes counts up the event
@@ -171,12 +179,6 @@ impl Recorder {
         // The time first: events of one second are told in the order of their names.
         let order = now.as_microsecond();
         let once = fnv1a(identity.as_bytes()) & 0xffff_ffff;
-        let domain = match &about.api_version {
-            Some(version) if version.starts_with(farshore_api::testudo::GROUP) => {
-                farshore_api::testudo::GROUP
-            }
-            _ => farshore_api::GROUP,
-        };
         Event {
             metadata: ObjectMeta {
                 name: Some(format!("{object}.{order:x}{once:08x}")),
@@ -193,7 +195,7 @@ impl Recorder {
                 component: Some(self.controller.clone()),
                 host: None,
             }),
-            reporting_component: Some(format!("{domain}/{}", self.controller)),
+            reporting_component: Some(format!("{}/{}", self.group, self.controller)),
             reporting_instance: Some(cut(&self.instance, LONGEST_REASON)),
             type_: Some(if key.warning { "Warning" } else { "Normal" }.into()),
             ..Event::default()

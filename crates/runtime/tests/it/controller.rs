@@ -32,6 +32,10 @@ impl Reconciler<ConfigMap> for Probe {
         match object.name_any().as_str() {
             "bad" => Err(ReconcileError::new("it is bad")).during("looking"),
             "again" => Ok(Requeue::After(Duration::from_secs(100))),
+            busy if busy.starts_with("busy") => {
+                sleep(Duration::from_secs(1)).await;
+                Ok(Requeue::After(Duration::from_secs(5)))
+            }
             _ => Ok(Requeue::Change),
         }
     }
@@ -202,4 +206,30 @@ async fn an_object_that_changes_without_pause_is_looked_at_in_its_pace_and_once_
     );
     assert_eq!(of(&times, "calm").len(), 1);
     assert_eq!(of(&times, "urgent").len(), 51);
+}
+
+#[tokio::test(start_paused = true)]
+async fn more_work_than_can_be_done_starves_no_object_and_none_begins_after_shutdown() {
+    let server = support::server();
+    let process = support::process(&server, "pod");
+    let api: Api<ConfigMap> = Api::default_namespaced(process.client.clone());
+    let names: Vec<String> = (0..40).map(|n| format!("busy{n}")).collect();
+    for name in &names {
+        api.create(&PostParams::default(), &named(name))
+            .await
+            .unwrap();
+    }
+    let times = Times::default();
+    let probe = Probe(times.clone(), Instant::now());
+    let none = futures::stream::pending().boxed();
+    let run = controller::run(&process, api, watcher::Config::default(), probe, none, 2);
+    // Two at a time, a second each: three rounds of all.
+    let end = async {
+        sleep(Duration::from_millis(59_500)).await;
+        process.shutdown.cancel();
+    };
+    tokio::join!(run, end);
+    for name in &names {
+        assert_eq!(of(&times, name).len(), 3, "{name}");
+    }
 }

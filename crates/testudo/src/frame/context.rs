@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::testudo::meta::MANAGER;
-use farshore_api::testudo::{API_VERSION, velero};
+use farshore_api::testudo::{API_VERSION, GROUP, velero};
 use farshore_core::testudo::kinds::{self, Kind};
 use farshore_core::testudo::settings::Settings;
 use farshore_core::{Note, status_differs};
@@ -89,7 +89,8 @@ impl Context {
                 MANAGER,
                 &process.identity,
                 process.clock.clone(),
-            ),
+            )
+            .of_group(GROUP),
             settings: Mutex::default(),
             stores: Mutex::default(),
             due: Mutex::default(),
