@@ -28,5 +28,19 @@ fn the_commands_of_the_readme_work_as_they_stand() {
         .map(|words| terminal.does(&on_tty(100, "y", &format!("pgctl {words}"))))
         .collect();
     assert!(told.contains("Completed"), "{told}");
+
+    terminal.does("pgctl status --wait");
+    terminal.does("pgctl failback shop --yes --wait");
+    terminal.does("pgctl status --wait");
+    terminal.fault("east down");
+    let mut quoted = readme.split('`');
+    terminal.does(
+        quoted
+            .find(|command| command.contains("7-site-lost"))
+            .unwrap(),
+    );
+    terminal.does(
+        "kubectl --context west -n shop wait --for=condition=Ready vm/db01 vm/web01 --timeout=300s",
+    );
     assert!(terminal.close());
 }

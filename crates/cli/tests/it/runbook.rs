@@ -48,6 +48,11 @@ fn the_commands_of_the_runbook_work_as_they_stand() {
     assert!(follow("{.status.state} rolledBack=").starts_with("Completed"));
     terminal.does(COMPLIANT);
     follow("6-failback.yaml");
+    let created = follow("generateName: shop-to-west-");
+    let request = created.split_whitespace().next().unwrap();
+    terminal.does(&format!("kubectl -n dr-metro wait --for=jsonpath='{{.status.state}}'=Completed {request} --timeout=300s"));
+    terminal.does("pgctl status --wait");
+    terminal.does("pgctl failback shop --yes --wait");
 
     follow("drain west-1");
 
@@ -82,12 +87,14 @@ fn the_commands_of_the_runbook_work_as_they_stand() {
     follow(r#"{"paused":true}"#);
     terminal.does(COMPLIANT);
     follow("keep-standby=true");
+    follow(r#"{"finalizers":null}"#);
+    // Here the manager is still there, and puts its own back.
+    terminal.does("kubectl -n dr-metro wait --for=jsonpath='{.metadata.finalizers[0]}' pr/db01 --timeout=120s");
     follow("delete pr web01");
     follow("delete pz metro");
-    // Left out: the manifest with a name that is made up, which moves the group once more, what names fields, and the
-    // last resort for a zone that was removed the wrong way round.
+    // One block names fields and no command.
     assert_eq!(
-        typed + 3,
+        typed + 1,
         blocks(&page).len(),
         "a block of the runbook is not followed"
     );
