@@ -7,14 +7,19 @@ use std::time::Duration;
 use anyhow::Context;
 use farshore_runtime::Clock;
 use futures::future::{BoxFuture, try_join_all};
+use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use crate::drbd;
 use crate::engine::Engine;
 use crate::lab::{Lab, LabOptions};
 use crate::measure::{Marks, measure};
-use crate::sim::Timings;
+use crate::objects::Objects;
+use crate::sim::{Timings, node_names};
 use crate::story::{User, Vm};
+
+/// Nodes of each site in the benchmarks with many VMs.
+pub(crate) const NODES: usize = 20;
 
 /// A lab of two nodes for each site, inside the process: for virtual time.
 pub fn quiet_options(seed: u64) -> LabOptions {
@@ -85,7 +90,7 @@ async fn many(count: usize) -> anyhow::Result<()> {
         println!("{worked:>5} s  {what}");
     };
     let mut options = quiet_options(1);
-    options.nodes = 20;
+    options.nodes = NODES;
     // What the guests write is not what is measured.
     options.timings.guest_write = Duration::from_secs(30);
     let disks = options.timings.vm_stop + options.timings.vm_boot;
@@ -130,10 +135,23 @@ async fn many(count: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Creates VMs and protects them, 50 at a time, as a folder of manifests would.
+/// Creates VMs and protects them, 50 at a time, as a folder of manifests would. Each 50 run on a node of their own.
 pub(crate) async fn protect_all(user: &User<'_>, vms: &[Vm]) -> anyhow::Result<()> {
-    for some in vms.chunks(50) {
+    let nodes = Objects::new(&user.lab.cluster("east").admin, "Node", "");
+    // The lab's scheduler takes the first node that fits.
+    let only = async |open: Option<usize>| {
+        for (at, node) in node_names("east", NODES).enumerate() {
+            let cordoned = open.is_some_and(|open| open != at);
+            nodes
+                .patch(&node, json!({"spec": {"unschedulable": cordoned}}))
+                .await?;
+        }
+        anyhow::Ok(())
+    };
+    for (batch, some) in vms.chunks(50).enumerate() {
+        only(Some(batch % NODES)).await?;
         try_join_all(some.iter().map(|vm| user.create_vm("east", vm))).await?;
+        only(None).await?;
         for vm in some {
             user.apply("hub", &user.protection_manifest(vm, "east", "Online"))
                 .await?;

@@ -9,15 +9,17 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::bench::{memory_of, protect_all, quiet_options};
+use crate::bench::{NODES, memory_of, protect_all, quiet_options};
 use crate::engine::temporary;
 use crate::lab::Lab;
-use crate::story::{PATIENCE, User, Vm};
+use crate::measure;
+use crate::story::{User, Vm};
 
 /// Time in which everything is looked at once more.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// Protects many VMs in one zone and moves them as one group; prints the most memory that each process has had.
+/// Protects many VMs in one zone and moves them as one group, planned and then away from a lost site, within the default
+/// budget. Prints the time of each step, and the most memory that each process has had until its end.
 pub fn run(count: usize) -> BoxFuture<'static, anyhow::Result<()>> {
     Box::pin(measure(count))
 }
@@ -33,20 +35,13 @@ async fn measure(count: usize) -> anyhow::Result<()> {
     let dir = temporary()?;
     let mut options = quiet_options(1);
     (options.clock, options.dir) = (Clock::system(), Some(dir.clone()));
-    (options.nodes, options.webhooks) = (20, false);
+    (options.nodes, options.webhooks) = (NODES, false);
     options.timings.guest_write = Duration::from_secs(30);
     let shutdown = CancellationToken::new();
     let lab = Lab::start(options, shutdown.clone()).await?;
     lab.processes.apart().with(program);
     lab.processes.restart(images::PROTECTIONZONE);
     let moved = protect_and_move(&lab, count).await;
-    for (process, cluster, id) in lab.processes.apart().running() {
-        let name = process.rsplit('/').next().unwrap_or_default();
-        match memory_of(&id.to_string()) {
-            Ok(kib) => println!("{:>7} MiB at most: {name} on {cluster}", kib / 1024),
-            Err(why) => println!("        not known: {name} on {cluster}: {why:#}"),
-        }
-    }
     shutdown.cancel();
     let _ = std::fs::remove_dir_all(&dir);
     moved
@@ -63,11 +58,40 @@ async fn protect_and_move(lab: &Lab, count: usize) -> anyhow::Result<()> {
     println!("in real time: protected in {} s", begun.elapsed().as_secs());
     user.create_group("shop", &vms).await?;
     tokio::time::sleep(IDLE).await;
-    let begun = Instant::now();
-    let mut request = user.failover_manifest("to-west", "shop", "west");
-    // One machine does the work of three clusters here: a move that overruns the default budget is measured too.
-    request["spec"]["timeoutSeconds"] = PATIENCE.as_secs().into();
-    user.carry_out("to-west", &request).await?;
-    println!("in real time: moved in {} s", begun.elapsed().as_secs());
+    print_memory(lab);
+    let planned = user.fail_over("to-west", "shop", "west");
+    print_move(
+        "planned",
+        measure::measure(&user, "west", &vms, planned).await?,
+    )?;
+    print_memory(lab);
+    user.group_ready("shop").await?;
+    lab.set_site("west", false).await?;
+    let unplanned = user.leave("west-is-lost", "shop", "east");
+    print_move(
+        "unplanned",
+        measure::measure(&user, "east", &vms, unplanned).await?,
+    )?;
+    print_memory(lab);
     Ok(())
+}
+
+fn print_move(how: &str, moved: measure::Move) -> anyhow::Result<()> {
+    let whole = moved.vms.iter().filter(|vm| vm.is_whole()).count();
+    let (seconds, all) = (moved.seconds, moved.vms.len());
+    println!(
+        "in real time: {how} failover in {seconds} s; {whole} of {all} VMs have every acknowledged write"
+    );
+    anyhow::ensure!(whole == all, "the {how} failover lost data");
+    Ok(())
+}
+
+fn print_memory(lab: &Lab) {
+    for (process, cluster, id) in lab.processes.apart().running() {
+        let name = process.rsplit('/').next().unwrap_or_default();
+        match memory_of(&id.to_string()) {
+            Ok(kib) => println!("{:>7} MiB at most: {name} on {cluster}", kib / 1024),
+            Err(why) => println!("        not known: {name} on {cluster}: {why:#}"),
+        }
+    }
 }

@@ -101,7 +101,7 @@ pub async fn observe(
     let zone = hub.read_zone().await?;
     let needs = Needs::of(&request);
     let policies = hub.read_all::<DRBDReplicationPolicy>().await?;
-    let drbd_volumes = drbd_volumes(hub, name).await?;
+    let drbd_volumes = drbd_volumes(hub, &request).await?;
     let (others, taken_ports) = if needs.validating || needs.added {
         others(hub, &request).await?
     } else {
@@ -158,15 +158,22 @@ pub async fn observe(
     Ok(Some((seen, remotes)))
 }
 
-/// The DRBDVolumes of the request. A name that no label can have is asked for nowhere.
-async fn drbd_volumes(hub: &Hub, name: &str) -> Result<Vec<DRBDVolume>, ReconcileError> {
-    if !names::fits_label(name) {
-        return Ok(Vec::new());
-    }
-    let of_request =
-        ListParams::default().labels(&format!("{}={name}", labels::PROTECTION_REQUEST));
-    let found = hub.api::<DRBDVolume>().list(&of_request).await;
-    Ok(found.during("listing DRBDVolumes")?.items)
+/// The DRBDVolumes of the request, by their names: for a list by label, an API server goes through those of all VMs.
+async fn drbd_volumes(
+    hub: &Hub,
+    request: &ProtectionRequest,
+) -> Result<Vec<DRBDVolume>, ReconcileError> {
+    let resource = names::drbd_resource(hub.namespace_uid().await?, &request.vm());
+    let names: Vec<String> = (0..)
+        .zip(request.all_volumes())
+        .map(|(index, _)| names::drbd_volume(&resource, index))
+        .collect();
+    let found = futures::future::try_join_all(names.iter().map(|name| hub.read(name))).await?;
+    // An earlier request for the VM had volumes of the same names.
+    let own = |v: &DRBDVolume| {
+        v.labels().get(labels::PROTECTION_REQUEST) == request.metadata.name.as_ref()
+    };
+    Ok(found.into_iter().flatten().filter(own).collect())
 }
 
 /// Whether the workload clusters matter: not before the zone is validated, and not for a request
