@@ -95,7 +95,8 @@ pub async fn observe(
             if seen.vm_node.is_none() && seen.volumes.iter().any(|v| v.backing.is_some()) {
                 seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor_name).await?;
             }
-            seen.nodes = nodes(client).await?;
+            let is_free = seen.vm_node.is_none() && seen.consumer_node.is_none();
+            seen.nodes = nodes(client, is_free).await?;
         }
     }
     Ok(Some(seen))
@@ -231,12 +232,15 @@ async fn consumer_node(
     Ok(nodes.into_iter().find(|n| !n.is_empty()))
 }
 
-/// All nodes, with how many DRBDResources are bound to each.
-async fn nodes(client: &Client) -> Result<Vec<Node>, ReconcileError> {
+/// All nodes, with how many DRBDResources are bound to each if the choice `is_free`: counting them reads them all.
+async fn nodes(client: &Client, is_free: bool) -> Result<Vec<Node>, ReconcileError> {
     let all = Api::<core::Node>::all(client.clone())
         .list(&ListParams::default())
         .await
         .during("listing nodes")?;
+    if !is_free {
+        return Ok(all.items.iter().map(|n| node_of(n, 0)).collect());
+    }
     let resources = Api::<DRBDResource>::all(client.clone());
     let taken = list::filter_map(&resources, &ListParams::default(), |r| r.spec.node_name)
         .await
