@@ -16,7 +16,7 @@ use farshore_core::needs::{self, Need};
 use farshore_core::protection::{Observed, Side, disks, roles};
 use farshore_core::vm::Source;
 use farshore_core::{Seen, conditions, group};
-use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::controller::ReconcileError;
 use farshore_runtime::list;
 use farshore_runtime::remote::{LOOK_LIMIT, look, look_list};
 use k8s_openapi::api::coordination::v1::Lease;
