@@ -67,6 +67,10 @@ async fn protect_and_move(lab: &Lab, count: usize) -> anyhow::Result<()> {
     print_memory(lab);
     user.group_ready("shop").await?;
     lab.set_site("west", false).await?;
+    // A site without power does not refuse a connection: it lets every request wait.
+    let lost = &lab.cluster("west").server;
+    lost.set_latency(Duration::from_secs(3600));
+    lost.set_down(false);
     let unplanned = user.leave("west-is-lost", "shop", "east");
     print_move(
         "unplanned",

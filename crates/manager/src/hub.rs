@@ -23,6 +23,8 @@ use tokio::time::Instant;
 
 /// Pause between looks for the zone at start.
 const ZONE_PAUSE: Duration = Duration::from_secs(5);
+/// A failure that takes so long is not waited for again by each VM. "No route to host" takes 3 s.
+const SLOW_FAILURE: Duration = Duration::from_millis(250);
 
 /// The zone's namespace on the hub and the clusters of the zone. Clones share their state.
 #[derive(Clone)]
@@ -37,7 +39,7 @@ pub struct Hub {
     pub clusters: Clusters,
     /// UID of the namespace, once it was read: it stays what it is as long as the process is in it.
     namespace_uid: Arc<OnceCell<String>>,
-    /// Clusters that left the last question unanswered, when, and what came of it.
+    /// Clusters that left the last question unanswered, until when they are not asked, and what came of it.
     silences: Arc<Mutex<BTreeMap<String, (Instant, String)>>>,
     /// Told when a cluster falls silent and when it answers again: each concerns every protected VM.
     pub turned: Arc<Notify>,
@@ -170,20 +172,21 @@ impl Hub {
     }
 
     /// The first question to a cluster, with its client where it was answered. A cluster that kept
-    /// somebody waiting for the whole [`LOOK_LIMIT`] is not asked again for as long: else the hub would
-    /// notice a lost site one handful of VMs at a time.
+    /// somebody waiting in vain is not asked again for [`LOOK_LIMIT`], and then by one at a time: else each VM of a lost
+    /// site would wait for it, a handful at a time, in every step of the failover.
     pub async fn ask<T>(
         &self,
         cluster: &ZoneCluster,
         question: impl AsyncFnOnce(&Client) -> Seen<T>,
     ) -> (Seen<T>, Option<Client>) {
         let silences = || self.silences.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((at, why)) = silences().get(&cluster.name)
-            && at.elapsed() < LOOK_LIMIT
-        {
-            return (Seen::Unknown(why.clone()), None);
-        }
         let asked = Instant::now();
+        if let Some((until, why)) = silences().get_mut(&cluster.name) {
+            if asked < *until {
+                return (Seen::Unknown(why.clone()), None);
+            }
+            *until = asked + LOOK_LIMIT * 2;
+        }
         let (answer, client) = match self.reach(cluster).await {
             Seen::Present(client) => (question(&client).await, Some(client)),
             Seen::Absent => (Seen::Unknown("no client".into()), None),
@@ -195,11 +198,13 @@ impl Hub {
             }
             return (answer, client);
         };
-        if asked.elapsed() >= LOOK_LIMIT {
-            let silence = (Instant::now(), why);
+        if asked.elapsed() >= SLOW_FAILURE {
+            let silence = (Instant::now() + LOOK_LIMIT, why);
             if silences().insert(cluster.name.clone(), silence).is_none() {
                 self.turned.notify_one();
             }
+        } else if let Some((until, _)) = silences().get_mut(&cluster.name) {
+            *until = asked;
         }
         (answer, None)
     }

@@ -57,10 +57,10 @@ fn pace_of_group(vms: usize) -> Duration {
     Duration::from_millis(vms as u64 / 4)
 }
 
-/// Pause after a look at a group that took so long: three times that, and at most 10 s for 1,000 VMs. Looks that take
+/// Pause after a look at a group that took so long: three times that, and at most 4 s for 1,000 VMs. Looks that take
 /// longer than their pace would follow each other without a gap, and starve the work on single VMs that they wait for.
 fn rest_of_group(vms: usize, took: Duration) -> Duration {
-    (took * 3).min(pace_of_group(vms) * 40)
+    (took * 3).min(pace_of_group(vms) * 16)
 }
 
 /// When to look at an object again.
@@ -171,9 +171,6 @@ impl Backoff for WatchBackoff {
 
 struct Context<R> {
     reconciler: R,
-    /// A permit for each reconcile at a time, given in the order of arrival. kube's own limit serves waiting objects in
-    /// the order of their hashes: while work comes faster than it is done, the last ones are never reached.
-    turns: Arc<Semaphore>,
     failures: Mutex<BTreeMap<String, u32>>,
     /// Until when an object is not looked at again.
     rests: Mutex<BTreeMap<String, Instant>>,
@@ -246,10 +243,8 @@ pub async fn run<K, R>(
     R: Reconciler<K>,
 {
     let name = reconciler.name();
-    let turns = Arc::new(Semaphore::new(concurrency.into()));
     let context = Arc::new(Context {
         reconciler,
-        turns: turns.clone(),
         failures: Mutex::default(),
         rests: Mutex::default(),
     });
@@ -259,11 +254,25 @@ pub async fn run<K, R>(
     let kept = watcher(api, watch.page_size(list::PAGE))
         .modify(|object| object.meta_mut().managed_fields = None);
     let changes = reflector(writer, kept).applied_objects();
-    let results = Controller::for_stream_with(changes, store, K::DynamicType::default())
+    // kube's own limit serves waiting objects in the order of their hashes: while work comes faster than it is done, the
+    // last ones are never reached.
+    let turns = Arc::new(Semaphore::new(concurrency.into()));
+    let in_turn = |object: Arc<K>, context| {
+        let (turns, store, name) = (turns.clone(), store.clone(), ObjectRef::from_obj(&*object));
+        async move {
+            // Meanwhile the process may shut down, and the object may change or go.
+            match (turns.acquire().await, store.get(&name)) {
+                // On the heap, so that an object that waits takes no room for it.
+                (Ok(_turn), Some(object)) => Box::pin(reconcile::<K, R>(object, context)).await,
+                _ => Ok(Action::await_change()),
+            }
+        }
+    };
+    let results = Controller::for_stream_with(changes, store.clone(), K::DynamicType::default())
         .trigger_backoff(WatchBackoff(0))
         .reconcile_on(triggers)
         .graceful_shutdown_on(process.shutdown.clone().cancelled_owned())
-        .run(reconcile::<K, R>, error_policy::<K, R>, context);
+        .run(in_turn, error_policy::<K, R>, context);
     let drain = results.for_each(|result| {
         match result {
             Ok(_) | Err(ControllerError::ObjectNotFound(_)) => {}
@@ -292,10 +301,6 @@ where
     K: Resource + Send + Sync + 'static,
     R: Reconciler<K>,
 {
-    let Ok(_turn) = context.turns.acquire().await else {
-        // The process shuts down.
-        return Ok(Action::await_change());
-    };
     let key = key(&*object);
     let vms = context.reconciler.vms(&object);
     let pace = context.reconciler.pace(&object).max(pace_of_group(vms));
@@ -303,9 +308,7 @@ where
         return Ok(Action::requeue(rest));
     }
     let began = Instant::now();
-    // On the heap, so that an object that waits for its turn takes no room for it.
-    let look = Box::pin(context.reconciler.reconcile(object));
-    let requeue = tokio::time::timeout(RECONCILE_LIMIT, look)
+    let requeue = tokio::time::timeout(RECONCILE_LIMIT, context.reconciler.reconcile(object))
         .await
         .map_err(|_| {
             ReconcileError::new(format!(
@@ -385,14 +388,13 @@ mod tests {
     async fn a_slow_look_at_a_large_group_leaves_time_for_other_work() {
         let context = Arc::new(Context {
             reconciler: Slow,
-            turns: Arc::new(Semaphore::new(1)),
             failures: Mutex::default(),
             rests: Mutex::default(),
         });
         let later = |seconds| Action::requeue(Duration::from_secs(seconds));
         for (vms, next) in [
-            ("1000", later(6)),
-            ("100", later(1)),
+            ("2000", later(6)),
+            ("1000", later(4)),
             ("3", Action::await_change()),
         ] {
             let mut group = ConfigMap::default();

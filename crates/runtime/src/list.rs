@@ -14,6 +14,8 @@ use crate::remote;
 
 /// Objects in one answer of an API server.
 pub(crate) const PAGE: u32 = 100;
+/// Namespaces that are listed at a time: a group may have one for each VM.
+pub const NAMESPACES: usize = 16;
 
 /// What `keep` makes of each selected object; the rest is dropped with its page. All pages are of one
 /// resourceVersion, as a list in one piece would be.

@@ -1,7 +1,8 @@
 //! The zone's admission webhooks on the hub: what each verdict of `farshore_core::admission` depends on
-//! is read here, and nothing else. All reads are live; what could not be read stays unknown.
+//! is read here, and nothing else. All reads are live, but see `moving`; what could not be read stays unknown.
 
 mod failover_request;
+mod moving;
 mod policy;
 mod protection_group;
 mod protection_request;
@@ -40,6 +41,7 @@ pub fn webhooks(hub: &Hub) -> Webhooks {
     let look = Arc::new(Look {
         hub: hub.clone(),
         ours: Ours::on_hub(&hub.namespace, controller),
+        moving: moving::Moving::default(),
     });
     macro_rules! with {
         ($answer:path) => {{
@@ -74,6 +76,7 @@ fn unasked<T>() -> Seen<T> {
 struct Look {
     hub: Hub,
     ours: Ours,
+    moving: moving::Moving,
 }
 
 impl Look {

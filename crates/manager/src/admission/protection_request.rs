@@ -37,11 +37,11 @@ async fn facts(look: &Look, asked: &Asked<ProtectionRequest>) -> Facts {
                 futures::future::join(there, here).await;
         }
         Change::Update { old, new } if old.spec.source_cluster != new.spec.source_cluster => {
-            facts.groups = look.all().await;
             if look.ours.manager.has(&asked.by) {
                 // A failover's own write stands or falls with its lock alone.
-                facts.failover = look.failover_of(old, &facts.groups).await;
+                facts.failover = look.moving.failover_of(look, old).await;
             } else {
+                facts.groups = look.all().await;
                 (facts.failover, facts.zone, facts.requests) = futures::future::join3(
                     look.failover_of(old, &facts.groups),
                     look.zone(),

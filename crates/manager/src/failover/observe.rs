@@ -19,6 +19,7 @@ use farshore_core::pod::is_ready;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
 use farshore_runtime::remote::{self, LOOK_LIMIT, look_list};
+use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -366,15 +367,21 @@ async fn standby(seen: &Observed, client: Client) -> Seen<BTreeSet<VmRef>> {
     let wanted: BTreeSet<VmRef> = seen.members.iter().map(|m| m.vm()).collect();
     let namespaces: BTreeSet<&str> = wanted.iter().map(|vm| vm.namespace.as_str()).collect();
     let mut there = BTreeSet::new();
+    let mut looks = Vec::new();
     for namespace in namespaces {
         let api = kubevirt::vms(&client, namespace);
-        let named = |vm: DynamicObject| {
+        let named = move |vm: DynamicObject| {
             Some(VmRef {
                 namespace: namespace.into(),
                 name: vm.name_any(),
             })
         };
-        match list::look(&api, &ListParams::default(), LOOK_LIMIT, named).await {
+        looks
+            .push(async move { list::look(&api, &ListParams::default(), LOOK_LIMIT, named).await });
+    }
+    let mut looks = futures::stream::iter(looks).buffered(list::NAMESPACES);
+    while let Some(look) = looks.next().await {
+        match look {
             Seen::Present(all) => there.extend(all),
             Seen::Absent => {}
             Seen::Unknown(why) => return Seen::Unknown(why),

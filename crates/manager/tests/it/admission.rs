@@ -16,6 +16,7 @@ use farshore_runtime::webhook::Webhooks;
 use http_body_util::{BodyExt, Full};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource};
@@ -428,4 +429,34 @@ async fn a_failover_is_accepted_when_the_facts_cannot_be_read_and_a_request_is_n
         (&request["allowed"], &request["status"]["code"]),
         (&json!(false), &json!(503))
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_flips_of_a_failover_read_its_group_once_and_its_lock_each_time() {
+    let world = asking().await;
+    moving(&world).await;
+    state(&world, "Completed").await;
+    let now = format!("{:.6}", world.process(&Fate::default()).clock.now());
+    let held = json!({"holderIdentity": "uid", "renewTime": now, "leaseDurationSeconds": 300});
+    let lock = json!({"metadata": {"name": "failover-lock-shop"}, "spec": held});
+    create::<Lease>(&world, lock).await.unwrap();
+    let token = world.hub.issue_token(MANAGER, &[]);
+    let manager = Client::new(world.hub.service(Some(&token)), ZONE_NAMESPACE);
+    let requests: Api<ProtectionRequest> = Api::default_namespaced(manager);
+    let flip = async |to: &str| {
+        let patch = Patch::Merge(json!({"spec": {"sourceCluster": to}}));
+        requests.patch("db", &PatchParams::default(), &patch).await
+    };
+    let log = world.hub.request_log();
+    let mark = log.mark();
+    for to in ["west", "east", "west"] {
+        flip(to).await.unwrap();
+    }
+    let reads = |of: &str| log.since(mark).iter().filter(|e| e.resource == of).count();
+    assert_eq!(
+        ["protectiongroups", "failoverrequests", "leases"].map(reads),
+        [1, 0, 3]
+    );
+    tokio::time::sleep(std::time::Duration::from_secs(400)).await;
+    assert_eq!(refused(flip("east").await).0, 403, "the lock has expired");
 }

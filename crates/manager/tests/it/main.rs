@@ -5,6 +5,7 @@
 mod admission;
 mod failover;
 mod group;
+mod hub;
 mod kill;
 mod policy;
 mod protection;

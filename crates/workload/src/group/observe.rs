@@ -7,6 +7,7 @@ use farshore_api::{DRBDResource, ProtectionGroup};
 use farshore_core::group::local::{self, Instance, Observed};
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
+use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use kube::api::{DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt};
@@ -14,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::{Config, kubevirt};
 
-/// Reads the VMs of a mirror. A namespace at a time: three lists however many members it has.
+/// Reads the VMs of a mirror. Three lists for each namespace, however many members it has.
 pub async fn observe(
     client: &Client,
     config: &Config,
@@ -23,23 +24,30 @@ pub async fn observe(
     let mut members = local::members(&group);
     let zone = group.labels().get(labels::ZONE).cloned();
     let namespaces: BTreeSet<String> = members.iter().map(|m| m.vm.namespace.clone()).collect();
+    let (zone, mut looks) = (&zone, Vec::new());
     for namespace in namespaces {
         let here = members.iter().filter(|m| m.vm.namespace == namespace);
         let names: BTreeSet<String> = here.map(|m| m.vm.name.clone()).collect();
-        let doing = |what: &str| format!("listing {what} of namespace {namespace}");
-        // VMs before instances: see Member::object.
-        let vms = named(kubevirt::vms(client, &namespace), &names, |vm| json!(vm));
-        let mut vms = vms.await.during(doing("VirtualMachines"))?;
-        let instances = named(kubevirt::instances(client, &namespace), &names, instance);
-        let mut instances = instances.await.during(doing("VirtualMachineInstances"))?;
-        let api: Api<DRBDResource> = Api::namespaced(client.clone(), &namespace);
-        let ours = |r: DRBDResource| {
-            let vm = r.spec.vm_ref.name.clone();
-            (names.contains(&vm) && zone.as_ref().is_none_or(|z| r.spec.zone == *z))
-                .then_some((vm, r))
-        };
-        let resources = list::filter_map(&api, &ListParams::default(), ours).await;
-        let mut resources = BTreeMap::from_iter(resources.during(doing("DRBDResources"))?);
+        looks.push(async move {
+            let doing = |what: &str| format!("listing {what} of namespace {namespace}");
+            // VMs before instances: see Member::object.
+            let vms = named(kubevirt::vms(client, &namespace), &names, |vm| json!(vm));
+            let vms = vms.await.during(doing("VirtualMachines"))?;
+            let instances = named(kubevirt::instances(client, &namespace), &names, instance);
+            let instances = instances.await.during(doing("VirtualMachineInstances"))?;
+            let api: Api<DRBDResource> = Api::namespaced(client.clone(), &namespace);
+            let ours = |r: DRBDResource| {
+                let vm = r.spec.vm_ref.name.clone();
+                (names.contains(&vm) && zone.as_ref().is_none_or(|z| r.spec.zone == *z))
+                    .then_some((vm, r))
+            };
+            let resources = list::filter_map(&api, &ListParams::default(), ours).await;
+            let resources = BTreeMap::from_iter(resources.during(doing("DRBDResources"))?);
+            Ok::<_, ReconcileError>((namespace, vms, instances, resources))
+        });
+    }
+    let mut looks = futures::stream::iter(looks).buffered(list::NAMESPACES);
+    while let Some((namespace, mut vms, mut instances, mut resources)) = looks.try_next().await? {
         for member in members.iter_mut().filter(|m| m.vm.namespace == namespace) {
             member.object = vms.remove(&member.vm.name);
             member.instance = instances.remove(&member.vm.name);
