@@ -34,8 +34,12 @@ rules:
     resources: ["namespaces"]
     verbs: ["get", "list", "create", "delete"]
   - apiGroups: [""]
-    resources: ["nodes", "persistentvolumeclaims"]
+    resources: ["nodes", "services"]
     verbs: ["list"]
+  # A standby's PVC grows with the source's.
+  - apiGroups: [""]
+    resources: ["persistentvolumeclaims"]
+    verbs: ["list", "patch"]
   # Whether a standby volume is the source's own storage.
   - apiGroups: [""]
     resources: ["persistentvolumes"]

@@ -67,6 +67,36 @@ spec:
                 maxLength: 253
                 minLength: 1
                 type: string
+              imageRewrites:
+                description: >-
+                  Changes to the images of workloads, from the backup's prefix to the target's.
+                  The rules above win over them.
+                items:
+                  description: The beginning of image names on both clusters.
+                  properties:
+                    digestPolicy:
+                      description: Only `Preserve`.
+                      nullable: true
+                      type: string
+                    sourcePrefix:
+                      description: On the source cluster.
+                      type: string
+                    targetPrefix:
+                      description: On the target cluster.
+                      type: string
+                    unmatchedPolicy:
+                      description: What happens to other images.
+                      enum:
+                      - Keep
+                      - Fail
+                      - null
+                      nullable: true
+                      type: string
+                  required:
+                  - sourcePrefix
+                  - targetPrefix
+                  type: object
+                type: array
               resourceModifierRules:
                 description: Changes to the objects on their way.
                 items:
@@ -376,6 +406,13 @@ spec:
             description: How far a restore is.
             nullable: true
             properties:
+              differences:
+                additionalProperties:
+                  type: string
+                description: >-
+                  How the target differs from the backup in ways that a restore does not mend, by
+                  the type of a sync's condition.
+                type: object
               lastAction:
                 description: The last action that was followed.
                 nullable: true
@@ -536,6 +573,11 @@ spec:
                 items:
                   description: A PVC on its way to the target.
                   properties:
+                    backupTime:
+                      description: "In the status of a DataSync: when the backup was requested whose data the standby's PVC holds."
+                      format: date-time
+                      nullable: true
+                      type: string
                     bytes:
                       default: 0
                       description: Bytes in the backup.

@@ -218,6 +218,11 @@ spec:
                 description: Why not, in CamelCase.
                 nullable: true
                 type: string
+              replacedTime:
+                description: When the kubeconfig was last found to open another cluster than before.
+                format: date-time
+                nullable: true
+                type: string
               status:
                 description: Whether backups and restores can run there.
                 enum:

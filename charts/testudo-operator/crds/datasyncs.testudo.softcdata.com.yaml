@@ -694,6 +694,11 @@ spec:
                 items:
                   description: A PVC on its way to the target.
                   properties:
+                    backupTime:
+                      description: "In the status of a DataSync: when the backup was requested whose data the standby's PVC holds."
+                      format: date-time
+                      nullable: true
+                      type: string
                     bytes:
                       default: 0
                       description: Bytes in the backup.

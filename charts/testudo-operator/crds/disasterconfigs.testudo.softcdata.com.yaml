@@ -102,7 +102,7 @@ spec:
                 oldSelf.targetCluster
             - message: only fsb, Velero's file-system backup, is implemented
               rule: "!has(self.dataSyncType) || self.dataSyncType in ['', 'fsb']"
-            - message: "imageRewrite is not implemented: rewrite images in the instance's restorePolicy"
+            - message: "imageRewrite is not implemented: use the action rewriteImage in the instance's restorePolicy.bulkModifierActions"
               rule: "!has(self.imageRewrite) || !self.imageRewrite.enabled"
           status:
             description: Whether syncs can run between the two.
@@ -164,6 +164,16 @@ spec:
                 description: Why it is not Ready, in CamelCase.
                 nullable: true
                 type: string
+              replacedClusters:
+                additionalProperties:
+                  description: >-
+                    Time is a wrapper around time.Time which supports correct marshaling to YAML
+                    and JSON.  Wrappers are provided for many of the factory methods that the time
+                    package offers.
+                  format: date-time
+                  type: string
+                description: For each of its clusters that was replaced by another of the same name, when.
+                type: object
               status:
                 description: NotReady passes when a cluster or the store is back; Error needs a change.
                 enum:

@@ -73,13 +73,15 @@ spec:
                   secondary cluster each needs an entry.
                 type: object
               restorePolicy:
-                description: In place of the instance's policy.
+                description: >-
+                  In place of the instance's policy, except for its rules that name `drill` in
+                  `applyTo`.
                 nullable: true
                 properties:
                   bulkModifierActions:
                     description: >-
-                      Edits of many objects at once. They are accepted only with the
-                      `modifierRuleSnapshot` that was expanded from them.
+                      Edits of many objects at once. The operator expands `rewriteImage`; the others
+                      need the `modifierRuleSnapshot` that was expanded from them.
                     items:
                       description: An edit of every object that has a value, a key or an image.
                       properties:
@@ -220,7 +222,7 @@ spec:
                   modifierRuleSnapshot:
                     description: >-
                       Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they
-                      are used instead of both.
+                      are used instead of both, except for `rewriteImage`.
                     items:
                       description: A user's patch of restored objects.
                       properties:

@@ -126,8 +126,8 @@ spec:
                 properties:
                   bulkModifierActions:
                     description: >-
-                      Edits of many objects at once. They are accepted only with the
-                      `modifierRuleSnapshot` that was expanded from them.
+                      Edits of many objects at once. The operator expands `rewriteImage`; the others
+                      need the `modifierRuleSnapshot` that was expanded from them.
                     items:
                       description: An edit of every object that has a value, a key or an image.
                       properties:
@@ -268,7 +268,7 @@ spec:
                   modifierRuleSnapshot:
                     description: >-
                       Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they
-                      are used instead of both.
+                      are used instead of both, except for `rewriteImage`.
                     items:
                       description: A user's patch of restored objects.
                       properties:
@@ -1051,8 +1051,8 @@ spec:
                 type: object
               scopeChangeTime:
                 description: >-
-                  When they were last changed. Only a sync that began later has copied all that
-                  they select.
+                  When they were last changed, or the secondary cluster was replaced. Only a sync
+                  that began later counts.
                 format: date-time
                 nullable: true
                 type: string

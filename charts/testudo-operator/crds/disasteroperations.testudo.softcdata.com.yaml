@@ -67,13 +67,15 @@ spec:
                     description: Protected namespace to the drill's namespace.
                     type: object
                   restorePolicy:
-                    description: In place of the instance's policy.
+                    description: >-
+                      In place of the instance's policy, except for its rules that name `drill` in
+                      `applyTo`.
                     nullable: true
                     properties:
                       bulkModifierActions:
                         description: >-
-                          Edits of many objects at once. They are accepted only with the
-                          `modifierRuleSnapshot` that was expanded from them.
+                          Edits of many objects at once. The operator expands `rewriteImage`; the others
+                          need the `modifierRuleSnapshot` that was expanded from them.
                         items:
                           description: An edit of every object that has a value, a key or an image.
                           properties:
@@ -214,7 +216,7 @@ spec:
                       modifierRuleSnapshot:
                         description: >-
                           Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they
-                          are used instead of both.
+                          are used instead of both, except for `rewriteImage`.
                         items:
                           description: A user's patch of restored objects.
                           properties:
@@ -1026,7 +1028,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced` and `VolumesLeftBehind`."
+                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1306,6 +1308,16 @@ spec:
                 description: The cluster that the steps call target.
                 nullable: true
                 type: string
+              unreachableSince:
+                additionalProperties:
+                  description: >-
+                    Time is a wrapper around time.Time which supports correct marshaling to YAML
+                    and JSON.  Wrappers are provided for many of the factory methods that the time
+                    package offers.
+                  format: date-time
+                  type: string
+                description: For each cluster that the step cannot read, since when.
+                type: object
             type: object
         required:
         - spec

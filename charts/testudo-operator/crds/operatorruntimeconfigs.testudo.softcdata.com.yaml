@@ -48,7 +48,9 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               operation:
-                description: defaultTimeoutMinutes (60), stepRunningRequeue (5s), defaultRetryInterval (5s).
+                description: >-
+                  defaultTimeoutMinutes (60), stepRunningRequeue (5s), defaultRetryInterval (5s),
+                  retentionDays (30).
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               restore:

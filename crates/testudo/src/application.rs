@@ -15,6 +15,8 @@ use crate::{Context, Result};
 pub(crate) enum Depth {
     /// Deployments and StatefulSets.
     Replicas,
+    /// These and the pods, of which a standby should have none.
+    Standby,
     /// All workloads, pods and PVCs.
     Pods,
 }
@@ -42,7 +44,7 @@ async fn read(
 ) -> Result<Application> {
     let remote = cx.unwatched().cluster(cluster).await;
     let kinds: &[_] = match depth {
-        Depth::Replicas => &WorkloadKind::SCALED,
+        Depth::Replicas | Depth::Standby => &WorkloadKind::SCALED,
         Depth::Pods => &WorkloadKind::ALL,
     };
     let mut application = Application::default();
@@ -59,7 +61,7 @@ async fn read(
         // The absence of pods counts only after their workloads were seen held.
         let pods = match depth {
             Depth::Replicas => Vec::new(),
-            Depth::Pods => remote.json(kinds::POD, namespace).list("").await?,
+            Depth::Standby | Depth::Pods => remote.json(kinds::POD, namespace).list("").await?,
         };
         application.add(instance.spec.label_selector.as_ref(), &workloads, &pods);
         if depth == Depth::Pods {

@@ -34,7 +34,13 @@ pub(crate) async fn reconcile(cx: &Context, mut config: DisasterConfig) -> Resul
             .err(),
         Err(unready) => Some(unready),
     };
-    let (status, notes) = decide(&config, unready, &users, cx.now());
+    let (status, notes) = decide(
+        &config,
+        [source.as_ref(), target.as_ref()],
+        unready,
+        &users,
+        cx.now(),
+    );
     cx.write_status(&mut config, &status).await?;
     cx.publish(&config, &notes).await;
     Ok(Requeue::After(INTERVAL))

@@ -64,19 +64,16 @@ async fn observe(
         && turn::next(&operations).is_none()
         && drift_is_due(cx, &instance)
     {
-        let look = |cluster| {
-            application::look(
-                cx,
-                cluster,
-                &instance,
-                &instance.spec.namespaces,
-                Depth::Replicas,
-            )
+        let look = |cluster, depth| {
+            application::look(cx, cluster, &instance, &instance.spec.namespaces, depth)
         };
         applications = Some(
-            futures::future::join(look(primary), look(secondary))
-                .await
-                .into(),
+            futures::future::join(
+                look(primary, Depth::Replicas),
+                look(secondary, Depth::Standby),
+            )
+            .await
+            .into(),
         );
     }
     let config = cx

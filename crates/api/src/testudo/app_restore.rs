@@ -7,7 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::restore_policy::ResourceModifierRule;
+use super::restore_policy::{ImagePrefixes, ResourceModifierRule};
 use super::velero;
 
 /// Reasons in the status of an AppRestore. A sync fails with the reason of its AppRestore.
@@ -73,6 +73,9 @@ pub struct AppRestoreSpec {
     /// Changes to the objects on their way.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resource_modifier_rules: Vec<ResourceModifierRule>,
+    /// Changes to the images of workloads, from the backup's prefix to the target's. The rules above win over them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub image_rewrites: Vec<ImagePrefixes>,
     /// Set by syncs and drills. Data: files that the backup lacks are removed from the volumes, and the trafficless pods
     /// are deleted afterwards. Resources: refused while a workload of the backup runs on the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -161,6 +164,9 @@ pub struct AppRestoreStatus {
     /// Job has 1, or 0 if it was suspended.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replicas: BTreeMap<String, i32>,
+    /// How the target differs from the backup in ways that a restore does not mend, by the type of a sync's condition.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub differences: BTreeMap<String, String>,
     /// The last action that was followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_action: Option<RestoreAction>,
@@ -206,6 +212,9 @@ pub struct Volume {
     #[serde(rename = "snapshotID")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_id: Option<String>,
+    /// In the status of a DataSync: when the backup was requested whose data the standby's PVC holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_time: Option<Time>,
     /// Bytes in the backup.
     #[serde(default)]
     pub bytes: i64,

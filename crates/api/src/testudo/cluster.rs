@@ -119,6 +119,9 @@ pub struct ClusterStatus {
         skip_serializing_if = "Option::is_none"
     )]
     pub cluster_uid: Option<String>,
+    /// When the kubeconfig was last found to open another cluster than before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_time: Option<Time>,
     /// Number of nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_count: Option<i64>,

@@ -1,6 +1,8 @@
 //! DisasterConfig: a pair of clusters and the bucket between them.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -36,7 +38,7 @@ use serde::{Deserialize, Serialize};
 #[x_kube(validation = ("self.sourceCluster != self.targetCluster", "sourceCluster and targetCluster must be two clusters"))]
 #[x_kube(validation = ("self.sourceCluster == oldSelf.sourceCluster && self.targetCluster == oldSelf.targetCluster", "the clusters cannot be changed: a failover swaps their roles, and another pair needs another DisasterConfig"))]
 #[x_kube(validation = ("!has(self.dataSyncType) || self.dataSyncType in ['', 'fsb']", "only fsb, Velero's file-system backup, is implemented"))]
-#[x_kube(validation = ("!has(self.imageRewrite) || !self.imageRewrite.enabled", "imageRewrite is not implemented: rewrite images in the instance's restorePolicy"))]
+#[x_kube(validation = ("!has(self.imageRewrite) || !self.imageRewrite.enabled", "imageRewrite is not implemented: use the action rewriteImage in the instance's restorePolicy.bulkModifierActions"))]
 pub struct DisasterConfigSpec {
     /// The Cluster on which applications run at first.
     #[schemars(length(min = 1, max = 253))]
@@ -103,6 +105,9 @@ pub struct DisasterConfigStatus {
     /// Why, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// For each of its clusters that was replaced by another of the same name, when.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub replaced_clusters: BTreeMap<String, Time>,
     /// Ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
@@ -114,6 +119,11 @@ string_enum! {
 }
 
 impl DisasterConfig {
+    /// When one of its clusters was last replaced.
+    pub fn replaced(&self, cluster: &str) -> Option<&Time> {
+        self.status.as_ref()?.replaced_clusters.get(cluster)
+    }
+
     /// Whether both clusters work and can read the bucket.
     pub fn is_ready(&self) -> bool {
         self.status.as_ref().and_then(|s| s.status) == Some(ConfigPhase::Ready)

@@ -71,7 +71,7 @@ pub struct DisasterDrillSpec {
     /// Waits for ready pods even if the instance has `skipPodReadyCheck`.
     #[serde(default)]
     pub wait_until_ready: bool,
-    /// In place of the instance's policy.
+    /// In place of the instance's policy, except for its rules that name `drill` in `applyTo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
     /// In place of the instance's hooks. Only `dataRestore` may be set.

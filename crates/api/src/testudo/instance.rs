@@ -134,7 +134,7 @@ pub struct DisasterInstanceStatus {
     /// Hash of `spec.namespaces` and `spec.labelSelector`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope_hash: Option<String>,
-    /// When they were last changed. Only a sync that began later has copied all that they select.
+    /// When they were last changed, or the secondary cluster was replaced. Only a sync that began later counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope_change_time: Option<Time>,
     /// The one operation that may act on the instance now.

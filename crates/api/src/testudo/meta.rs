@@ -53,6 +53,8 @@ pub mod labels {
 pub mod annotations {
     /// On a workload that a failover scaled down: the replicas that it had.
     pub const ORIGINAL_REPLICAS: &str = "testudo.softcdata.com/original-replicas";
+    /// Beside it on a StatefulSet: `Delete`, if it deleted the PVCs of pods that were scaled away.
+    pub const ORIGINAL_WHEN_SCALED: &str = "testudo.softcdata.com/original-when-scaled";
     /// On a DisasterDrill: a moment after its end runs it again.
     pub const RESTART_TIMESTAMP: &str = "testudo.softcdata.com/restart-timestamp";
     /// "true" on a DisasterOperation: as `spec.skipScaleDownSource`.

@@ -152,7 +152,7 @@ pub struct DrillConfig {
     /// Accepts an instance that is neither Protected nor Active.
     #[serde(default)]
     pub skip_validation: bool,
-    /// In place of the instance's policy.
+    /// In place of the instance's policy, except for its rules that name `drill` in `applyTo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
     /// In place of the instance's hooks. Only `dataRestore` may be set.
@@ -286,6 +286,9 @@ pub struct DisasterOperationStatus {
     /// The application starts with what was written before this moment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point: Option<Time>,
+    /// For each cluster that the step cannot read, since when.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unreachable_since: BTreeMap<String, Time>,
     /// Retries so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_count: Option<i32>,
@@ -340,7 +343,7 @@ pub struct DisasterOperationStatus {
     /// When it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced` and `VolumesLeftBehind`.
+    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -373,6 +376,10 @@ pub mod condition {
     pub const TARGET_FENCED: &str = "TargetFenced";
     /// There when a failover starts the application without the data of some PVCs.
     pub const VOLUMES_LEFT_BEHIND: &str = "VolumesLeftBehind";
+    /// There when some PVCs hold a newer backup than `status.recoveryPoint`.
+    pub const MIXED_RECOVERY_POINTS: &str = "MixedRecoveryPoints";
+    /// There when the syncs report that the standby differs from the backup.
+    pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
 }
 
 /// Reasons of its status and conditions.

@@ -24,10 +24,12 @@ pub struct RestorePolicy {
     /// Patches of restored objects. They need `useUnifiedDirectionResolver`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modifier_rules: Vec<ModifierRule>,
-    /// Edits of many objects at once. They are accepted only with the `modifierRuleSnapshot` that was expanded from them.
+    /// Edits of many objects at once. The operator expands `rewriteImage`; the others need the `modifierRuleSnapshot` that
+    /// was expanded from them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bulk_modifier_actions: Vec<BulkModifierAction>,
-    /// Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they are used instead of both.
+    /// Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they are used instead of both, except
+    /// for `rewriteImage`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modifier_rule_snapshot: Vec<ModifierRule>,
     /// Identifies the snapshot for the tool that made it. It is not checked.

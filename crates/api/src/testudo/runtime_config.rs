@@ -32,7 +32,7 @@ pub struct OperatorRuntimeConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub restore: Option<Value>,
-    /// defaultTimeoutMinutes (60), stepRunningRequeue (5s), defaultRetryInterval (5s).
+    /// defaultTimeoutMinutes (60), stepRunningRequeue (5s), defaultRetryInterval (5s), retentionDays (30).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub operation: Option<Value>,

@@ -23,6 +23,24 @@ pub mod condition {
     /// Velero warned while it restored resources, as it does when it cannot update one.
     pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
     pub const INVALID_TRIGGER: &str = "InvalidTrigger";
+    /// Names what an earlier run put on the standby and the backup no longer has.
+    pub const STALE_OBJECTS: &str = "StaleObjects";
+    /// Names the resources of the backup that the standby's API server does not serve.
+    pub const RESOURCES_NOT_SERVED: &str = "ResourcesNotServed";
+    /// Names the PVCs that are smaller on the standby than at the source.
+    pub const VOLUMES_TOO_SMALL: &str = "VolumesTooSmall";
+    /// Names the PVCs that pods mount and neither the backup nor the standby has.
+    pub const CLAIMS_MISSING: &str = "ClaimsMissing";
+    /// Names the volumes without a PVC that may hold secrets or lasting data: Velero uploads them, and no standby keeps them.
+    pub const INLINE_VOLUMES: &str = "InlineVolumes";
+    /// Those that come from `status.differences` of an AppRestore.
+    pub const DIFFERENCES: [&str; 5] = [
+        CLAIMS_MISSING,
+        INLINE_VOLUMES,
+        STALE_OBJECTS,
+        RESOURCES_NOT_SERVED,
+        VOLUMES_TOO_SMALL,
+    ];
 }
 
 /// Reasons in the status of a sync, beside those of its AppRestore.

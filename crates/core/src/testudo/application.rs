@@ -3,7 +3,11 @@
 //! A Deployment or StatefulSet is held at zero replicas, where its HorizontalPodAutoscaler rests too. A CronJob or Job is
 //! suspended. A DaemonSet asks for a label that no node has. A standby's skeleton arrives in the same state.
 
-use farshore_api::testudo::meta::{annotations::ORIGINAL_REPLICAS, labels};
+use farshore_api::testudo::meta::{
+    annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED},
+    labels,
+};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
@@ -13,6 +17,8 @@ use super::kinds::{self, Kind};
 
 /// The node label that a held DaemonSet asks for.
 const STANDBY: &str = "testudo.softcdata.com/standby";
+
+const CLAIM_RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
 
 /// The kinds that are held still.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +72,8 @@ pub struct Workload {
     /// Whether all the pods that it asks for are ready.
     pub ready: bool,
     selector: Option<LabelSelector>,
+    /// Whether it is a StatefulSet that, unless held, deletes the PVCs of pods that are scaled away.
+    deletes_claims: bool,
 }
 
 impl Workload {
@@ -92,6 +100,8 @@ impl Workload {
                 .parse()
                 .ok(),
             ready,
+            deletes_claims: spec[CLAIM_RETENTION]["whenScaled"] == "Delete"
+                || metadata["annotations"][ORIGINAL_WHEN_SCALED] == "Delete",
             selector: serde_json::from_value(spec["selector"].clone()).ok(),
         }
     }
@@ -120,13 +130,51 @@ impl Workload {
             }
             WorkloadKind::CronJob | WorkloadKind::Job => json!({"suspend": held}),
         };
-        json!({"metadata": {"annotations": {ORIGINAL_REPLICAS: original}}, "spec": spec})
+        let mut patch =
+            json!({"metadata": {"annotations": {ORIGINAL_REPLICAS: original}}, "spec": spec});
+        if self.deletes_claims {
+            patch["spec"][CLAIM_RETENTION]["whenScaled"] =
+                json!(if held { "Retain" } else { "Delete" });
+            patch["metadata"]["annotations"][ORIGINAL_WHEN_SCALED] =
+                json!(held.then_some("Delete"));
+        }
+        patch
     }
 }
 
 impl std::fmt::Display for Workload {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:?} {}/{}", self.kind, self.namespace, self.name)
+    }
+}
+
+/// A pod through which a restore writes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TrafficlessPod {
+    pub namespace: String,
+    pub name: String,
+    pub uid: String,
+    /// Its AppRestore, as a label value.
+    pub restore: String,
+    /// The PVCs that it mounts.
+    pub claims: Vec<String>,
+    /// When its grace period ends, if it was deleted.
+    pub deletion_time: Option<Timestamp>,
+}
+
+impl TrafficlessPod {
+    fn read(pod: &Value) -> Self {
+        let metadata = &pod["metadata"];
+        Self {
+            namespace: text(&metadata["namespace"]).into(),
+            name: text(&metadata["name"]).into(),
+            uid: text(&metadata["uid"]).into(),
+            restore: text(&metadata["labels"][labels::TRAFFICLESS_RUN]).into(),
+            claims: items(&pod["spec"]["volumes"])
+                .filter_map(|v| Some(v["persistentVolumeClaim"]["claimName"].as_str()?.into()))
+                .collect(),
+            deletion_time: text(&metadata["deletionTimestamp"]).parse().ok(),
+        }
     }
 }
 
@@ -139,8 +187,10 @@ pub struct Application {
     pub pods: Vec<String>,
     /// Pods that mount a PVC and belong to none of the workloads: holding those does not stop them.
     pub unmanaged_pods: Vec<String>,
+    /// The PVCs that these can write to, as `namespace/name`, each with its pod.
+    pub unmanaged_writes: Vec<(String, String)>,
     /// Pods of a restore.
-    pub trafficless_pods: Vec<String>,
+    pub trafficless_pods: Vec<TrafficlessPod>,
     /// The bound PVCs of its namespaces, as `PVC <namespace>/<name>`.
     pub claims: Vec<String>,
 }
@@ -168,13 +218,20 @@ impl Application {
             .filter(|(kind, object)| *kind != WorkloadKind::Job || !skeleton::has_ended(object))
             .map(|(kind, object)| Workload::read(*kind, object))
             .collect();
+        let writes_to_ours = |volume: &Value| {
+            let claim = &volume["persistentVolumeClaim"];
+            claim["readOnly"] != true
+                && workloads
+                    .iter()
+                    .any(|(_, w)| selects(w) && skeleton::mounts(w, text(&claim["claimName"])))
+        };
         for pod in pods {
             let name = format!("Pod {}", path(pod));
             let mounts_claim =
                 items(&pod["spec"]["volumes"]).any(|v| v["persistentVolumeClaim"].is_object());
             let own = &pod["metadata"]["labels"];
             if own[labels::TRAFFICLESS] == "true" && own[labels::TRAFFICLESS_RUN].is_string() {
-                self.trafficless_pods.push(name);
+                self.trafficless_pods.push(TrafficlessPod::read(pod));
             } else if has_finished(pod) {
                 continue;
             } else if found
@@ -182,7 +239,19 @@ impl Application {
                 .any(|w| w.selector.as_ref().is_some_and(|own| matches(own, pod)))
             {
                 self.pods.push(name);
-            } else if mounts_claim && selects(pod) {
+            } else if (mounts_claim && selects(pod))
+                || items(&pod["spec"]["volumes"]).any(writes_to_ours)
+            {
+                for claim in items(&pod["spec"]["volumes"]).map(|v| &v["persistentVolumeClaim"]) {
+                    if claim.is_object() && claim["readOnly"] != true {
+                        let claim = format!(
+                            "{}/{}",
+                            text(&pod["metadata"]["namespace"]),
+                            text(&claim["claimName"])
+                        );
+                        self.unmanaged_writes.push((claim, name.clone()));
+                    }
+                }
                 self.unmanaged_pods.push(name);
             }
         }

@@ -151,6 +151,7 @@ pub fn decide(
             if before.cluster_uid.is_some() && before.cluster_uid != answers.uid {
                 let message = "The kubeconfig opens another cluster than before. It holds no standby until each instance has synced again.";
                 report.notes.push(Note::warning("ClusterReplaced", message));
+                status.replaced_time = Some(super::operation::time(now));
             }
             status.cluster_uid = answers.uid.clone();
             status.k8s_version = answers.version.clone();

@@ -87,11 +87,22 @@ pub fn without_location(cluster: &str, why: &str) -> Unready {
 /// The status of a config. `users` keep it from being deleted.
 pub fn decide(
     config: &DisasterConfig,
+    clusters: [Option<&Cluster>; 2],
     unready: Option<Unready>,
     users: &[String],
     now: Timestamp,
 ) -> (DisasterConfigStatus, Vec<Note>) {
     let mut status = config.status.clone().unwrap_or_default();
+    let replaced = |cluster: &Cluster| {
+        cluster
+            .metadata
+            .name
+            .clone()
+            .zip(cluster.status.as_ref()?.replaced_time.clone())
+    };
+    status
+        .replaced_clusters
+        .extend(clusters.into_iter().flatten().filter_map(replaced));
     let (phase, fault) = unready.unzip();
     let mut report = Report::new(&mut status.conditions, &config.metadata, now);
     report.ready(

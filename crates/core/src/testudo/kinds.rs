@@ -35,3 +35,11 @@ kinds! {
     POD_VOLUME_RESTORE = "velero.io/v1" "PodVolumeRestore" "podvolumerestores";
     SERVER_STATUS_REQUEST = "velero.io/v1" "ServerStatusRequest" "serverstatusrequests";
 }
+
+/// Velero's name for a kind: `services`, `deployments.apps`.
+pub fn group_resource(kind: Kind) -> String {
+    match kind.api_version.split_once('/') {
+        Some((group, _)) => format!("{}.{group}", kind.plural),
+        None => kind.plural.into(),
+    }
+}

@@ -26,6 +26,8 @@ pub struct Settings {
     pub step_interval: Duration,
     /// Pause before a failed step is tried again.
     pub retry_interval: Duration,
+    /// How long an operation that has ended is kept.
+    pub operation_retention: Duration,
     /// Time between looks at an instance at rest.
     pub instance_interval: Duration,
     /// Runs in the history of a sync.
@@ -46,6 +48,7 @@ impl Default for Settings {
             operation_timeout: Duration::from_hours(1),
             step_interval: Duration::from_secs(5),
             retry_interval: Duration::from_secs(5),
+            operation_retention: Duration::from_hours(30 * 24),
             instance_interval: Duration::from_mins(1),
             history_retention: 20,
             storage_interval: Duration::from_secs(10),
@@ -90,6 +93,9 @@ impl Settings {
             }
             "operation.stepRunningRequeue" => self.step_interval = time()?,
             "operation.defaultRetryInterval" => self.retry_interval = time()?,
+            "operation.retentionDays" => {
+                self.operation_retention = Duration::from_hours(24 * number(3650)?)
+            }
             "instance.steadyRequeue" => self.instance_interval = time()?,
             "sync.historyRetention" => self.history_retention = number(100)? as usize,
             "storage.requeueInterval" => self.storage_interval = time()?,

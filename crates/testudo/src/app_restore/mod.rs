@@ -80,6 +80,21 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
                     .merge(copy, &json!({"spec": {"cancel": true}}))
                     .await?
             }
+            Step::GrowClaim {
+                namespace,
+                name,
+                size,
+            } => {
+                let claims = target.json(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+                let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
+                if let Err(error) = claims.merge(name, &patch).await {
+                    cx.publish(
+                        restore,
+                        &[Note::warning("VolumeResizeFailed", error.to_string())],
+                    )
+                    .await;
+                }
+            }
             Step::DeletePod {
                 namespace,
                 name,

@@ -5,7 +5,7 @@ use farshore_api::testudo::meta::labels;
 use farshore_api::testudo::{AppRestore, names, velero};
 use farshore_core::testudo::app_restore::skeleton::{WORKLOADS, may_be_outdated};
 use farshore_core::testudo::app_restore::{
-    Observed, Plan, Target, is_active, is_overdue, wants_to_start,
+    Observed, Plan, ROUTES, Target, is_active, is_overdue, wants_to_start,
 };
 use farshore_core::testudo::kinds;
 use farshore_core::testudo::readiness::Fault;
@@ -55,11 +55,12 @@ async fn target(
             read_namespaces(
                 &cluster,
                 &plan.namespaces,
-                !plan.volumes.is_empty(),
+                !plan.volumes.is_empty() || spec.standby == Some(Part::Data),
                 &mut target,
             )
             .await?;
             read_leftovers(cx, &cluster, plan, &mut target).await?;
+            read_differences(&cluster, spec, plan, &mut target).await?;
         }
         return Ok(target);
     }
@@ -191,6 +192,62 @@ async fn read_leftovers(
         }
     }
     Ok(())
+}
+
+/// What the target is compared with the backup by.
+async fn read_differences(
+    cluster: &Remote,
+    spec: &AppRestoreSpec,
+    plan: &Plan,
+    target: &mut Target,
+) -> Result<()> {
+    match spec.standby {
+        Some(Part::Data) => {
+            target.storage_classes = cluster.json(kinds::STORAGE_CLASS, "").list("").await?
+        }
+        Some(Part::Resources) => {
+            for namespace in &plan.namespaces {
+                for kind in ROUTES {
+                    let restored = cluster
+                        .json(kind, namespace)
+                        .list(velero::BACKUP_NAME)
+                        .await?;
+                    target
+                        .routes
+                        .extend(restored.into_iter().map(|route| (kind, route)));
+                }
+            }
+        }
+        None => {}
+    }
+    if !plan.extensions.is_empty() {
+        let apis = cluster.at("/apis").await?.unwrap_or_default();
+        for (plural, group) in &plan.extensions {
+            if !serves(cluster, &apis, plural, group).await? {
+                target.unserved.push(format!("{plural}.{group}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether any version of a group has this resource. `apis` is the cluster's list of groups.
+async fn serves(cluster: &Remote, apis: &Value, plural: &str, group: &str) -> Result<bool> {
+    fn named<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
+        list.as_array()?.iter().find(|item| item["name"] == name)
+    }
+    let versions = named(&apis["groups"], group).and_then(|group| group["versions"].as_array());
+    for version in versions.into_iter().flatten() {
+        let path = format!(
+            "/apis/{}",
+            version["groupVersion"].as_str().unwrap_or(group)
+        );
+        let served = cluster.at(&path).await?.unwrap_or_default();
+        if named(&served["resources"], plural).is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether Velero works on another Restore than this, or its node agents on a backup.

@@ -109,8 +109,9 @@ fn unpack(archive: &[u8], volumes: &[u8]) -> io::Result<Contents> {
     };
     for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
         let entry = entry?;
-        let resource = Contents::resource_of(&String::from_utf8_lossy(&entry.path_bytes()));
-        if let Some(resource) = resource {
+        let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        contents.note(&path);
+        if let Some(resource) = Contents::resource_of(&path) {
             let object = serde_json::from_str(&io::read_to_string(entry)?)?;
             contents.objects.entry(resource).or_default().push(object);
         }

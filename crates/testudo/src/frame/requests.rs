@@ -220,13 +220,18 @@ impl Requests {
 
     /// Deletes an object if it is there and still has this UID.
     pub async fn delete_uid(&self, name: &str, uid: &str) -> Result<()> {
+        self.delete_within(name, uid, None).await
+    }
+
+    /// As [`Self::delete_uid`], with a grace period in seconds in place of the object's own.
+    pub async fn delete_within(&self, name: &str, uid: &str, grace: Option<u32>) -> Result<()> {
         let same = Preconditions {
             uid: Some(uid.into()),
             resource_version: None,
         };
-        let request = self
-            .request()
-            .delete(name, &DeleteParams::background().preconditions(same));
+        let mut params = DeleteParams::background().preconditions(same);
+        params.grace_period_seconds = grace;
+        let request = self.request().delete(name, &params);
         self.send("deleting", name, request, &["NotFound", "Conflict"])
             .await
             .map(drop)

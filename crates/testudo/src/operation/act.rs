@@ -43,6 +43,15 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
                 .json(workload.kind.api(), &workload.namespace);
             workloads.merge(&workload.name, &patch).await
         }
+        Action::DeletePod {
+            cluster,
+            pod,
+            force,
+        } => {
+            let pods = cx.cluster(&cluster).await.json(kinds::POD, &pod.namespace);
+            pods.delete_within(&pod.name, &pod.uid, force.then_some(0))
+                .await
+        }
         Action::CreateNamespace {
             cluster,
             name,

@@ -3,10 +3,13 @@
 mod act;
 mod observe;
 
+use std::time::Duration;
+
 use farshore_api::testudo::meta::labels;
 use farshore_api::testudo::names;
 use farshore_api::testudo::operation::{DisasterOperation, OperationType};
-use farshore_core::testudo::operation::{decide, levels, rehearsal};
+use farshore_core::testudo::operation::{decide, expiry, levels, rehearsal};
+use farshore_core::testudo::schedule;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -14,7 +17,7 @@ use crate::{Context, Requeue, Result};
 
 pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) -> Result<Requeue> {
     if operation.has_ended() {
-        return Ok(Requeue::Change);
+        return expire(cx, &operation).await;
     }
     // The instance finds its operations by this label.
     let label = operation.spec.instance_name.as_deref().map(names::label);
@@ -50,6 +53,24 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
     cx.write_status(&mut operation, &decision.status).await?;
     cx.publish(&operation, &decision.notes).await;
     Ok(Requeue::After(cx.settings().step_interval))
+}
+
+async fn expire(cx: &Context, operation: &DisasterOperation) -> Result<Requeue> {
+    match expiry(operation, &cx.settings()) {
+        // The setting may change meanwhile.
+        Some(at) if cx.now() < at => {
+            return Ok(Requeue::After(
+                schedule::until(at, cx.now()).min(Duration::from_hours(24)),
+            ));
+        }
+        Some(_) => {
+            cx.hub::<DisasterOperation>()
+                .delete_uid(&operation.name_any(), &operation.uid().unwrap_or_default())
+                .await?
+        }
+        None => {}
+    }
+    Ok(Requeue::Change)
 }
 
 /// A mistyped name may be no valid label.

@@ -1,20 +1,16 @@
 //! Reads what an operation goes by.
 
-use std::collections::BTreeMap;
-
 use farshore_api::testudo::drill::DisasterDrill;
 use farshore_api::testudo::instance::DisasterInstance;
 use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::names;
 use farshore_api::testudo::operation::{DisasterOperation, OperationType};
 use farshore_core::Seen;
 use farshore_core::testudo::instance::Syncs;
-use farshore_core::testudo::kinds;
 use farshore_core::testudo::operation::{Observed, levels, looks_at, rehearsal, step_at_work};
 use kube::ResourceExt;
 
 use crate::application::{self, Depth};
-use crate::{Context, Result, group, instance};
+use crate::{Context, Result, group, instance, sync};
 
 pub(super) async fn group(
     cx: &Context,
@@ -82,17 +78,9 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
     }
     if target && let Some(cluster) = &status.target_cluster {
         seen.target = application::look(cx, cluster, instance, &namespaces, Depth::Pods).await;
-        seen.record = record(cx, &seen.syncs).await?;
+        seen.record = sync::replica_record(cx, &seen.syncs.resources.name).await?;
     }
     Ok(seen)
-}
-
-async fn record(cx: &Context, syncs: &Syncs) -> Result<Option<BTreeMap<String, i32>>> {
-    let found = cx
-        .hub_json(kinds::CONFIG_MAP)
-        .get(&names::replica_record(&syncs.resources.name))
-        .await?;
-    Ok(found.and_then(|found| serde_json::from_str(found["data"]["replicas"].as_str()?).ok()))
 }
 
 async fn drill(

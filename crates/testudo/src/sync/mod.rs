@@ -3,13 +3,15 @@
 mod observe;
 mod retention;
 
+use std::collections::BTreeMap;
+
 use farshore_api::testudo::app_restore::Part;
 use farshore_api::testudo::meta::{finalizers, labels};
 use farshore_api::testudo::sync::SyncStatus;
 use farshore_api::testudo::{API_VERSION, AppBackup, AppRestore, names};
 use farshore_core::Note;
 use farshore_core::testudo::kinds;
-use farshore_core::testudo::sync::{Step, Subject, decide};
+use farshore_core::testudo::sync::{Step, Subject, decide, record};
 use kube::ResourceExt;
 use kube::core::object::HasStatus;
 use serde_json::json;
@@ -83,6 +85,18 @@ async fn stop(cx: &Context, sync: &Subject) -> Result<bool> {
     Ok(running.is_empty())
 }
 
+/// The replicas that a ResourceSync has recorded, unless its ConfigMap is gone or damaged.
+pub(crate) async fn replica_record(
+    cx: &Context,
+    sync: &str,
+) -> Result<Option<BTreeMap<String, i32>>> {
+    let found = cx
+        .hub_json(kinds::CONFIG_MAP)
+        .get(&names::replica_record(sync))
+        .await?;
+    Ok(found.and_then(|found| serde_json::from_str(found["data"]["replicas"].as_str()?).ok()))
+}
+
 async fn act(cx: &Context, sync: &Subject, step: &Step) -> Result<()> {
     let owner = json!({"apiVersion": API_VERSION, "kind": sync.kind(), "name": sync.name(), "uid": sync.metadata.uid, "controller": true});
     let metadata =
@@ -103,14 +117,13 @@ async fn act(cx: &Context, sync: &Subject, step: &Step) -> Result<()> {
                 .merge(name, &json!({"spec": {"action": action}}))
                 .await
         }
-        Step::Record { replicas, replace } => {
+        Step::Record(replicas) => {
             let (records, name) = (
                 cx.hub_json(kinds::CONFIG_MAP),
                 names::replica_record(sync.name()),
             );
-            if !replace && records.get(&name).await?.is_some() {
-                return Ok(());
-            }
+            let before = replica_record(cx, sync.name()).await?.unwrap_or_default();
+            let replicas = record::updated(before, replicas.clone());
             let data = json!({"replicas": json!(replicas).to_string()});
             records.ensure(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata(&name), "data": data})).await
         }

@@ -4,6 +4,7 @@ use farshore_api::testudo::app_restore::Part;
 use farshore_api::testudo::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_api::testudo::sync::{Cause, reason};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance, StorageRepository};
+use farshore_core::testudo::app_restore::skeleton::WORKLOADS;
 use farshore_core::testudo::kinds;
 use farshore_core::testudo::readiness::Fault;
 use farshore_core::testudo::sync::{Observed, Subject, Survey};
@@ -43,7 +44,7 @@ pub(super) async fn observe(cx: &Context, sync: Subject) -> Result<Observed> {
         observed.survey = Some(match not_ready(cx, config.repository(), direction).await? {
             Some(fault) => Err(fault),
             None => {
-                let survey = survey(cx, observed.sync.part, instance, direction).await;
+                let survey = survey(cx, &observed.sync, instance, direction).await;
                 survey.map_err(|why| {
                     Fault::new(
                         CLUSTER_UNREACHABLE,
@@ -91,10 +92,11 @@ async fn not_ready(
 
 async fn survey(
     cx: &Context,
-    part: Part,
+    sync: &Subject,
     instance: &DisasterInstance,
     (source, target): (&str, &str),
 ) -> Result<Survey> {
+    let part = sync.part;
     let policy = instance.spec.restore_policy.as_ref();
     let (objects, classes, mapped) = match part {
         Part::Data => (
@@ -123,6 +125,18 @@ async fn survey(
             survey
                 .pods
                 .extend(source.json(kinds::POD, namespace).list("").await?);
+        }
+    }
+    if part == Part::Data
+        && (instance.spec.label_selector.is_some()
+            || survey.gone(&sync.status.volumes).next().is_some())
+    {
+        for namespace in &instance.spec.namespaces {
+            for kind in WORKLOADS {
+                survey
+                    .workloads
+                    .extend(source.json(kind, namespace).list("").await?);
+            }
         }
     }
     if mapped {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_api::testudo::app_restore::{AppRestore, Part};
+use farshore_api::testudo::restore_policy::RestorePolicy;
 use farshore_apiserver::ApiServer;
 use farshore_core::testudo::app_restore::{Contents, Observed, Plan, Step, Target, decide};
 use farshore_core::testudo::modifiers::system;
@@ -35,6 +36,8 @@ struct Case {
     instance: Value,
     /// Whether it is a drill into namespace `drill`.
     drill: bool,
+    /// The drill's own policy.
+    policy: Option<RestorePolicy>,
     backup: Contents,
 }
 
@@ -87,7 +90,7 @@ impl Case {
             drill: self.drill.then_some(Drill {
                 cluster: "west",
                 mapping: &mapping,
-                policy: None,
+                policy: self.policy.as_ref(),
                 hooks: None,
             }),
         })?;
@@ -454,4 +457,62 @@ fn a_mapped_drill_leaves_chosen_node_ports_to_the_standby() {
             (&expected, &services[1..])
         );
     }
+}
+
+#[test]
+fn restore_wait_runs_as_the_pods_user_and_a_claim_outside_the_backup_is_not_mounted() {
+    for (context, user) in [
+        (json!({}), 0),
+        (json!({"runAsUser": 999}), 999),
+        (json!({"runAsNonRoot": true}), 1000),
+    ] {
+        let mut pod = demanding_pod();
+        pod["spec"]["securityContext"] = context;
+        pod["spec"]["volumes"][2]["emptyDir"]["medium"] = "Memory".into();
+        pod["spec"]["volumes"][4] =
+            json!({"name": "raw", "persistentVolumeClaim": {"claimName": "excluded"}});
+        let handed = Case::default()
+            .with_pods(&[&pod])
+            .hand_over(Part::Data)
+            .unwrap();
+        let spec = &handed.pod(&pod, &["data"])["spec"];
+        assert_eq!(
+            spec["initContainers"][0]["securityContext"]["runAsUser"],
+            user
+        );
+        assert_eq!(spec["volumes"][2]["emptyDir"]["medium"], "Memory");
+        assert_eq!(spec["volumes"][4], json!({"name": "raw", "emptyDir": {}}));
+    }
+}
+
+#[test]
+fn a_drills_policy_maps_images_and_claim_templates_and_keeps_the_instances_drill_rules() {
+    let mut sandbox = rule("statefulsets.apps", "/metadata/labels/payments", "sandbox");
+    sandbox["applyTo"] = json!(["drill"]);
+    let mut case = Case::with_rules(json!([
+        sandbox,
+        rule("statefulsets.apps", "/metadata/labels/other", "x")
+    ]));
+    case.drill = true;
+    case.policy = from_value(json!({
+        "storageClassMapping": {"mappings": [{"sourceClass": "gp3", "targetClass": "ceph"}]},
+        "bulkModifierActions": [{"action": "rewriteImage", "imageRewrite": {"sourcePrefix": "a.test", "targetPrefix": "b.test"}}],
+    })).unwrap();
+    let spec = |image: &str, class: &str| {
+        json!({
+            "replicas": 0,
+            "template": {"spec": {"containers": [{"image": "proxy"}, {"image": image}]}},
+            "volumeClaimTemplates": [{"spec": {}}, {"spec": {"storageClassName": class}}],
+        })
+    };
+    let set = object("StatefulSet", spec("a.test/db:1", "gp3"));
+    case.backup
+        .objects
+        .insert("statefulsets", vec![set.clone()]);
+    let set = case
+        .hand_over(Part::Resources)
+        .unwrap()
+        .restored("statefulsets.apps", set);
+    assert_eq!(set["spec"], spec("b.test/db:1", "ceph"));
+    assert_eq!(set["metadata"]["labels"], json!({"payments": "sandbox"}));
 }

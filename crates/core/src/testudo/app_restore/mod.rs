@@ -4,6 +4,7 @@
 //! there is in the way; `verdict` compares each volume with the plan; `finish` stops Velero and removes the trafficless
 //! pods before the outcome becomes the phase.
 
+mod differences;
 mod finish;
 mod in_use;
 pub(super) mod object;
@@ -35,7 +36,7 @@ use super::settings::Settings;
 use crate::words::{self, Wait};
 use crate::{Note, Seen};
 
-pub use plan::{Contents, DATA, Plan};
+pub use plan::{Contents, DATA, Plan, ROUTES};
 
 /// Time between looks while pods are waited for, which wake nobody.
 const SOON: Duration = Duration::from_secs(2);
@@ -72,6 +73,12 @@ pub struct Target {
     pub workloads: Vec<(Kind, Value)>,
     /// PersistentVolumes that are bound there and have the name of one in the backup.
     pub namesakes: Vec<Value>,
+    /// Services and Ingresses there. Read only before a restore of a standby's resources.
+    pub routes: Vec<(Kind, Value)>,
+    /// The StorageClasses. Read only before a restore of a standby's data.
+    pub storage_classes: Vec<Value>,
+    /// Those of [`Plan::extensions`] that the API server does not serve, as `<plural>.<group>`.
+    pub unserved: Vec<String>,
     /// AppRestores that have trafficless pods there, and have ended or are gone.
     pub ended_runs: BTreeSet<String>,
     /// Velero's list of what it did to each object. Read only when [`skeleton::may_be_outdated`].
@@ -95,6 +102,15 @@ pub enum Step {
     ForgetBackup,
     /// Cancels the PodVolumeRestore of this name.
     CancelVolume(String),
+    /// Asks for a larger PVC. The restore goes on if that is refused: the data may still fit.
+    GrowClaim {
+        /// Its namespace.
+        namespace: String,
+        /// Its name.
+        name: String,
+        /// The new request, as a quantity.
+        size: String,
+    },
     /// Deletes a trafficless pod, and never one that took its name.
     DeletePod {
         /// Its namespace.

@@ -11,7 +11,7 @@ use super::object::{
     self, has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
 };
 use super::skeleton::{self, WORKLOADS};
-use crate::testudo::kinds::{self, Kind};
+use crate::testudo::kinds::{self, Kind, group_resource};
 
 /// The parts of a stored backup that matter here.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +20,8 @@ pub struct Contents {
     pub objects: BTreeMap<&'static str, Vec<Value>>,
     /// Its PodVolumeBackups.
     pub volume_backups: Vec<Value>,
+    /// Each namespaced resource in it, such as `certificates.cert-manager.io`, with its namespace.
+    pub resources: BTreeSet<(String, String)>,
 }
 
 /// What a restore of data is about [S3].
@@ -29,7 +31,19 @@ pub const DATA: [Kind; 3] = [
     kinds::PERSISTENT_VOLUME,
 ];
 
+/// The kinds that lead traffic to an application.
+pub const ROUTES: [Kind; 2] = [kinds::SERVICE, kinds::INGRESS];
+
 impl Contents {
+    /// Notes the resource of a file in a backup's archive.
+    pub fn note(&mut self, path: &str) {
+        if let ["resources", resource, "namespaces", namespace, _] =
+            path.split('/').collect::<Vec<_>>()[..]
+        {
+            self.resources.insert((resource.into(), namespace.into()));
+        }
+    }
+
     /// The resource of a file in a backup's archive, if its object matters here.
     pub fn resource_of(path: &str) -> Option<&'static str> {
         let (resource, rest) = path.strip_prefix("resources/")?.split_once('/')?;
@@ -38,21 +52,24 @@ impl Contents {
         let kind = DATA
             .into_iter()
             .chain(WORKLOADS)
-            .chain([kinds::SERVICE])
+            .chain(ROUTES)
             .find(|kind| group_resource(*kind) == resource)?;
         (first && rest.ends_with(".json")).then_some(kind.plural)
+    }
+
+    /// The bytes that it holds of one of a pod's volumes.
+    pub(super) fn bytes(&self, pod: &Value, volume: &Value) -> i64 {
+        let copy = self
+            .volume_backups
+            .iter()
+            .find(|copy| is_about(copy, namespace(pod), name(pod), text(&volume["name"])));
+        copy.and_then(|copy| copy["status"]["progress"]["totalBytes"].as_i64())
+            .unwrap_or(0)
     }
 
     /// The objects of a kind.
     pub fn of(&self, kind: Kind) -> &[Value] {
         self.objects.get(kind.plural).map_or(&[], Vec::as_slice)
-    }
-}
-
-fn group_resource(kind: Kind) -> String {
-    match kind.api_version.split_once('/') {
-        Some((group, _)) => format!("{}.{group}", kind.plural),
-        None => kind.plural.into(),
     }
 }
 
@@ -67,6 +84,8 @@ pub struct Plan {
     pub volumes: Vec<Volume>,
     /// The workloads, as in the status of an AppRestore.
     pub replicas: BTreeMap<String, i32>,
+    /// The resources to restore that not every cluster serves, as plural and group.
+    pub extensions: BTreeSet<(String, String)>,
 }
 
 impl Plan {
@@ -106,12 +125,32 @@ impl Plan {
         .map(|ns| mapped(template, ns).into())
         .collect();
         Self {
+            extensions: extensions(template, &contents),
             contents,
             namespaces: namespaces.into_iter().collect(),
             volumes,
             replicas,
         }
     }
+}
+
+fn extensions(template: &RestoreSpec, contents: &Contents) -> BTreeSet<(String, String)> {
+    let taken = contents
+        .resources
+        .iter()
+        .filter_map(|(resource, namespace)| {
+            let (plural, group) = resource.split_once('.')?;
+            // The group of a CRD has a dot.
+            (group.contains('.')
+                && takes_namespace(template, namespace)
+                && passes(
+                    &template.included_resources,
+                    &template.excluded_resources,
+                    &[plural, resource],
+                ))
+            .then(|| (plural.into(), group.into()))
+        });
+    taken.collect()
 }
 
 /// The namespace into which one of the backup is restored.
@@ -168,7 +207,7 @@ fn takes_kind(template: &RestoreSpec, kind: Kind) -> bool {
     )
 }
 
-fn takes(template: &RestoreSpec, kind: Kind, object: &Value) -> bool {
+pub(super) fn takes(template: &RestoreSpec, kind: Kind, object: &Value) -> bool {
     let mut selectors = template
         .label_selector
         .iter()
@@ -216,6 +255,7 @@ fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume 
             .and(status["progress"]["totalBytes"].as_i64())
             .unwrap_or(0),
         bytes_done: 0,
+        backup_time: None,
         files: None,
         removed_files: None,
         message: (state == VolumeState::Failed)

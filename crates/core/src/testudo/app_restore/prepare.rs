@@ -10,11 +10,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::object::{is_deleted, is_owned_by, label, name, namespace};
-use super::plan::mapped;
+use super::plan::{mapped, takes};
 use super::{Pass, Plan, SOON, Step, Target, prune, skeleton};
 use crate::testudo::kinds;
 use crate::testudo::modifiers::system::{patch, rule};
-use crate::testudo::modifiers::{BackedUpPod, Refusal, for_velero};
+use crate::testudo::modifiers::{BackedUpPod, Refusal, for_velero, images};
 use crate::testudo::readiness::Fault;
 use crate::words;
 
@@ -24,6 +24,8 @@ const LIMIT: Duration = Duration::from_mins(5);
 const IN_USE_LIMIT: Duration = Duration::from_mins(1);
 /// After this time PodVolumeBackups are not late but lost.
 const RESYNC_AFTER: Duration = Duration::from_secs(90);
+/// The most bytes of an in-memory volume that are restored into memory: a trafficless pod has little.
+const IN_MEMORY_LIMIT: i64 = 32 << 20;
 
 impl Pass<'_> {
     pub(super) fn prepare(&mut self) {
@@ -88,6 +90,7 @@ impl Pass<'_> {
         if let Some(fault) = self
             .in_use(target)
             .or_else(|| self.shared_storage(plan, target))
+            .or_else(|| self.drill_on_live_storage(plan))
         {
             return Err(fault);
         }
@@ -101,6 +104,7 @@ impl Pass<'_> {
         let modifiers = self
             .modifiers(plan)
             .map_err(|refusal| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, refusal.message))?;
+        self.compare(plan, target);
         self.request(modifiers);
         Ok(())
     }
@@ -146,6 +150,17 @@ impl Pass<'_> {
         if spec.standby.is_some() && spec.template.preserve_node_ports == Some(false) {
             rules = skeleton::without_node_ports(plan.contents.of(kinds::SERVICE));
         }
+        let workloads = skeleton::WORKLOADS
+            .into_iter()
+            .flat_map(|kind| plan.contents.of(kind).iter().map(move |w| (kind, w)))
+            .filter(|(kind, w)| takes(&spec.template, *kind, w));
+        rules.extend(images::rules(&spec.image_rewrites, workloads)?);
+        if spec.standby.is_some() {
+            rules.extend(skeleton::with_mapped_classes(
+                plan.contents.of(kinds::STATEFUL_SET),
+                &spec.resource_modifier_rules,
+            ));
+        }
         rules.extend_from_slice(&spec.resource_modifier_rules);
         if self.is_data() {
             let run = format!(
@@ -182,7 +197,7 @@ impl Pass<'_> {
                 .collect();
             let extra = (self.is_data() && !volumes.is_empty()).then(|| prune::container(&volumes));
             BackedUpPod {
-                pod: without_shared_claims(pod, there, plan),
+                pod: with_own_volumes(pod, there, plan),
                 extra,
             }
         };
@@ -246,8 +261,8 @@ fn collected(claim: &Value) -> ResourceModifierRule {
 }
 
 /// Velero restores a shared claim through one of its pods. Another, on another node, could attach it first and keep that
-/// one from starting.
-fn without_shared_claims(pod: &Value, namespace: &str, plan: &Plan) -> Value {
+/// one from starting. So would a claim that is not in the backup.
+fn with_own_volumes(pod: &Value, namespace: &str, plan: &Plan) -> Value {
     let mut changed = pod.clone();
     let volumes = changed.pointer_mut("/spec/volumes");
     for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
@@ -256,7 +271,10 @@ fn without_shared_claims(pod: &Value, namespace: &str, plan: &Plan) -> Value {
             .volumes
             .iter()
             .filter(|v| v.namespace == namespace && *claim == v.pvc);
-        if planned.any(|v| v.pod.as_deref() != Some(name(pod))) {
+        let elsewhere = claim.is_string() && !planned.any(|v| v.pod.as_deref() == Some(name(pod)));
+        let large =
+            volume["emptyDir"].is_object() && plan.contents.bytes(pod, volume) > IN_MEMORY_LIMIT;
+        if elsewhere || large {
             *volume = json!({"name": volume["name"], "emptyDir": {}});
         }
     }

@@ -39,7 +39,7 @@ remove='for path; do
   done'
 
 for volume in $TESTUDO_VOLUMES; do (
-  cd "$1/${volume%=*}" || exit 1
+  cd "$1/${volume%=*}" || { echo "${volume%=*} 0 0 0 0 0 1"; exit; }
   export cutoff="$started"
   # A file server has a clock of its own.
   if probe=$(mktemp .testudo-XXXXXX); then

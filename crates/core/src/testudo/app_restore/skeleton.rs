@@ -52,6 +52,38 @@ pub(super) fn without_node_ports(services: &[Value]) -> Vec<ResourceModifierRule
     rules
 }
 
+/// Repeats the storage class mappings among `rules` for the claim templates of these StatefulSets, from which further
+/// replicas get their PVCs.
+pub(super) fn with_mapped_classes(
+    sets: &[Value],
+    rules: &[ResourceModifierRule],
+) -> Vec<ResourceModifierRule> {
+    const CLASS: &str = "/spec/storageClassName";
+    let most = sets
+        .iter()
+        .map(|set| items(&set["spec"]["volumeClaimTemplates"]).count())
+        .max();
+    let mut all = Vec::new();
+    for mapping in rules
+        .iter()
+        .filter(|rule| rule.conditions.group_resource == "persistentvolumeclaims")
+    {
+        if let ([from], [to]) = (&mapping.conditions.matches[..], &mapping.patches[..])
+            && from.path == CLASS
+            && to.path == CLASS
+        {
+            all.extend((0..most.unwrap_or(0)).map(|index| {
+                let mut rule = mapping.clone();
+                rule.conditions.group_resource = "statefulsets.apps".into();
+                rule.patches[0].path = format!("/spec/volumeClaimTemplates/{index}{CLASS}");
+                rule.conditions.matches[0].path = rule.patches[0].path.clone();
+                rule
+            }));
+        }
+    }
+    all
+}
+
 /// Whether a Job has completed or failed.
 pub fn has_ended(job: &Value) -> bool {
     items(&job["status"]["conditions"])
@@ -83,14 +115,19 @@ pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<i32> {
     })
 }
 
-/// Whether the pods of a workload mount this PVC of its namespace.
-pub(super) fn mounts(workload: &Value, claim: &str) -> bool {
+/// Whether a workload's pod template names this PVC of its namespace.
+pub fn names_claim(workload: &Value, claim: &str) -> bool {
     let spec = &workload["spec"];
     let templates = [&spec["template"], &spec["jobTemplate"]["spec"]["template"]];
     templates
         .iter()
         .any(|pod| volumes_of(pod, claim).next().is_some())
-        || items(&spec["volumeClaimTemplates"]).any(|template| {
+}
+
+/// Whether the pods of a workload mount this PVC of its namespace.
+pub fn mounts(workload: &Value, claim: &str) -> bool {
+    names_claim(workload, claim)
+        || items(&workload["spec"]["volumeClaimTemplates"]).any(|template| {
             let ordinal = claim.strip_prefix(&format!("{}-{}-", name(template), name(workload)));
             ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
         })

@@ -41,6 +41,7 @@ fn contents() -> Contents {
     Contents {
         objects: objects.into(),
         volume_backups: vec![copy()],
+        ..Contents::default()
     }
 }
 
@@ -357,4 +358,79 @@ fn the_plan_follows_the_filters_of_the_template() {
             state
         );
     }
+}
+
+#[test]
+fn a_pvc_that_grew_at_the_source_is_named_and_grows_where_its_class_allows() {
+    for (has, expands, grown, named) in [
+        ("1Gi", true, true, true),
+        ("1Gi", false, false, true),
+        ("2048Mi", true, false, false),
+    ] {
+        let (mut world, mut backup) = (World::pending(), contents());
+        let sized = |size: &str| json!({"storageClassName": "ssd", "resources": {"requests": {"storage": size}}});
+        backup.objects.get_mut("persistentvolumeclaims").unwrap()[0]["spec"] = sized("2Gi");
+        world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
+        let target = world.target();
+        target.claims[0]["spec"] = sized("1Gi");
+        target.claims[0]["status"]["capacity"] = json!({"storage": has});
+        target.storage_classes =
+            vec![json!({"metadata": {"name": "ssd"}, "allowVolumeExpansion": expands})];
+        assert_eq!(
+            matches!(&world.at(0)[0], Step::GrowClaim { size, .. } if size == "2Gi"),
+            grown
+        );
+        assert_eq!(
+            world.status().differences.contains_key("VolumesTooSmall"),
+            named
+        );
+    }
+}
+
+#[test]
+fn only_what_the_same_sync_restored_is_named_as_stale() {
+    let mut world = World::pending();
+    world.0.restore.spec.backup_source = "bak-shop-2".into();
+    let restored = |(name, backup): (&str, &str)| {
+        let mut claim = claim(name);
+        claim["metadata"]["labels"] = json!({velero::BACKUP_NAME: backup});
+        claim
+    };
+    world.target().claims = [
+        ("data-db-0", "bak-shop-1"),
+        ("old", "bak-shop-1"),
+        ("foreign", "bak-blog-1"),
+        ("local", ""),
+    ]
+    .map(restored)
+    .into();
+    world.at(0);
+    assert!(
+        world.status().differences["StaleObjects"].contains(": PersistentVolumeClaim shop/old. ")
+    );
+}
+
+#[test]
+fn a_drill_does_not_get_a_retained_volume_of_the_source() {
+    let mut world = World::pending();
+    world.0.restore.metadata.labels = Some([(labels::DRILL.into(), "friday".into())].into());
+    assert_ne!(World(world.0.clone()).at(0), []);
+    let mut backup = contents();
+    backup.volume_backups.clear();
+    world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
+    assert_eq!(world.at(0), []);
+    assert_eq!(world.reason(), "BuildRestoreSpecFailed");
+}
+
+#[test]
+fn volumes_that_no_standby_gets_are_named() {
+    let (mut world, mut backup) = (World::pending(), contents());
+    backup.objects.get_mut("pods").unwrap()[0]["spec"]["volumes"] = json!([
+        {"name": "data", "emptyDir": {"medium": "Memory"}},
+        {"name": "raw", "persistentVolumeClaim": {"claimName": "excluded"}},
+    ]);
+    world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
+    world.at(0);
+    assert!(world.status().differences["InlineVolumes"].contains("data of pod shop/db-0"));
+    assert!(world.status().differences["ClaimsMissing"].contains("shop/excluded"));
 }

@@ -1,15 +1,17 @@
 //! Whether the application runs where the roles say.
 
+use farshore_api::testudo::app_restore::Volume;
 use farshore_api::testudo::instance::reason;
 
 use crate::conditions::Truth;
 use crate::testudo::application::Application;
 use crate::{Seen, words};
 
-/// The condition `RoleDrift`, from what the primary and the secondary cluster have.
+/// The condition `RoleDrift`, from what the primary and the secondary cluster have, and the volumes that are synced.
 pub(super) fn judge(
     (primary, secondary): (&str, &str),
     seen: &[Seen<Application>; 2],
+    synced: &[Volume],
 ) -> (Truth, &'static str, String) {
     let [Seen::Present(on_primary), Seen::Present(on_secondary)] = seen else {
         let silent = if seen[0].present().is_none() {
@@ -22,6 +24,23 @@ pub(super) fn judge(
         );
         return (Truth::Unknown, reason::CHECK_FAILED, message);
     };
+    // An operator starts its database as soon as the custom resource is restored, without any workload.
+    let is_synced = |claim: &str| {
+        synced
+            .iter()
+            .any(|v| claim.split_once('/') == Some((&v.namespace, &v.pvc)))
+    };
+    if !on_secondary.runs()
+        && let Some((claim, pod)) = on_secondary
+            .unmanaged_writes
+            .iter()
+            .find(|(claim, _)| is_synced(claim))
+    {
+        let message = format!(
+            "{pod} can write to the standby's PVC {claim} on cluster {secondary}. Stop it and whatever starts it, then sync the data again."
+        );
+        return (Truth::True, reason::BOTH_ACTIVE_OBSERVED, message);
+    }
     let stray = words::list_by(
         &on_secondary.running().collect::<Vec<_>>(),
         ToString::to_string,

@@ -89,7 +89,8 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut status = before.clone();
     let generation = seen.instance.metadata.generation;
     if let Some((roles, applications)) = seen.instance.roles().zip(seen.applications.as_ref()) {
-        let (drifted, reason, message) = drift::judge(roles, applications);
+        let (drifted, reason, message) =
+            drift::judge(roles, applications, &seen.syncs.data.status.volumes);
         conditions::set(
             &mut status.conditions,
             condition::ROLE_DRIFT,
@@ -102,6 +103,12 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     }
     follow_operation(seen, &mut status, now);
     follow_scope(&seen.instance, &mut status, now);
+    if let Some((config, secondary)) = seen.config.as_ref().zip(status.secondary_cluster.as_ref()) {
+        status.scope_change_time = status
+            .scope_change_time
+            .take()
+            .max(config.replaced(secondary).cloned());
+    }
 
     let mut actions = Vec::new();
     if let Some(config) = &seen.config

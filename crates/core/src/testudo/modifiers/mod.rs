@@ -9,6 +9,7 @@
 
 mod classes;
 mod config_map;
+pub mod images;
 pub mod system;
 mod template;
 #[cfg(test)]
@@ -16,7 +17,9 @@ mod tests;
 mod trafficless;
 mod user;
 
-use farshore_api::testudo::restore_policy::{ApplyTo, ResourceModifierRule, RestorePolicy};
+use farshore_api::testudo::restore_policy::{
+    ApplyTo, DirectionPolicy, ResourceModifierRule, RestorePolicy,
+};
 
 pub use classes::{ClassKind, check_classes};
 pub use config_map::for_velero;
@@ -67,6 +70,14 @@ impl<'a> Direction<'a> {
             forward: from == source,
         })
     }
+
+    fn suits(self, policy: Option<DirectionPolicy>) -> bool {
+        match policy {
+            Some(DirectionPolicy::ForwardOnly) => self.forward,
+            Some(DirectionPolicy::ReverseOnly) => !self.forward,
+            Some(DirectionPolicy::Auto) | None => true,
+        }
+    }
 }
 
 /// The rules of one restore of `namespaces`, named as in the backup. No rule of the policy overrides one of `system`.
@@ -80,6 +91,7 @@ pub fn compile(
     let mut rules = Vec::new();
     if let Some(policy) = policy {
         template::check(policy, namespaces)?;
+        images::rewrites(policy, restore, direction)?;
         rules.extend(classes::rules(policy, ClassKind::Storage, direction)?);
         rules.extend(classes::rules(policy, ClassKind::Ingress, direction)?);
         rules.extend(user::rules(policy, restore, direction, namespaces)?);

@@ -119,6 +119,7 @@ impl Rule {
                 "namespaces": [meta["namespace"]],
                 "resourceNameRegex": format!("^{}$", regex::escape(meta["name"].as_str().unwrap_or_default())),
             });
+            rules.extend(helper_user(&pod.pod, &conditions));
             // Velero has put `restore-wait` and the init hooks into the list by now, and they must stay.
             let own: Vec<Value> = items(&pod.pod["spec"]["initContainers"])
                 .filter(|c| c["name"] != "restore-wait")
@@ -185,6 +186,30 @@ impl Rule {
     }
 }
 
+/// Runs `restore-wait` as the user of the pod's other containers. As Velero's own it cannot see its done file in a volume
+/// that only the owner may enter, as a database's is.
+fn helper_user(pod: &Value, conditions: &Value) -> Option<Value> {
+    let shared = &pod["spec"]["securityContext"];
+    let mut own = pod["spec"]["containers"][0]["securityContext"].clone();
+    if own["runAsUser"].is_number() {
+        return None;
+    }
+    let may_be_root = own["runAsNonRoot"] != true && shared["runAsNonRoot"] != true;
+    own["runAsUser"] = shared["runAsUser"]
+        .as_i64()
+        .or(may_be_root.then_some(0))?
+        .into();
+    let mut conditions = conditions.clone();
+    conditions["matches"] =
+        json!([{"path": "/spec/initContainers/0/name", "value": "restore-wait"}]);
+    let patch = patch(
+        "add",
+        "/spec/initContainers/0/securityContext",
+        &own.to_string(),
+    );
+    Some(json!({"conditions": conditions, "patches": [patch]}))
+}
+
 /// A volume that can always be mounted. Its name stays: `restore-wait` mounts every volume that was backed up.
 fn volume(old: &Value) -> Value {
     if let Some(claim) = old.get("persistentVolumeClaim") {
@@ -198,6 +223,9 @@ fn volume(old: &Value) -> Value {
             let mut new = old.clone();
             new[kind]["optional"] = true.into();
             new
+        }
+        None if old["emptyDir"]["medium"] == "Memory" => {
+            json!({"name": old["name"], "emptyDir": {"medium": "Memory"}})
         }
         None => json!({"name": old["name"], "emptyDir": {}}),
     }

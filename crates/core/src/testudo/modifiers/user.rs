@@ -1,8 +1,8 @@
 //! The user's modifier rules: which apply, whether they are allowed, and their order.
 
 use farshore_api::testudo::restore_policy::{
-    ApplyTo, DirectionPolicy, JsonPatch, ModifierMode, ModifierRule, OnConflict,
-    ResourceModifierRule, RestorePolicy,
+    ApplyTo, BulkAction, JsonPatch, ModifierMode, ModifierRule, OnConflict, ResourceModifierRule,
+    RestorePolicy,
 };
 
 use super::system::patch;
@@ -67,12 +67,7 @@ pub(super) fn rules(
         // Also a rule for the other direction: its mistake must not wait for the disaster.
         check_conditions(rule, &field, namespaces)?;
         let patches = patches(rule, &field, direction)?;
-        let other_way = if direction.forward {
-            DirectionPolicy::ReverseOnly
-        } else {
-            DirectionPolicy::ForwardOnly
-        };
-        if rule.direction_policy != Some(other_way)
+        if direction.suits(rule.direction_policy)
             && (rule.apply_to.is_empty() || rule.apply_to.contains(&restore))
         {
             candidates.push(Candidate {
@@ -118,9 +113,9 @@ fn written(policy: &RestorePolicy) -> Result<(&[ModifierRule], &'static str), Re
     } else if policy
         .bulk_modifier_actions
         .iter()
-        .any(|a| a.enabled != Some(false))
+        .any(|a| a.enabled != Some(false) && a.action != BulkAction::RewriteImage)
     {
-        return refuse(REJECTED, "restorePolicy.bulkModifierActions are not expanded by this operator; write them as modifierRules, or supply modifierRuleSnapshot".into());
+        return refuse(REJECTED, "restorePolicy.bulkModifierActions other than rewriteImage are not expanded by this operator; write them as modifierRules, or supply modifierRuleSnapshot".into());
     } else {
         (&policy.modifier_rules, "restorePolicy.modifierRules")
     };

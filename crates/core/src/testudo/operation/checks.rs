@@ -99,6 +99,21 @@ impl Step<'_> {
                 ),
             );
         }
+        let replaced = self
+            .seen
+            .config
+            .as_ref()
+            .and_then(|config| config.replaced(self.source.cluster));
+        let synced = self.seen.syncs.data.status.last_success.as_ref();
+        if replaced > synced.map(|run| &run.start_time) && !self.is(OperationType::Reprotect) {
+            return fail(
+                reason::INVALID_STATE,
+                format!(
+                    "Cluster {} was replaced since the last sync. {stays} Reprotect first, then fail over.",
+                    self.source.cluster
+                ),
+            );
+        }
         // Whoever scaled it down by hand left no note of its replicas, and nothing would be started.
         let scaled = || {
             source

@@ -1,5 +1,7 @@
 //! An operation on a group: one operation for each member, level by level.
 
+use std::collections::BTreeMap;
+
 use farshore_api::testudo::group::{DisasterGroup, FailPolicy, GroupPolicy};
 use farshore_api::testudo::instance::{DisasterInstance, FsmState};
 use farshore_api::testudo::names;
@@ -10,9 +12,10 @@ use farshore_api::testudo::operation::{
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{Action, Decision, name, namespace, scaling, time, turn};
+use super::{Action, Decision, name, namespace, scaling, time, turn, warnings};
+use crate::conditions::{self, Truth};
 use crate::testudo::group;
-use crate::{conditions, words};
+use crate::{Note, words};
 
 /// What an operation on a group goes by.
 #[derive(Clone, Debug)]
@@ -32,6 +35,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     if operation.has_ended() {
         return out;
     }
+    repeat_warnings(seen, &mut out, now);
     if let Some(new) = seen
         .operations
         .iter()
@@ -55,6 +59,47 @@ fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -> bool {
         && !(running.spec.operation_type == OperationType::Cancel && turn::supersedes(running, new))
 }
 
+/// Whoever moves a group reads its operation, not those of the members.
+fn repeat_warnings(seen: &Observed, out: &mut Decision, now: Timestamp) {
+    let mut by_type = BTreeMap::<_, Vec<_>>::new();
+    for child in seen
+        .operations
+        .iter()
+        .filter(|op| op.has_ended() && is_child(op, &seen.operation))
+    {
+        let member = child.spec.instance_name.as_deref().unwrap_or_default();
+        let not_rolled_back = child
+            .status
+            .iter()
+            .filter(|status| status.auto_cancel_status != Some(OperationState::Completed));
+        for warning in not_rolled_back.flat_map(warnings::of) {
+            by_type
+                .entry(&warning.type_)
+                .or_default()
+                .push((member, warning));
+        }
+    }
+    for (type_, mut all) in by_type {
+        // What is known to run comes before what may.
+        all.sort_by_key(|(member, warning)| (warning.status != "False", *member));
+        let (member, first) = all[0];
+        let mut message = format!("Member {member}: {}", first.message);
+        if all.len() > 1 {
+            let others = words::list_by(&all[1..], |(member, _)| (*member).into());
+            message += &format!(" See also {type_} in the operations of {others}.");
+        }
+        let truth = match &*first.status {
+            "Unknown" => Truth::Unknown,
+            known => (known == "True").into(),
+        };
+        let own = &mut out.status.conditions;
+        if conditions::get(own, type_).is_none() {
+            out.notes.push(Note::warning(&first.reason, &message));
+        }
+        conditions::set(own, type_, truth, &first.reason, message, None, now);
+    }
+}
+
 fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     let spec = &seen.operation.spec;
     let Some(group) = &seen.group else {
@@ -64,7 +109,7 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         );
         return out.fail(reason::RESOURCE_NOT_FOUND, format!("DisasterGroup {name} does not exist. Look with: kubectl -n {namespace} get disastergroups"), now);
     };
-    if let Some(why) = group::flaw(group) {
+    if let Some(why) = group::flaw(group).or_else(|| crossing(seen)) {
         return out.fail(reason::INVALID_STATE, why, now);
     }
     let level = |(index, members): (i32, &Vec<String>)| LevelStatus {
@@ -106,11 +151,19 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
         .iter_mut()
         .find(|level| level.completion_time.is_none());
     let Some(level) = open.filter(|_| failed.is_empty() || !stops) else {
+        let warned = warnings::of(&out.status)
+            .fold(String::new(), |all, warning| all + " " + &warning.message);
         if failed.is_empty() {
-            return out.complete(format!("The {kind} has completed for all members."), now);
+            return out.complete(
+                format!(
+                    "The {kind} has completed for all members.{warned}{}",
+                    passed_over(seen)
+                ),
+                now,
+            );
         }
         let message = format!(
-            "The {kind} failed for {}. Members that have completed stay as they are. {look}",
+            "The {kind} failed for {}. Members that have completed stay as they are.{warned} {look}",
             words::list(&failed)
         );
         return out.fail(reason::OPERATION_FAILED, message, now);
@@ -172,6 +225,46 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
     }
 }
 
+/// Names two members that a failover would leave on opposite clusters.
+fn crossing(seen: &Observed) -> Option<String> {
+    if seen.operation.spec.operation_type != OperationType::Failover {
+        return None;
+    }
+    let mut moves = BTreeMap::new();
+    seen.instances.iter().find_map(|instance| {
+let (member, (primary, secondary)) = (name(&instance.metadata), instance.roles()?);
+let (from, to) = if has_arrived(seen, member) { (secondary, primary) } else { (primary, secondary) };
+moves.insert((from, to), member);
+let other = moves.get(&(to, from))?;
+Some(format!("Member {member} would end on cluster {to} and {other} on {from}. Move the members one by one, with spec.instanceName."))
+})
+}
+
+/// A sentence, after a space, on the members that got no operation; empty if all did.
+fn passed_over(seen: &Observed) -> String {
+    let has_child = |member: &DisasterInstance| {
+        seen.operations.iter().any(|op| {
+            is_child(op, &seen.operation) && op.spec.instance_name == member.metadata.name
+        })
+    };
+    let passed: Vec<_> = seen
+        .instances
+        .iter()
+        .filter(|member| !has_child(member))
+        .filter_map(|member| {
+            Some(format!(
+                "{} on cluster {}",
+                name(&member.metadata),
+                member.roles()?.0
+            ))
+        })
+        .collect();
+    if passed.is_empty() {
+        return String::new();
+    }
+    format!(" Nothing was done for {}.", words::list(&passed))
+}
+
 /// Whether a member is where the operation would take it. So an operation that failed halfway can be repeated.
 fn has_arrived(seen: &Observed, member: &str) -> bool {
     let instance = seen
@@ -180,7 +273,10 @@ fn has_arrived(seen: &Observed, member: &str) -> bool {
         .find(|instance| name(&instance.metadata) == member);
     instance.is_some_and(|instance| match seen.operation.spec.operation_type {
         OperationType::Failover => instance.state() == FsmState::Active,
-        OperationType::Reprotect | OperationType::Undo => instance.state() == FsmState::Protected,
+        OperationType::Undo => {
+            !instance.standby_locked() && instance.state() != FsmState::FailingOver
+        }
+        OperationType::Reprotect => instance.state() == FsmState::Protected,
         OperationType::Reset => instance.state() != FsmState::Failed,
         _ => false,
     })

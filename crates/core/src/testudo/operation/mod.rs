@@ -23,6 +23,7 @@
 //! - The lock on the standby is kept by the instance, so it outlasts an operation that is deleted.
 
 mod checks;
+mod leftovers;
 pub mod levels;
 mod progress;
 pub mod rehearsal;
@@ -33,6 +34,7 @@ mod syncing;
 #[cfg(test)]
 mod tests;
 pub mod turn;
+mod warnings;
 
 use std::collections::BTreeMap;
 
@@ -46,7 +48,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde_json::Value;
 
-use super::application::{Application, Workload};
+use super::application::{Application, TrafficlessPod, Workload};
 use super::instance::Syncs;
 use super::settings::Settings;
 use crate::{Note, Seen};
@@ -95,6 +97,17 @@ pub fn looks_at(step: StepName) -> (bool, bool) {
     }
 }
 
+/// When an operation that has ended is deleted. One with an owner goes with that. One with a fixed name stays unless it
+/// only syncs: a GitOps tool would create it again, and the application would move.
+pub fn expiry(operation: &DisasterOperation, settings: &Settings) -> Option<Timestamp> {
+    let metadata = &operation.metadata;
+    let ended = operation.status.as_ref()?.completion_time.as_ref()?;
+    let owned = metadata.owner_references.iter().flatten().next().is_some();
+    let harmless = plan(operation.spec.operation_type) == [StepName::Sync];
+    (!owned && (harmless || metadata.generate_name.is_some()))
+        .then(|| ended.0 + settings.operation_retention)
+}
+
 /// What an operation on one instance goes by.
 #[derive(Clone, Debug)]
 pub struct Observed {
@@ -125,6 +138,12 @@ pub enum Action {
         cluster: String,
         workload: Workload,
         patch: Value,
+    },
+    /// Deletes a trafficless pod; with `force`, without waiting for its node.
+    DeletePod {
+        cluster: String,
+        pod: TrafficlessPod,
+        force: bool,
     },
     /// Creates a drill's namespace.
     CreateNamespace {

@@ -10,7 +10,7 @@ use farshore_api::testudo::operation::{
 use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step};
-use super::{Decision, Observed, name, namespace, plan, time, turn};
+use super::{Decision, Observed, looks_at, name, namespace, plan, rehearsal, time, turn, warnings};
 use crate::conditions::{self, Truth};
 use crate::{Note, words};
 
@@ -36,6 +36,8 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     } else {
         advance(seen, &mut out, now);
     }
+    out.actions
+        .extend(rehearsal::abandoned(&seen.drill, &out.status));
     conditions::observed(&mut out.status.conditions, operation.metadata.generation);
     out
 }
@@ -217,6 +219,15 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
         seen: &seen.target,
         fenced: condition::TARGET_FENCED,
     };
+    let looked = looks_at(name);
+    for (side, looked) in [(source, looked.0), (target, looked.1)] {
+        let silent = &mut out.status.unreachable_since;
+        if looked && side.seen.present().is_none() {
+            silent.entry(side.cluster.into()).or_insert(time(now));
+        } else {
+            silent.remove(side.cluster);
+        }
+    }
     let spec = &seen.operation.spec;
     let mut step = Step {
         seen,
@@ -281,25 +292,15 @@ fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
     let mut sentences = vec![format!("The {kind} has completed.")];
     sentences.extend(status.steps.last().and_then(|step| step.message.clone()));
     if let Some(point) = &status.recovery_point {
-        sentences.push(format!("The data is that of {}.", words::moment(point.0)));
+        if !conditions::is_true(&status.conditions, condition::MIXED_RECOVERY_POINTS) {
+            sentences.push(format!("The data is that of {}.", words::moment(point.0)));
+        }
     } else if kind == OperationType::Failover {
         sentences.push(
             "The volumes are not known to hold a backup as it was taken: check the data.".into(),
         );
     }
-    let fences = [condition::SOURCE_FENCED, condition::TARGET_FENCED]
-        .map(|type_| conditions::get(&status.conditions, type_));
-    sentences.extend(
-        fences
-            .into_iter()
-            .flatten()
-            .filter(|fence| fence.status != "True")
-            .map(|fence| fence.message.clone()),
-    );
-    sentences.extend(
-        conditions::get(&status.conditions, condition::VOLUMES_LEFT_BEHIND)
-            .map(|left| left.message.clone()),
-    );
+    sentences.extend(warnings::of(status).map(|warning| warning.message.clone()));
     out.complete(sentences.join(" "), now);
 }
 
@@ -348,14 +349,17 @@ fn step_failed(
     out.fail(reason, message, now);
 }
 
-/// A target that was started is given up only for a source that was seen to stop in good order: after a disaster, half an
-/// application is better than none.
+/// A target that was started is given up only for a source whose volumes were just read and that was seen to stop: after a
+/// disaster, half an application is better than none.
 fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
     !status.auto_cancel_triggered
         && !status.resumed
         && match failed {
             StepName::ScaleUpTarget | StepName::CheckReplicas => {
                 conditions::is_true(&status.conditions, condition::SOURCE_FENCED)
+                    && status.steps.iter().any(|step| {
+                        step.name == StepName::FinalSync && step.state == StepState::Completed
+                    })
             }
             StepName::SwitchRoles => false,
             _ => true,

@@ -13,7 +13,9 @@ use farshore_api::testudo::drill::{
 use farshore_api::testudo::instance::{DisasterInstance, FsmState};
 use farshore_api::testudo::meta::labels;
 use farshore_api::testudo::names;
-use farshore_api::testudo::operation::{DisasterOperation, DrillConfig, reason};
+use farshore_api::testudo::operation::{
+    DisasterOperation, DisasterOperationStatus, DrillConfig, OperationState, reason,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::step::{Halt, Outcome, Step, answered, fail, skip, wait};
@@ -128,6 +130,19 @@ pub fn objection(
         };
         Some(format!("Namespace {to} on cluster {cluster} {why}. Give {from} a new namespace in namespaceMapping."))
     })
+}
+
+/// Stops the restores of a drill that has failed or given way: Velero runs one at a time, and a failover may need it.
+pub(super) fn abandoned(seen: &Observed, status: &DisasterOperationStatus) -> Vec<Action> {
+    let own = [&status.resource_restore_name, &status.data_restore_name];
+    let failed = status.state == Some(OperationState::Failed);
+    seen.restores
+        .iter()
+        .filter(|restore| {
+            failed && own.contains(&&restore.metadata.name) && !restore.phase().has_ended()
+        })
+        .map(|restore| Action::DeleteRestore(name(&restore.metadata).into()))
+        .collect()
 }
 
 impl<'a> Step<'a> {
@@ -341,8 +356,15 @@ impl<'a> Step<'a> {
         });
         let mut restore =
             AppRestore::new(restore, spec.or_else(|why| fail(reason::STEP_FAILED, why))?);
-        // They would claim the hosts of the standby's. A policy of the drill's own can rename those.
-        if sync.part == Part::Resources && drill.restore_policy.is_none() {
+        // Unless a rule renames their hosts, they would claim those of the standby's.
+        let renamed = restore.spec.resource_modifier_rules.iter().any(|rule| {
+            rule.conditions.group_resource.starts_with("ingresses")
+                && rule
+                    .patches
+                    .iter()
+                    .any(|patch| patch.path.starts_with("/spec/rules"))
+        });
+        if sync.part == Part::Resources && !renamed {
             restore
                 .spec
                 .template

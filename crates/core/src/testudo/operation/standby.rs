@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 
 use farshore_api::testudo::app_restore::{Part, VolumeState};
 use farshore_api::testudo::instance::StandbyLock;
-use farshore_api::testudo::operation::{OperationType, RoleStatus, condition, reason};
-use farshore_api::testudo::sync::{Run, SyncState, condition::VOLUMES_SKIPPED};
+use farshore_api::testudo::operation::{OperationType, RoleStatus, reason};
+use farshore_api::testudo::sync::{Run, SyncState};
 use serde_json::json;
 
 use super::step::{Outcome, Step, fail, wait};
 use super::{Action, name};
 use crate::testudo::application::Application;
-use crate::{conditions, words};
+use crate::words;
 
 impl Step<'_> {
     pub(super) fn lock(&self) -> Option<StandbyLock> {
@@ -65,6 +65,8 @@ impl Step<'_> {
     /// hold a whole backup. It needs neither the source nor, unless the standby is torn, the object store.
     pub(super) fn secure_standby(&mut self) -> Outcome<()> {
         self.set_lock(Some(StandbyLock::Failover))?;
+        // At once, since a stuck pod also keeps its sync from ending and a repair from beginning.
+        let cleared = self.clear_trafficless_pods();
         let (syncs, target) = (&self.seen.syncs, self.target.cluster);
         if let Some(sync) = syncs
             .both()
@@ -87,20 +89,14 @@ impl Step<'_> {
                 );
             }
         }
-        // It would hold a volume, or the name of a StatefulSet's pod.
-        if let Some(pod) = standby.trafficless_pods.first() {
-            return wait(
-                format!("{pod} of a restore is still on cluster {target}"),
-                self.target.show_pods(),
-            );
-        }
+        cleared?;
         let point = self
             .instance()?
             .status
             .as_ref()
             .and_then(|status| syncs.leading().current_success(status));
         self.out.status.recovery_point = point.filter(|_| !torn).map(|run| run.backup_time.clone());
-        self.name_volumes_left_behind();
+        self.warn_of_standby();
         Ok(())
     }
 
@@ -161,7 +157,7 @@ impl Step<'_> {
             .iter()
             .filter(|(key, n)| **n > 0 && !key.contains("/jobs/") && !there.contains(*key));
         let claims = self
-            .claims(|state| state == VolumeState::Verified)
+            .verified_claims()
             .into_iter()
             .filter(|claim| !standby.claims.contains(claim));
         let gone: Vec<_> = workloads
@@ -171,39 +167,15 @@ impl Step<'_> {
         (!gone.is_empty()).then(|| format!("Cluster {target} no longer has {}", words::list(&gone)))
     }
 
-    /// The PVCs that the last data restore left in such a state.
-    fn claims(&self, such: fn(VolumeState) -> bool) -> Vec<String> {
-        let volumes = self
-            .seen
-            .syncs
-            .data
-            .status
-            .volumes
-            .iter()
-            .filter(|volume| such(volume.state));
+    /// The PVCs in use that a data restore has verified.
+    fn verified_claims(&self) -> Vec<String> {
+        let volumes = self.seen.syncs.data.status.volumes.iter().filter(|volume| {
+            volume.state == VolumeState::Verified
+                || (volume.state == VolumeState::PodNotRunning && volume.backup_time.is_some())
+        });
         volumes
             .map(|volume| format!("PVC {}/{}", volume.namespace, volume.pvc))
             .collect()
-    }
-
-    fn name_volumes_left_behind(&mut self) {
-        let left = self.claims(|state| !state.is_carried() && state != VolumeState::Excluded);
-        if !left.is_empty() {
-            let message = format!(
-                "The last sync did not copy {}: save that data from cluster {} before a reprotect.",
-                words::list(&left),
-                self.source.cluster
-            );
-            conditions::set(
-                &mut self.out.status.conditions,
-                condition::VOLUMES_LEFT_BEHIND,
-                true.into(),
-                VOLUMES_SKIPPED,
-                message,
-                None,
-                self.now,
-            );
-        }
     }
 
     /// A reset: the cluster that alone runs the application is the primary. Nothing is started or stopped.

@@ -160,11 +160,10 @@ impl<'a> Step<'a> {
 
     /// Whether a forced operation has tried long enough with this side: `patience`, or less if it does not answer.
     pub fn gives_up_on(&self, side: Side, tried: Duration, patience: Duration) -> bool {
-        let patience = if side.seen.present().is_some() {
-            patience
-        } else {
-            SILENCE
+        let enough = match self.out.status.unreachable_since.get(side.cluster) {
+            Some(since) => self.now >= since.0 + SILENCE,
+            None => tried >= patience,
         };
-        self.spec.force && !self.is_rollback() && (tried >= patience || self.age >= self.timeout)
+        self.spec.force && !self.is_rollback() && (enough || self.age >= self.timeout)
     }
 }

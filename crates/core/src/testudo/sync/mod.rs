@@ -5,6 +5,7 @@
 
 mod advance;
 mod outcome;
+pub mod record;
 pub mod retention;
 mod start;
 pub mod templates;
@@ -182,13 +183,8 @@ pub enum Step {
     CreateRestore(String, Box<AppRestoreSpec>),
     /// Cancels the AppRestore of this name, unless Velero has begun it.
     Withdraw(String),
-    /// Writes the replica record.
-    Record {
-        /// What each workload had on the source.
-        replicas: BTreeMap<String, i32>,
-        /// Whether an earlier record gives way.
-        replace: bool,
-    },
+    /// Takes the replicas of a backup into the record, as [`record::updated`] says.
+    Record(BTreeMap<String, i32>),
 }
 
 /// What to do. The step comes before the status.

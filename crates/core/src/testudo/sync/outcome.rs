@@ -20,6 +20,13 @@ const LONGEST_RETRY: Duration = Duration::from_mins(15);
 impl Pass<'_> {
     /// Ends a run whose AppRestore has ended.
     pub(super) fn restored(&mut self, mut run: Run, restore: &AppRestoreStatus) {
+        for type_ in condition::DIFFERENCES {
+            let found = restore.differences.get(type_).cloned();
+            // One that failed may not have looked.
+            if found.is_some() || restore.status == Some(RestorePhase::Succeeded) {
+                self.warn(type_, found);
+            }
+        }
         if restore.status != Some(RestorePhase::Succeeded) {
             if restore.volumes_written {
                 self.take_volumes(&run, &restore.volumes);
@@ -45,19 +52,7 @@ impl Pass<'_> {
     }
 
     fn record_skeleton(&mut self, run: &Run, restore: &AppRestoreStatus) {
-        // A source that was stopped for a while says nothing of what the application needs.
-        let scales =
-            |key: &str| matches!(key.split('/').nth(1), Some("deployments" | "statefulsets"));
-        let most = restore
-            .replicas
-            .iter()
-            .filter(|(key, _)| scales(key))
-            .map(|(_, n)| *n)
-            .max();
-        self.out.step = Some(Step::Record {
-            replicas: restore.replicas.clone(),
-            replace: most != Some(0) && !restore.replicas.is_empty(),
-        });
+        self.out.step = Some(Step::Record(restore.replicas.clone()));
         let warnings = restore
             .restore_status
             .as_ref()
@@ -156,7 +151,23 @@ impl Pass<'_> {
             .iter()
             .map(|v| still_torn(v).unwrap_or(v).clone())
             .collect();
-        self.out.status.volumes == volumes
+        let whole = self.out.status.volumes == volumes;
+        let same_standby = before
+            .last_success
+            .as_ref()
+            .is_none_or(|last| last.target_cluster == run.target_cluster);
+        for volume in &mut self.out.status.volumes {
+            if volume.state == VolumeState::Verified {
+                volume.backup_time = Some(run.backup_time.clone());
+            } else if same_standby && !volume.state.is_carried() {
+                let was = before
+                    .volumes
+                    .iter()
+                    .find(|v| v.namespace == volume.namespace && v.pvc == volume.pvc);
+                volume.backup_time = was.and_then(|was| was.backup_time.clone());
+            }
+        }
+        whole
     }
 
     pub(super) fn tear(&mut self, run: &Run) {

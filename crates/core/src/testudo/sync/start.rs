@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_api::testudo::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
-use farshore_api::testudo::app_restore::{AppRestoreSpec, Part};
+use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, Volume};
 use farshore_api::testudo::config::DisasterConfigSpec;
 use farshore_api::testudo::instance::DisasterInstance;
 use farshore_api::testudo::names;
@@ -13,7 +13,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::{Pass, templates};
-use crate::testudo::app_restore::object::{matches, name, namespace, volumes_of};
+use crate::testudo::app_restore::object::{
+    find, label, matches, name, namespace, path, text, volumes_of,
+};
+use crate::testudo::app_restore::skeleton;
 use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
 use crate::testudo::readiness::Fault;
 use crate::words;
@@ -30,11 +33,39 @@ pub struct Survey {
     pub objects: Vec<Value>,
     /// The pods there, if the instance has a selector: they bring their PVCs along.
     pub pods: Vec<Value>,
+    /// The workloads there, if the instance has a selector or a PVC is [`Self::gone`].
+    pub workloads: Vec<Value>,
     /// The target's classes for such objects, if the policy maps them.
     pub classes: Vec<String>,
 }
 
 impl Survey {
+    /// Those of a DataSync's volumes that the standby has a copy of and the source no longer has.
+    pub fn gone<'v>(&self, volumes: &'v [Volume]) -> impl Iterator<Item = &'v Volume> {
+        volumes.iter().filter(|v| {
+            v.backup_time.is_some() && find(&self.objects, &v.namespace, &v.pvc).is_none()
+        })
+    }
+
+    /// Names a PVC that a workload of the instance needs and the backup would not have.
+    fn missed_claim(&self, instance: &DisasterInstance, volumes: &[Volume]) -> Option<String> {
+        let (selector, selected) = (
+            instance.spec.label_selector.as_ref(),
+            self.selected(instance),
+        );
+        let mut own = self.workloads.iter().filter(|w| {
+            selector.is_none_or(|selector| matches(selector, w)) && !skeleton::has_ended(w)
+        });
+        own.find_map(|workload| {
+let who = format!("{} {}", text(&workload["kind"]), path(workload));
+if let Some(lost) = self.gone(volumes).find(|v| v.namespace == namespace(workload) && skeleton::names_claim(workload, &v.pvc)) {
+return Some(format!("{who} mounts PVC {}, which the source no longer has. If that is a loss, fail over with skipFinalSync; if not, remove the volume from the workload.", lost.pvc));
+}
+let claim = self.objects.iter().find(|claim| namespace(claim) == namespace(workload) && skeleton::mounts(workload, name(claim)) && !selected.contains(claim) && label(claim, "velero.io/exclude-from-backup") != "true")?;
+Some(format!("{who} mounts PVC {}, but the instance's labelSelector selects neither that nor a pod of it. Label the pod template and the PVC, or label the PVC velero.io/exclude-from-backup=true.", name(claim)))
+})
+    }
+
     fn selected(&self, instance: &DisasterInstance) -> Vec<&Value> {
         let selects = |object| {
             instance
@@ -170,6 +201,9 @@ impl<'a> Pass<'a> {
                 ),
             ));
         }
+        if let Some(why) = survey.missed_claim(instance, &status.volumes) {
+            return Err(Fault::new(reason::DEPENDENCY_FAILED, why));
+        }
         let (kind, field) = match self.observed.sync.part {
             Part::Data if selected.is_empty() && had_data => {
                 return lost("PVC of the instance any more");
@@ -212,12 +246,21 @@ impl<'a> Pass<'a> {
             .as_str()
             .and_then(|at| at.parse::<Timestamp>().ok());
         let is_ephemeral = metadata["ownerReferences"][0]["kind"] == "Pod";
+        let volume = status
+            .volumes
+            .iter()
+            .find(|v| v.namespace == namespace(claim) && v.pvc == name(claim));
+        // When a disk dies, runs skip its volume before anybody replaces it.
+        let copied = volume.and_then(|v| {
+            if v.state.is_carried() {
+                copied
+            } else {
+                copied.and(v.backup_time.as_ref())
+            }
+        });
         created
             .zip(copied)
             .is_some_and(|(created, copied)| created > copied.0)
-            && status.volumes.iter().any(|v| {
-                v.namespace == namespace(claim) && v.pvc == name(claim) && v.state.is_carried()
-            })
             && !is_ephemeral
             && metadata["annotations"][ACCEPT_RECREATED] != "true"
     }

@@ -158,17 +158,28 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         .and_then(|drill| drill.policy)
         .or(instance.spec.restore_policy.as_ref());
     let apply_to = drill.map_or(apply_to, |_| ApplyTo::Drill);
-    let rules = Direction::of(
+    let direction = Direction::of(
         &config.source_cluster,
         &config.target_cluster,
         &point.source_cluster,
     )
-    .and_then(|direction| modifiers::compile(policy, apply_to, direction, namespaces, system))
     .map_err(|refusal| refusal.to_string())?;
+    let replaced = drill
+        .and_then(|drill| drill.policy)
+        .and(instance.spec.restore_policy.as_ref());
+    let compile = |policy: Option<&RestorePolicy>, system| {
+        modifiers::compile(policy, apply_to, direction, namespaces, system)
+            .map_err(|refusal| refusal.to_string())
+    };
+    let mut rules = compile(replaced.map(drill_rules).as_ref(), Vec::new())?;
+    rules.extend(compile(policy, system)?);
+    let mut image_rewrites = Vec::new();
     if let Some(policy) = policy {
         modifiers::apply_execution(policy, &mut template);
         if part == Part::Resources {
             modifiers::apply_selection(policy, &mut template);
+            image_rewrites = modifiers::images::rewrites(policy, apply_to, direction)
+                .map_err(|refusal| refusal.to_string())?;
         }
     }
     Ok(AppRestoreSpec {
@@ -181,10 +192,29 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         template: serde_json::from_value(template)
             .map_err(|why| format!("restorePolicy gives no valid Restore: {why}"))?,
         resource_modifier_rules: rules,
+        image_rewrites,
         standby: Some(part),
         action: None,
         timeout: timeout(instance),
     })
+}
+
+/// The rules that were written for drills. They keep the copy away from production, also under a drill's own policy.
+fn drill_rules(policy: &RestorePolicy) -> RestorePolicy {
+    let written = if policy.modifier_rule_snapshot.is_empty() {
+        &policy.modifier_rules
+    } else {
+        &policy.modifier_rule_snapshot
+    };
+    RestorePolicy {
+        modifier_rules: written
+            .iter()
+            .filter(|rule| rule.apply_to.contains(&ApplyTo::Drill))
+            .cloned()
+            .collect(),
+        use_unified_direction_resolver: policy.use_unified_direction_resolver,
+        ..RestorePolicy::default()
+    }
 }
 
 fn trafficless(config: Option<&TrafficlessConfig>) -> ResourceModifierRule {

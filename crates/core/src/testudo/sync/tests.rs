@@ -380,3 +380,52 @@ fn a_pvc_that_was_created_anew_erases_the_standby_only_on_request() {
     world.again(succeeded(&["Verified"]));
     assert_eq!(world.status().state, Some(SyncState::Ready));
 }
+
+#[test]
+fn each_volume_is_dated_by_the_last_backup_that_had_it() {
+    let mut world = World::new();
+    world.run(succeeded(&["Verified", "Verified"]));
+    world.due(100);
+    world.again(succeeded(&["Verified", "PodNotRunning"]));
+    let dates = [0, 1].map(|n| {
+        world.status().volumes[n]
+            .backup_time
+            .as_ref()
+            .unwrap()
+            .0
+            .as_second()
+    });
+    assert_eq!(dates, [100, 0]);
+}
+
+#[test]
+fn a_pvc_that_is_replaced_lost_or_not_selected_fails_the_run_by_name() {
+    let labels = json!({"app": "shop"});
+    let pod = json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "v0"}}]}});
+    let web =
+        json!({"metadata": {"namespace": "shop", "labels": labels}, "spec": {"template": pod}});
+    for (name, own, said) in [
+        ("v0", &labels, "shop/v0 was created anew"),
+        ("v1", &labels, "v0, which the source no longer has"),
+        ("v0", &Value::Null, "v0, but the instance's labelSelector"),
+    ] {
+        let mut world = World::new();
+        world.run(succeeded(&["Verified"]));
+        world.due(100);
+        world.again(succeeded(&["PodNotRunning"]));
+        world.0.instance.as_mut().unwrap().spec.label_selector =
+            from_value(json!({"matchLabels": labels})).unwrap();
+        let claim = json!({"metadata": {"namespace": "shop", "name": name, "labels": own, "creationTimestamp": "1970-01-01T00:01:00Z"}});
+        world.0.survey = Some(Ok(Survey {
+            objects: vec![claim],
+            workloads: vec![web.clone()],
+            ..Survey::default()
+        }));
+        world.ask();
+        world.look();
+        assert!(
+            world.status().message.as_ref().unwrap().contains(said),
+            "{said}"
+        );
+    }
+}

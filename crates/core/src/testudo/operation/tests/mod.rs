@@ -2,6 +2,7 @@
 //! started on two clusters without a warning, and that no sync meets it.
 
 mod parts;
+mod warnings;
 mod world;
 
 use farshore_api::testudo::operation::{AutoCancelMode, RetryPolicy, StepName};
@@ -433,4 +434,53 @@ fn a_cancel_that_comes_too_late_for_an_undo_says_so() {
             .unwrap()
             .contains("has completed first")
     );
+}
+
+#[test]
+fn a_started_target_is_not_given_up_for_a_source_whose_volumes_were_not_read() {
+    let mut world = World::protected();
+    world.stuck.insert("west");
+    assert_eq!(
+        source_fenced(&world.run("failover", &["skipFinalSync"])),
+        "True"
+    );
+    assert_eq!(world.summary(), "Failed east 0:3");
+}
+
+#[test]
+fn one_lost_answer_does_not_make_a_forced_failover_leave_the_source_running() {
+    for mut world in World::protected().moments_of("failover") {
+        world.operations[0].spec.force = true;
+        world.down.insert("east");
+        let lost = world.now;
+        world.until(|world| world.now > lost);
+        world.down.clear();
+        world.settle();
+        assert_eq!(source_fenced(&world.status(0)), "True");
+    }
+}
+
+#[test]
+fn a_replaced_cluster_is_neither_a_standby_nor_a_place_to_return_to() {
+    let replace = |world: &mut World, cluster: &str| {
+        let status = world.config.status.as_mut().unwrap();
+        status
+            .replaced_clusters
+            .insert(cluster.into(), super::time(world.now));
+    };
+    let mut world = World::protected();
+    replace(&mut world, "west");
+    world.until(|world| world.summary() == "Initializing east 3:0");
+    world.until(|world| world.summary() == "Protected east 3:0");
+    world.run("failover", &[]);
+    replace(&mut world, "east");
+    assert!(
+        world
+            .run("undo", &[])
+            .message
+            .unwrap()
+            .contains("was replaced")
+    );
+    world.run("reprotect", &[]);
+    assert_eq!(world.summary(), "Protected west 0:3");
 }

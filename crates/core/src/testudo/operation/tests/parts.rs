@@ -130,3 +130,82 @@ fn a_group_goes_level_by_level_within_its_parallelism_and_fail_policy() {
         "abc d Failed"
     );
 }
+
+#[test]
+fn a_group_neither_crosses_its_members_nor_undoes_those_that_never_moved() {
+    for (kind, expected) in [
+        ("failover", "db would end on cluster east and shop on west"),
+        (
+            "undo",
+            "Nothing was done for shop on cluster east, db on cluster west",
+        ),
+    ] {
+        let mut paused = World::protected();
+        paused.run("pause", &[]);
+        let mut moved = super::reversed().instance;
+        moved.metadata.name = Some("db".into());
+        let mut seen = levels::Observed {
+            operation: object("op", json!({"operationType": kind, "groupName": "all"})),
+            group: Some(object("all", json!({"levels": [["shop", "db"]]}))),
+            instances: vec![paused.instance, moved],
+            operations: Vec::new(),
+        };
+        for _ in 0..3 {
+            seen.operation.status = Some(levels::decide(&seen, paused.now).status);
+        }
+        let said = seen.operation.status.unwrap().message.unwrap();
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn a_stateful_set_keeps_its_pvcs_while_it_is_held() {
+    let read = |set: Value| {
+        let mut application = Application::default();
+        application.add(None, &[(WorkloadKind::StatefulSet, set)], &[]);
+        application.workloads.remove(0)
+    };
+    let policy = "persistentVolumeClaimRetentionPolicy";
+    let held = read(json!({"spec": {policy: {"whenScaled": "Delete"}}})).hold();
+    assert_eq!(held["spec"][policy]["whenScaled"], "Retain");
+    assert_eq!(
+        read(held).release(1)["spec"][policy]["whenScaled"],
+        "Delete"
+    );
+}
+
+#[test]
+fn a_pod_that_writes_to_a_protected_pvc_counts_whatever_its_labels() {
+    let pod = |read_only: bool| json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "db", "readOnly": read_only}}]}});
+    let web = json!({"metadata": {"labels": {"app": "shop"}}, "spec": {"template": pod(false)}});
+    let selector = from_value(json!({"matchLabels": {"app": "shop"}})).unwrap();
+    let mut application = Application::default();
+    application.add(
+        Some(&selector),
+        &[(WorkloadKind::Deployment, web)],
+        &[pod(false), pod(true)],
+    );
+    assert_eq!(application.unmanaged_pods.len(), 1);
+}
+
+#[test]
+fn a_drill_that_gives_way_stops_its_own_restore() {
+    let restore = |name| {
+        object(
+            name,
+            json!({"cluster": "west", "backupSource": "b", "template": {}}),
+        )
+    };
+    let seen = rehearsal::Observed {
+        restores: vec![restore("own"), restore("of-another-member")],
+        ..Default::default()
+    };
+    let stopped = |state: &str| {
+        rehearsal::abandoned(
+            &seen,
+            &from_value(json!({"state": state, "dataRestoreName": "own"})).unwrap(),
+        )
+    };
+    assert_eq!(stopped("Running"), []);
+    assert_eq!(stopped("Failed"), [Action::DeleteRestore("own".into())]);
+}

@@ -194,7 +194,8 @@ impl World {
         } else {
             "NotReady"
         };
-        self.config.status = serde_json::from_value(json!({"status": phase})).unwrap();
+        self.config.status.get_or_insert_default().status =
+            serde_json::from_value(json!(phase)).unwrap();
         let roles = self
             .instance
             .roles()
@@ -335,6 +336,17 @@ impl World {
                 let workload = &mut self.on(&cluster).workloads[0];
                 workload.replicas = replicas;
                 workload.original_replicas = original.map(|n| n.parse().unwrap());
+            }
+            Action::DeletePod {
+                cluster,
+                pod,
+                force,
+            } => {
+                if force || pod.deletion_time.is_none() {
+                    self.on(&cluster)
+                        .trafficless_pods
+                        .retain(|other| *other != pod);
+                }
             }
             other => panic!("{other:?}"),
         }

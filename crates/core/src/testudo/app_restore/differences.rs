@@ -1,0 +1,189 @@
+//! What Velero passes over without a word: it deletes no object, resizes no PVC, and skips kinds that the target lacks.
+
+use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::sync::condition::{
+    CLAIMS_MISSING, INLINE_VOLUMES, RESOURCES_NOT_SERVED, STALE_OBJECTS, VOLUMES_TOO_SMALL,
+};
+use farshore_api::testudo::velero;
+use serde_json::Value;
+
+use super::object::{find, has_finished, is_deleted, items, label, name, namespace, path, text};
+use super::plan::mapped;
+use super::{Pass, Plan, Step, Target};
+use crate::testudo::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
+use crate::{quantity, words};
+
+impl Pass<'_> {
+    /// Grows the PVCs that can grow, and puts the differences into status.
+    pub(super) fn compare(&mut self, plan: &Plan, target: &Target) {
+        let (stale, small) = (self.stale(plan, target), self.grow(plan, target));
+        let cluster = self.cluster();
+        let (missing, inline) = self.unprotected(plan, target);
+        let all = [
+            (
+                CLAIMS_MISSING,
+                &missing,
+                "lacks PVCs that pods mount and the backup leaves out",
+                "Create them there",
+            ),
+            (
+                INLINE_VOLUMES,
+                &inline,
+                "does not keep volumes without a PVC, though Velero uploads their files and any secrets in them",
+                "Use a PVC, or name them in the pod's annotation backup.velero.io/backup-volumes-excludes",
+            ),
+            (
+                STALE_OBJECTS,
+                &stale,
+                "still has what the backup no longer has",
+                "Delete that there, unless the source lost it by accident",
+            ),
+            (
+                RESOURCES_NOT_SERVED,
+                &target.unserved,
+                "does not serve these resources, so Velero skips them",
+                "Install their CRDs there, or exclude them",
+            ),
+            (
+                VOLUMES_TOO_SMALL,
+                &small,
+                "had less room than the source when the restore began",
+                "If the next run says so too, allow volume expansion in the StorageClass there, or resize the PVC by hand",
+            ),
+        ];
+        self.out.status.differences = all
+            .into_iter()
+            .filter(|(_, names, ..)| !names.is_empty())
+            .map(|(type_, names, what, advice)| {
+                let message = format!(
+                    "Cluster {cluster} {what}: {}. {advice}.",
+                    words::list(names)
+                );
+                (type_.into(), message)
+            })
+            .collect();
+    }
+
+    /// The PVCs that the application would not find, and its other volumes with files, except for scratch space on disk.
+    fn unprotected(&self, plan: &Plan, target: &Target) -> (Vec<String>, Vec<String>) {
+        let (mut missing, mut inline) = (Vec::new(), Vec::new());
+        for pod in plan
+            .contents
+            .of(POD)
+            .iter()
+            .filter(|pod| self.is_data() && !has_finished(pod))
+        {
+            let there = mapped(&self.observed.restore.spec.template, namespace(pod));
+            for volume in items(&pod["spec"]["volumes"]) {
+                let scratch = volume["ephemeral"].is_object()
+                    || volume
+                        .get("emptyDir")
+                        .is_some_and(|dir| dir["medium"] != "Memory");
+                if let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str() {
+                    let found = find(plan.contents.of(CLAIM), namespace(pod), claim).or(find(
+                        &target.claims,
+                        there,
+                        claim,
+                    ));
+                    missing.extend(found.is_none().then(|| format!("{there}/{claim}")));
+                } else if !scratch && plan.contents.bytes(pod, volume) > 0 {
+                    inline.push(format!("{} of pod {}", text(&volume["name"]), path(pod)));
+                }
+            }
+        }
+        missing.sort();
+        missing.dedup();
+        (missing, inline)
+    }
+
+    /// They are not deleted: a deletion at the source may be the disaster.
+    fn stale(&self, plan: &Plan, target: &Target) -> Vec<String> {
+        let spec = &self.observed.restore.spec;
+        let there: Vec<(Kind, &Value)> = match spec.standby {
+            Some(Part::Data) => target.claims.iter().map(|claim| (CLAIM, claim)).collect(),
+            Some(Part::Resources) => target
+                .workloads
+                .iter()
+                .chain(&target.routes)
+                .map(|(kind, object)| (*kind, object))
+                .collect(),
+            None => Vec::new(),
+        };
+        let is_stale = |(kind, object): &(Kind, &Value)| {
+            let same = |saved: &Value| {
+                name(saved) == name(object)
+                    && mapped(&spec.template, namespace(saved)) == namespace(object)
+            };
+            series(label(object, velero::BACKUP_NAME)) == series(&spec.backup_source)
+                && !is_deleted(object)
+                && items(&object["metadata"]["ownerReferences"])
+                    .next()
+                    .is_none()
+                && !plan.contents.of(*kind).iter().any(same)
+        };
+        there
+            .into_iter()
+            .filter(is_stale)
+            .map(|(kind, object)| format!("{} {}", kind.kind, path(object)))
+            .collect()
+    }
+
+    /// Returns the PVCs that are too small, also those that it asks to grow: a quota may refuse that.
+    fn grow(&mut self, plan: &Plan, target: &Target) -> Vec<String> {
+        let spec = &self.observed.restore.spec;
+        let mut small = Vec::new();
+        if !self.is_data() {
+            return small;
+        }
+        // No PVC shrinks again, so a size that the user's rule may have chosen is only reported.
+        let chosen = spec
+            .resource_modifier_rules
+            .iter()
+            .flat_map(|rule| &rule.patches)
+            .any(|patch| patch.path.starts_with("/spec/resources"));
+        for saved in plan.contents.of(CLAIM) {
+            let there = mapped(&spec.template, namespace(saved));
+            let Some(claim) = find(&target.claims, there, name(saved)) else {
+                continue;
+            };
+            let (has, wanted) = (
+                text(&claim["status"]["capacity"]["storage"]),
+                request(saved),
+            );
+            let is_less = |size| {
+                quantity::bytes(size)
+                    .zip(quantity::bytes(wanted))
+                    .is_some_and(|(size, wanted)| size < wanted)
+            };
+            if !is_less(has) {
+                continue;
+            }
+            let class = find(
+                &target.storage_classes,
+                "",
+                text(&claim["spec"]["storageClassName"]),
+            );
+            if !chosen
+                && is_less(request(claim))
+                && class.is_some_and(|class| class["allowVolumeExpansion"] == true)
+            {
+                self.out.steps.push(Step::GrowClaim {
+                    namespace: there.into(),
+                    name: name(claim).into(),
+                    size: wanted.into(),
+                });
+            }
+            small.push(format!("PVC {} ({has} of {wanted})", path(claim)));
+        }
+        small
+    }
+}
+
+fn request(claim: &Value) -> &str {
+    text(&claim["spec"]["resources"]["requests"]["storage"])
+}
+
+/// What the names of one sync's backups have in common.
+fn series(backup: &str) -> &str {
+    backup.rsplit_once('-').map_or(backup, |(series, _)| series)
+}

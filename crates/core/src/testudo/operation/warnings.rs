@@ -1,0 +1,87 @@
+//! What a person must know although the operation completes.
+
+use farshore_api::testudo::app_restore::{Volume, VolumeState};
+use farshore_api::testudo::operation::DisasterOperationStatus;
+use farshore_api::testudo::operation::condition::{
+    MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED, VOLUMES_LEFT_BEHIND,
+};
+use farshore_api::testudo::sync::condition::{DIFFERENCES, STALE_FILES, VOLUMES_SKIPPED};
+use farshore_api::testudo::sync::reason::VOLUMES_NOT_BACKED_UP;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::step::Step;
+use crate::{conditions, words};
+
+/// The conditions that warn, the gravest first.
+pub(super) fn of(status: &DisasterOperationStatus) -> impl Iterator<Item = &Condition> {
+    let get = |type_| conditions::get(&status.conditions, type_);
+    let fences = [SOURCE_FENCED, TARGET_FENCED]
+        .map(get)
+        .into_iter()
+        .flatten();
+    let others = [VOLUMES_LEFT_BEHIND, MIXED_RECOVERY_POINTS, STANDBY_DIFFERS].map(get);
+    fences
+        .filter(|fence| fence.status != "True")
+        .chain(others.into_iter().flatten())
+}
+
+impl Step<'_> {
+    /// Says how the standby differs from the source at the recovery point.
+    pub(super) fn warn_of_standby(&mut self) {
+        let syncs = &self.seen.syncs;
+        let volumes = || syncs.data.status.volumes.iter();
+        let left: Vec<_> = volumes()
+            .filter(|v| !v.state.is_carried() && v.state != VolumeState::Excluded)
+            .collect();
+        if !left.is_empty() {
+            let message = format!(
+                "The last sync did not copy {}: save that data from cluster {} before a reprotect.",
+                dated(&left),
+                self.source.cluster
+            );
+            self.warn(VOLUMES_LEFT_BEHIND, VOLUMES_SKIPPED, message);
+        }
+        if let Some(point) = &self.out.status.recovery_point {
+            let newer: Vec<_> = volumes()
+                .filter(|v| v.backup_time.as_ref() > Some(point))
+                .collect();
+            if !newer.is_empty() {
+                let message = format!(
+                    "The volumes are of different backups: the last whole one is of {}, and a later one replaced {}. Check that they fit together.",
+                    words::moment(point.0),
+                    dated(&newer)
+                );
+                self.warn(MIXED_RECOVERY_POINTS, VOLUMES_NOT_BACKED_UP, message);
+            }
+        }
+        let found: Vec<_> = syncs
+            .both()
+            .flat_map(|sync| &sync.status.conditions)
+            .filter(|c| c.type_ == STALE_FILES || DIFFERENCES.contains(&&*c.type_))
+            .collect();
+        if let Some(first) = found.first() {
+            let messages: Vec<_> = found.iter().map(|c| &*c.message).collect();
+            self.warn(STANDBY_DIFFERS, &first.type_, messages.join(" "));
+        }
+    }
+
+    fn warn(&mut self, type_: &str, reason: &str, message: String) {
+        let all = &mut self.out.status.conditions;
+        conditions::set(all, type_, true.into(), reason, message, None, self.now);
+    }
+}
+
+fn dated(volumes: &[&Volume]) -> String {
+    words::list_by(volumes, |volume| {
+        let date = volume
+            .backup_time
+            .as_ref()
+            .map(|at| format!(" (data of {})", words::moment(at.0)));
+        format!(
+            "PVC {}/{}{}",
+            volume.namespace,
+            volume.pvc,
+            date.unwrap_or_default()
+        )
+    })
+}
