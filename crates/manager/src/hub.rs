@@ -23,8 +23,9 @@ use tokio::time::Instant;
 
 /// Pause between looks for the zone at start.
 const ZONE_PAUSE: Duration = Duration::from_secs(5);
-/// A failure that takes so long is not waited for again by each VM. "No route to host" takes 3 s.
-const SLOW_FAILURE: Duration = Duration::from_millis(250);
+/// A failure that takes so long is not waited for again by each VM. "No route to host" takes 3 s. A quicker one may be
+/// a single error of a busy server, which says nothing of the other VMs.
+const SLOW_FAILURE: Duration = Duration::from_secs(1);
 
 /// The zone's namespace on the hub and the clusters of the zone. Clones share their state.
 #[derive(Clone)]
