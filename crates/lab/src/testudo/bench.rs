@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::{App, OPERATOR, Options, User};
-use crate::bench::{in_virtual_time, memory_of, quiet_options};
+use crate::bench::{memory_of, quiet_options};
 use crate::engine::temporary;
 use crate::lab::{Lab, LabOptions};
 use crate::measure::Marks;
@@ -22,21 +22,17 @@ use crate::objects::{items, text};
 /// Ticks of the schedule that are measured.
 const TICKS: usize = 3;
 
-/// Measures in virtual time, and again in real time with the operator as a program of its own, if that is built.
+/// Measures in real time, with the operator as a program of its own. Virtual time would hide the lag that computing causes.
 pub fn run(instances: usize) -> BoxFuture<'static, Result<()>> {
     Box::pin(async move {
-        println!("{instances} instances in virtual time, where computing takes none:");
-        in_virtual_time(measure(instances, quiet_options(1), None))??;
         let program = std::env::current_exe()
             .context("finding this program")?
             .with_file_name("farshore-operator");
-        if !program.exists() {
-            println!(
-                "{} is not built, so the operator's memory is not measured",
-                program.display()
-            );
-            return Ok(());
-        }
+        ensure!(
+            program.exists(),
+            "{} is missing; `cargo xtask bench testudo` builds it",
+            program.display()
+        );
         println!("{instances} instances in real time:");
         let dir = temporary()?;
         let options = LabOptions {
@@ -44,17 +40,13 @@ pub fn run(instances: usize) -> BoxFuture<'static, Result<()>> {
             dir: Some(dir.clone()),
             ..quiet_options(1)
         };
-        let measured = measure(instances, options, Some(program)).await;
+        let measured = measure(instances, options, program).await;
         let _ = std::fs::remove_dir_all(dir);
         measured
     })
 }
 
-async fn measure(
-    instances: usize,
-    mut options: LabOptions,
-    program: Option<PathBuf>,
-) -> Result<()> {
+async fn measure(instances: usize, mut options: LabOptions, program: PathBuf) -> Result<()> {
     // Velero runs one restore at a time. It is not what is measured, so it is far quicker than a real one.
     let mut testudo = Options::default();
     let quick = Duration::from_millis(1);
@@ -67,16 +59,15 @@ async fn measure(
         Lab::with_testudo(options, testudo, CancellationToken::new()).await?,
     ))?;
     let lab = &user.lab;
-    if let Some(program) = program {
-        lab.processes.apart().with(program);
-        lab.processes.restart(OPERATOR);
-    }
+    lab.processes.apart().with(program);
+    lab.processes.restart(OPERATOR);
     user.register().await?;
     let names: Vec<String> = (0..instances).map(|n| format!("app{n:03}")).collect();
     for name in &names {
         user.install("east", &App::new(name).stateful_set("db", 1))
             .await?;
     }
+    let begun = tokio::time::Instant::now();
     for name in &names {
         user.rolled_out("east", name).await?;
         user.create_instance(name, json!({})).await?;
@@ -84,6 +75,7 @@ async fn measure(
     for name in &names {
         user.in_state("DisasterInstance", name, "Protected").await?;
     }
+    println!("  all Protected after {} s", begun.elapsed().as_secs());
     user.change(
         "DisasterConfig",
         "east-west",
@@ -96,28 +88,49 @@ async fn measure(
     let first_tick = (now / 60 + 2) * 60;
     tokio::time::sleep(Duration::from_secs(first_tick.abs_diff(now + 1))).await;
     let marks = Marks::now(lab);
+    let operator = lab
+        .processes
+        .apart()
+        .running()
+        .into_iter()
+        .next()
+        .context("the operator does not run")?
+        .2
+        .to_string();
+    let before = (processor_seconds(&operator)?, processor_seconds("self")?);
     tokio::time::sleep(Duration::from_secs(60 * TICKS as u64)).await;
     report(&user, first_tick, marks.writes(lab)).await?;
-    for (_, _, id) in lab.processes.apart().running() {
-        println!(
-            "  peak memory of the operator: {} MiB",
-            memory_of(&id.to_string())? / 1024
-        );
-    }
+    println!(
+        "  peak memory of the operator: {} MiB",
+        memory_of(&operator).context("the operator has restarted")? / 1024
+    );
+    println!(
+        "  processor time in these {TICKS} minutes: operator {} s, lab {} s",
+        processor_seconds(&operator)? - before.0,
+        processor_seconds("self")? - before.1
+    );
     user.promises_kept()
+}
+
+/// User and system time of a process. Linux counts them in hundredths of a second.
+fn processor_seconds(process: &str) -> Result<u64> {
+    let path = format!("/proc/{process}/stat");
+    let stat = std::fs::read_to_string(&path).with_context(|| format!("reading {path}"))?;
+    let after_name = stat.rsplit(')').next().unwrap_or_default();
+    let times = after_name.split_whitespace().skip(11).take(2);
+    Ok(times.map(str::parse::<u64>).sum::<Result<u64, _>>()? / 100)
 }
 
 async fn report(user: &User, first_tick: i64, writes: BTreeMap<String, usize>) -> Result<()> {
     let syncs = user.hub("DataSync").list("").await?;
     let (mut lags, mut durations, mut failed) = (Vec::new(), Vec::new(), 0);
-    for run in syncs
-        .iter()
-        .flat_map(|sync| items(&sync["status"]["history"]))
-    {
-        let second = |field: &str| text(&run[field]).parse().map(Timestamp::as_second);
-        let (start, end) = (second("startTime")?, second("completionTime")?);
+    let histories = syncs.iter().map(|sync| &sync["status"]["history"]);
+    for (before, run) in histories.flat_map(|runs| items(runs).zip(items(runs).skip(1))) {
+        let second = |time| text(time).parse().map(Timestamp::as_second);
+        let (start, end) = (second(&run["startTime"])?, second(&run["completionTime"])?);
+        let due = (second(&before["completionTime"])? / 60 + 1) * 60;
         if end >= first_tick {
-            lags.extend((run["trigger"] == "Schedule").then_some(start % 60));
+            lags.extend((run["trigger"] == "Schedule").then_some(start - due));
             durations.push(end - start);
             failed += usize::from(run["status"] != "Completed");
         }
