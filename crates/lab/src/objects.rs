@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 15] = [
+const KINDS: [(&str, &str, bool, &str); 16] = [
     ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet"),
@@ -25,6 +25,7 @@ const KINDS: [(&str, &str, bool, &str); 15] = [
     ("rbac.authorization.k8s.io", "v1", true, "Role RoleBinding"),
     ("rbac.authorization.k8s.io", "v1", false, "ClusterRole ClusterRoleBinding"),
     ("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition"),
+    ("lab.farshore.io", "v1", true, "Database"),
     ("velero.io", "v1", true, "Backup Restore Schedule BackupStorageLocation PodVolumeBackup PodVolumeRestore \
         DeleteBackupRequest ServerStatusRequest BackupRepository DataUpload DataDownload"),
     ("testudo.softcdata.com", "v1", false, "Cluster DisasterConfig"),

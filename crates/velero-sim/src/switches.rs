@@ -108,6 +108,8 @@ pub struct Switches {
     /// A service mesh puts an init container of this name first in restored pods that do not carry the label or
     /// annotation `sidecar.istio.io/inject: "false"`.
     pub inject_init_container: Option<String>,
+    /// That container is put into pods that opt out too.
+    pub injection_ignores_opt_out: bool,
     /// The update of an existing object of these resources (`replicasets.apps`) finds it deleted, and is an error.
     pub vanish_before_update: BTreeSet<String>,
 }

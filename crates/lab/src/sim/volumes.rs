@@ -58,7 +58,10 @@ async fn bind(
     claim: Arc<PersistentVolumeClaim>,
 ) -> Result<Option<Duration>, SimError> {
     if claim.metadata.deletion_timestamp.is_some() {
-        return Ok(None);
+        return match sim.apps {
+            Some(_) => Box::pin(claims::release(&sim, &json!(*claim))).await,
+            None => Ok(None),
+        };
     }
     if claim.status.as_ref().and_then(|s| s.phase.as_deref()) == Some("Bound") {
         return grow(&sim, &claim).await;
@@ -110,6 +113,9 @@ async fn bind(
         )
         .await?;
     let mut patch = json!({ "metadata": { "annotations": { "pv.kubernetes.io/bind-completed": "yes" } }, "spec": { "volumeName": name } });
+    if sim.apps.is_some() {
+        patch["metadata"]["finalizers"] = claims::finalizers(&json!(*claim), true);
+    }
     if spec.storage_class_name.is_none() {
         patch["spec"]["storageClassName"] = json!(class);
     }

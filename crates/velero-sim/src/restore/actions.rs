@@ -113,9 +113,9 @@ fn restore_wait(pod: &Value, restore: &Value, volumes: &[&str], version: Version
 }
 
 /// Stands in for the mutating webhook of a service mesh.
-pub fn inject(pod: &mut Value, name: &str) {
+pub fn inject(pod: &mut Value, name: &str, ignore_opt_out: bool) {
     const INJECT: &str = "sidecar.istio.io/inject";
-    if pod.label(INJECT) != "false" && pod.annotation(INJECT) != "false" {
+    if ignore_opt_out || (pod.label(INJECT) != "false" && pod.annotation(INJECT) != "false") {
         push(
             &mut pod["spec"]["initContainers"],
             json!({"name": name, "image": name}),

@@ -244,7 +244,7 @@ impl<'a> Run<'a> {
         if id.resource == PODS
             && let Some(name) = &switches.inject_init_container
         {
-            actions::inject(&mut object, name);
+            actions::inject(&mut object, name, switches.injection_ignores_opt_out);
         }
         let Some(created) = unless(409, server.api.create(&collection, &object).await)? else {
             let existing = server.api.get(&collection, object.name()).await?;

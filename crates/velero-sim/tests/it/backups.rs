@@ -294,3 +294,42 @@ async fn backups_are_scheduled_deleted_and_expired() {
         ["east/kopia/shop/kopia.repository"]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_gets_the_defaults_of_the_server_and_stores_its_metadata_before_its_contents() {
+    let east = east().await;
+    let status = east
+        .backup("first", json!({"includedNamespaces": null}))
+        .await;
+    assert_eq!(
+        json!([status["version"], status["formatVersion"]]),
+        json!([1, "1.1.0"])
+    );
+    let backup = east.get("backups/first").await;
+    let defaults = [
+        "includedNamespaces",
+        "storageLocation",
+        "csiSnapshotTimeout",
+        "itemOperationTimeout",
+    ];
+    assert_eq!(
+        json!(defaults.map(|field| &backup["spec"][field])),
+        json!([["*"], "store", "10m0s", "4h0m0s"])
+    );
+    assert_eq!(
+        backup["metadata"]["labels"]["velero.io/storage-location"],
+        "store"
+    );
+    says(
+        &backup["metadata"]["annotations"],
+        "velero.io/source-cluster-k8s-gitversion",
+    );
+    let uploads = east.uploads.lock().unwrap();
+    let files = uploads
+        .iter()
+        .filter_map(|key| key.strip_prefix("east/backups/first/"));
+    assert_eq!(
+        Vec::from_iter(files.take(3)),
+        ["first-logs.gz", "velero-backup.json", "first.tar.gz"]
+    );
+}

@@ -405,3 +405,52 @@ fn the_same_story_makes_the_same_requests() {
     };
     assert!(story() == story());
 }
+
+#[tokio::test(start_paused = true)]
+async fn items_come_in_order_through_a_location_of_another_name_and_files_keep_owner_and_mode() {
+    let east = east().await;
+    let west = east.west().await;
+    let location = west.get(LOCATION).await["spec"].take();
+    west.delete(LOCATION).await;
+    for resource in ["configmaps", "secrets", "serviceaccounts"] {
+        east.create(&format!("{SHOP}/{resource}"), "db", json!({}))
+            .await;
+    }
+    east.disks.of("db").with(|files| {
+        let file = files.get_mut("a").unwrap();
+        (file.uid, file.gid, file.mode) = (26, 27, 0o400);
+    });
+    east.backup("first", json!({"includedResources": null}))
+        .await;
+    west.ask("BackupStorageLocation", "theirs", location).await;
+    let backup = west.get("backups/first").await;
+    assert_eq!(
+        [
+            &backup["spec"]["storageLocation"],
+            &backup["metadata"]["labels"]["velero.io/storage-location"]
+        ],
+        ["theirs"; 2]
+    );
+
+    let mark = west.server.request_log().mark();
+    west.restore("one", json!({})).await;
+    let requests = west.server.request_log().since(mark);
+    let created = requests.iter().filter(|r| r.code == 201 && r.name == "db");
+    assert_eq!(
+        Vec::from_iter(created.map(|r| &r.resource)),
+        [
+            "persistentvolumeclaims",
+            "serviceaccounts",
+            "secrets",
+            "configmaps",
+            "pods"
+        ]
+    );
+    assert_eq!(
+        west.get("restores/one").await["spec"]["itemOperationTimeout"],
+        "4h0m0s"
+    );
+    west.start_pod(SHOP).await;
+    let file = &west.disks.of("db").tree()["a"];
+    assert_eq!((file.uid, file.gid, file.mode), (26, 27, 0o400));
+}

@@ -56,6 +56,8 @@ pub struct Site {
     pub disks: Arc<Disks>,
     pub s3: S3,
     pub now: Now,
+    /// The keys of the bucket in the order in which they appeared, up to Velero's last request.
+    pub uploads: Arc<Mutex<Vec<String>>>,
     client: kube::Client,
     phases: Arc<Mutex<BTreeMap<String, Vec<String>>>>,
 }
@@ -104,11 +106,18 @@ impl Site {
         let client = kube::Client::new(server.service(Some(&server.admin_token())), "default");
         install(&client, Default::default()).await.unwrap();
         let (disks, route) = (Arc::new(Disks::default()), s3.client());
+        let uploads = Arc::<Mutex<Vec<String>>>::default();
+        let (known, store) = (uploads.clone(), s3.clone());
         let velero = Velero::new(Options {
             client: client.clone(),
             now: now.clone(),
             nodes: disks.clone(),
-            object_store: Arc::new(move |_| Some(route.clone())),
+            object_store: Arc::new(move |_| {
+                let (mut known, mut keys) = (known.lock().unwrap(), store.keys("bucket", ""));
+                keys.retain(|key| !known.contains(key));
+                known.extend(keys);
+                Some(route.clone())
+            }),
             switches: Switches::default(),
             shutdown: CancellationToken::new(),
         });
@@ -120,6 +129,7 @@ impl Site {
             disks,
             s3,
             now,
+            uploads,
             client,
             phases,
         };

@@ -1,11 +1,17 @@
-//! Which volume a claim gets, by its class, the volume that it names, and the volumes that were made by hand.
+//! Which volume a claim gets, by its class, the volume that it names, and the volumes that were made by hand; and when
+//! it may go.
+
+use std::time::Duration;
 
 use farshore_core::quantity;
 use serde_json::{Value, json};
 
-use crate::objects::{Objects, name_of, text};
+use crate::objects::{Objects, items, name_of, namespace_of, text};
 use crate::sim::volumes::{PROVISIONER, SELECTED_NODE};
-use crate::sim::{Sim, SimError};
+use crate::sim::{Sim, SimError, absent_is_fine};
+
+/// The finalizer that keeps a claim while a pod uses it. The lab adds it with the binding.
+const PROTECTION: &str = "kubernetes.io/pvc-protection";
 
 /// What becomes of a claim that is not bound.
 pub(in crate::sim) enum Source {
@@ -62,6 +68,38 @@ pub(in crate::sim) async fn source(sim: &Sim, claim: &Value) -> Result<Source, S
         true => Source::New(text(&class["reclaimPolicy"]).into()),
         false => Source::None,
     })
+}
+
+/// The finalizers of a claim, with or without its protection.
+pub(in crate::sim) fn finalizers(claim: &Value, protected: bool) -> Value {
+    let others = items(&claim["metadata"]["finalizers"]).filter(|f| *f != PROTECTION);
+    others
+        .cloned()
+        .chain(protected.then(|| PROTECTION.into()))
+        .collect()
+}
+
+/// Lets a deleted claim go once no pod on a node uses it, or says when to look again.
+pub(in crate::sim) async fn release(
+    sim: &Sim,
+    claim: &Value,
+) -> Result<Option<Duration>, SimError> {
+    let objects = |kind| Objects::new(&sim.client, kind, namespace_of(claim));
+    let uses = |pod: &Value| {
+        pod["spec"]["nodeName"].is_string()
+            && items(&pod["spec"]["volumes"])
+                .any(|v| v["persistentVolumeClaim"]["claimName"] == name_of(claim))
+    };
+    if objects("Pod").list("").await?.iter().any(uses) {
+        return Ok(Some(Duration::from_millis(500)));
+    }
+    let patch = json!({ "metadata": { "uid": claim["metadata"]["uid"], "finalizers": finalizers(claim, false) } });
+    absent_is_fine(
+        objects("PersistentVolumeClaim")
+            .patch(name_of(claim), patch)
+            .await,
+    )?;
+    Ok(None)
 }
 
 fn is_free_for(volume: &Value, claim: &Value) -> bool {

@@ -185,7 +185,8 @@ impl Starting<'_> {
             };
             let well = state[if ends { "terminated" } else { "running" }].is_object();
             initialized &= well || !init;
-            started &= state["waiting"].is_null();
+            started &= state["waiting"].is_null()
+                || (!init && state["waiting"]["reason"] == "CrashLoopBackOff");
             ready &= well;
             let list = if init { &mut inits } else { &mut mains };
             list.push(json!({
@@ -269,7 +270,12 @@ impl Starting<'_> {
                 return Ok(Some((CONFIG, why)));
             }
         }
-        Ok(None)
+        Ok(crashes(container).then(|| {
+            (
+                "CrashLoopBackOff",
+                "back-off restarting failed container".into(),
+            )
+        }))
     }
 }
 
@@ -358,6 +364,14 @@ impl State {
         }
         Some(())
     }
+}
+
+/// `sleep` in place of an application neither understands its arguments nor answers its probes.
+fn crashes(container: &Value) -> bool {
+    container["command"][0] == "sleep"
+        && (items(&container["args"]).any(|arg| text(arg).starts_with('-'))
+            || container["livenessProbe"].is_object()
+            || container["startupProbe"].is_object())
 }
 
 fn is_writer(container: &Value) -> bool {

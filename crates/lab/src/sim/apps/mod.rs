@@ -4,6 +4,7 @@
 
 pub(super) mod claims;
 pub(super) mod containers;
+pub mod database;
 mod programs;
 pub(super) mod replicas;
 pub(super) mod scheduler;
@@ -23,6 +24,9 @@ use crate::objects::{items, text};
 pub const WRITER: &str = "farshore/lab-writer:1";
 /// Between two writes of it.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
+
+/// Manifests that give the embedded API server the rules for containers of the Pod Security level `restricted`.
+pub const POD_SECURITY: &str = include_str!("pod-security.yaml");
 
 /// What a volume holds, in short.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -81,6 +81,8 @@ async fn a_pod_waits_for_what_it_lacks_and_says_so() {
         ("env", of_container(json!({ "envFrom": [{ "secretRef": { "name": "s" } }] })), "CreateContainerConfigError"),
         ("root", of_pod(json!({ "securityContext": { "runAsNonRoot": true } })), "CreateContainerConfigError"),
         ("image", of_container(json!({ "image": "private" })), "ImagePullBackOff"),
+        ("args", of_container(json!({ "command": ["sleep", "3600"], "args": ["--serve"] })), "CrashLoopBackOff"),
+        ("probe", of_container(json!({ "command": ["sleep", "3600"], "livenessProbe": { "tcpSocket": { "port": 80 } } })), "CrashLoopBackOff"),
         ("selector", of_pod(json!({ "nodeSelector": { "disk": "ssd" } })), "disk=ssd"),
         ("affinity", of_pod(affinity), "node affinity"),
         ("large", of_container(json!({ "resources": { "requests": { "memory": "64Gi" } } })), "insufficient memory"),
@@ -104,6 +106,19 @@ async fn a_pod_waits_for_what_it_lacks_and_says_so() {
     for name in ["volume", "env", "image"] {
         shows(&user, name, "Running").await;
     }
+
+    // A claim in turn waits for its pod.
+    let claims = user.objects("east", "PersistentVolumeClaim", "shop");
+    claims.delete("late").await.unwrap();
+    pass(3).await;
+    assert!(claims.get("late").await.unwrap().is_object());
+    user.objects("east", "Pod", "shop")
+        .delete("late")
+        .await
+        .unwrap();
+    user.until_object(claims, "late", &Value::is_null)
+        .await
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]

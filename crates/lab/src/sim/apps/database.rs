@@ -1,0 +1,72 @@
+//! An operator in the manner of CloudNativePG. It runs a pod on a claim for each Database, with no workload in between that
+//! could be scaled to zero. On a standby it does so as soon as a Database is restored, and races with the restore of its data.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::WRITER;
+use crate::objects::{Objects, name_of, namespace_of};
+use crate::sim::{Sim, SimError, present_is_fine};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Installs the kind `Database` of `lab.farshore.io/v1` on a cluster, and runs its operator. Pod and claim have the name of
+/// their Database; one with `spec.hibernated` has no pod. Fails if the API server refuses the definition.
+pub async fn install(sim: &Arc<Sim>) -> Result<(), SimError> {
+    let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
+    let definition = json!({
+        "metadata": { "name": "databases.lab.farshore.io" },
+        "spec": {
+            "group": "lab.farshore.io", "scope": "Namespaced", "names": { "kind": "Database", "plural": "databases" },
+            "versions": [{ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } }],
+        },
+    });
+    Objects::new(&sim.client, "CustomResourceDefinition", "")
+        .create(definition)
+        .await?;
+    let (sim, databases) = (sim.clone(), Objects::new(&sim.client, "Database", ""));
+    while databases.list("").await.is_err() {
+        tokio::time::sleep(INTERVAL).await;
+    }
+    tokio::spawn(async move {
+        while !sim.shutdown.is_cancelled() {
+            for database in databases.list("").await.unwrap_or_default() {
+                if let Err(error) = reconcile(&sim, &database).await {
+                    tracing::debug!(%error, "the database operator will retry");
+                }
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    });
+    Ok(())
+}
+
+async fn reconcile(sim: &Sim, database: &Value) -> Result<(), SimError> {
+    let objects = |kind| Objects::new(&sim.client, kind, namespace_of(database));
+    let name = name_of(database);
+    let runs = !objects("Pod")
+        .list(&format!("database={name}"))
+        .await?
+        .is_empty();
+    match (runs, database["spec"]["hibernated"] == true) {
+        (true, true) => Ok(objects("Pod").delete(name).await?),
+        (false, false) => {
+            let metadata = json!({ "name": name, "labels": { "database": name }, "ownerReferences": [{
+                "apiVersion": "lab.farshore.io/v1", "kind": "Database", "name": name,
+                "uid": database["metadata"]["uid"], "controller": true,
+            }] });
+            let claim = json!({ "metadata": metadata, "spec": {
+                "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } },
+            } });
+            present_is_fine(objects("PersistentVolumeClaim").create(claim).await)?;
+            let pod = json!({ "metadata": metadata, "spec": {
+                "containers": [{ "name": "main", "image": WRITER, "volumeMounts": [{ "name": "data", "mountPath": "/data" }] }],
+                "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": name } }],
+            } });
+            present_is_fine(objects("Pod").create(pod).await)
+        }
+        _ => Ok(()),
+    }
+}
