@@ -7,7 +7,7 @@ use std::io::Write;
 use farshore_detshim::fork::{self, Ended};
 
 use crate::outcome::Outcome;
-use crate::schedule::Schedule;
+use crate::script::Script;
 
 /// How long a stem or a branch may take on the clock on the wall, in seconds, before it counts as hung.
 pub const WALL_LIMIT: u32 = 600;
@@ -27,19 +27,19 @@ fn shuffle(seed: u64) {
 }
 
 /// How a world goes on once it has come about.
-pub struct Branches {
-    first: Option<Schedule>,
+pub struct Branches<S> {
+    first: Option<S>,
 }
 
-impl Branches {
+impl<S: Script> Branches<S> {
     /// Those of a world that comes about for a first schedule.
-    pub fn of(first: Schedule) -> Self {
+    pub fn of(first: S) -> Self {
         Self { first: Some(first) }
     }
 
     /// Waits for schedules and returns once for each, each time in a child of this process; in this
     /// process itself, returns nothing when there are no more.
-    pub fn branch(&mut self) -> Option<Schedule> {
+    pub fn branch(&mut self) -> Option<S> {
         // While nobody asks for anything, nothing hangs.
         fork::end_within(0);
         loop {
@@ -48,8 +48,8 @@ impl Branches {
                 match fork::fork().and_then(|child| child.map(fork::Child::wait).transpose()) {
                     Ok(None) => {
                         fork::end_within(WALL_LIMIT);
-                        reseed(schedule.seed);
-                        shuffle(schedule.seed);
+                        reseed(schedule.branch_seed());
+                        shuffle(schedule.branch_seed());
                         return Some(schedule);
                     }
                     Ok(Some(Ended::Code(0))) => continue,
@@ -65,7 +65,7 @@ impl Branches {
 }
 
 /// The next schedule; none when nobody will ask for any more.
-pub fn read() -> Option<Schedule> {
+pub fn read<S: Script>() -> Option<S> {
     let mut line = String::new();
     std::io::stdin().read_line(&mut line).ok()?;
     serde_json::from_str(&line).ok()

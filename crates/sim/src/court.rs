@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::histories::Histories;
 use crate::outcome::{self, Outcome, Violation};
-use crate::schedule::Schedule;
+use crate::script::Script;
 use crate::trace;
 
 /// Longest run of histories of one stem: so that no thread is left with all of them.
@@ -18,7 +18,7 @@ const RUN: usize = 64;
 const PROGRESS: Duration = Duration::from_secs(60);
 
 /// How histories are judged.
-pub struct Court<'a> {
+pub struct Court<'a, S> {
     /// `farshore-sim`.
     pub program: &'a Path,
     /// Histories at a time.
@@ -32,14 +32,13 @@ pub struct Court<'a> {
     /// What the processes log, as in RUST_LOG.
     pub log: &'a str,
     /// Hears of each history.
-    pub tell: &'a (dyn Fn(&Schedule, &Outcome) + Sync),
+    pub tell: &'a (dyn Fn(&S, &Outcome) + Sync),
 }
 
 /// What came out.
-#[derive(Default)]
-pub struct Verdict {
+pub struct Verdict<S> {
     /// Those that broke a promise, by seed.
-    pub failed: Vec<Schedule>,
+    pub failed: Vec<S>,
     /// Seeds that were not run, in order.
     pub late: Vec<u64>,
     /// Seeds that were not run a second time, in order.
@@ -50,7 +49,7 @@ pub struct Verdict {
     wall: f64,
 }
 
-impl Verdict {
+impl<S> Verdict<S> {
     /// How fast it was.
     pub fn figures(&self, threads: usize) -> String {
         let Self {
@@ -69,17 +68,17 @@ impl Verdict {
 }
 
 /// Histories that share a stem and are run one after the other; in the second round, too.
-struct Run {
-    schedules: Vec<Schedule>,
+struct Run<S> {
+    schedules: Vec<S>,
     again: bool,
 }
 
 /// The runs of these schedules, each of one stem.
-fn runs(schedules: impl IntoIterator<Item = Schedule>, rounds: usize) -> VecDeque<Run> {
-    let mut runs: Vec<Vec<Schedule>> = Vec::new();
+fn runs<S: Script>(schedules: impl IntoIterator<Item = S>, rounds: usize) -> VecDeque<Run<S>> {
+    let mut runs: Vec<Vec<S>> = Vec::new();
     for schedule in schedules {
-        let same = |run: &&mut Vec<Schedule>| {
-            run.len() < RUN && run.first().is_some_and(|s| s.stem == schedule.stem)
+        let same = |run: &&mut Vec<S>| {
+            run.len() < RUN && run.first().is_some_and(|s| s.stem() == schedule.stem())
         };
         match runs.iter_mut().rev().find(same) {
             Some(run) => run.push(schedule),
@@ -97,18 +96,18 @@ fn runs(schedules: impl IntoIterator<Item = Schedule>, rounds: usize) -> VecDequ
 }
 
 /// What all threads share.
-struct Shared {
-    left: VecDeque<Run>,
+struct Shared<S> {
+    left: VecDeque<Run<S>>,
     /// Histories in all rounds.
     all: usize,
     /// When it was told last how far all is.
     told: Instant,
     /// Hashes of the logs, by seed.
     logs: BTreeMap<u64, u64>,
-    verdict: Verdict,
+    verdict: Verdict<S>,
 }
 
-impl Court<'_> {
+impl<S: Script> Court<'_, S> {
     /// Judges histories.
     ///
     /// # Errors
@@ -117,7 +116,7 @@ impl Court<'_> {
         clippy::disallowed_methods,
         reason = "this is outside of all histories"
     )]
-    pub fn judge(&self, schedules: impl IntoIterator<Item = Schedule>) -> anyhow::Result<Verdict> {
+    pub fn judge(&self, schedules: impl IntoIterator<Item = S>) -> anyhow::Result<Verdict<S>> {
         let begun = Instant::now();
         let over = || self.within.is_some_and(|limit| begun.elapsed() >= limit);
         let left = runs(schedules, self.rounds);
@@ -126,7 +125,14 @@ impl Court<'_> {
             told: begun,
             left,
             logs: BTreeMap::new(),
-            verdict: Verdict::default(),
+            verdict: Verdict {
+                failed: Vec::new(),
+                late: Vec::new(),
+                once: Vec::new(),
+                histories: 0,
+                simulated: 0.0,
+                wall: 0.0,
+            },
         });
         let work = || -> anyhow::Result<()> {
             loop {
@@ -146,8 +152,8 @@ impl Court<'_> {
             .unwrap_or_else(PoisonError::into_inner)
             .verdict;
         verdict.wall = begun.elapsed().as_secs_f64();
-        verdict.failed.sort_by_key(|s| s.seed);
-        verdict.failed.dedup_by_key(|s| s.seed);
+        verdict.failed.sort_by_key(S::seed);
+        verdict.failed.dedup_by_key(|s| s.seed());
         verdict.late.sort_unstable();
         verdict
             .once
@@ -159,9 +165,9 @@ impl Court<'_> {
     /// Runs a run, or as much of it as there is time for.
     fn follow(
         &self,
-        run: &Run,
+        run: &Run<S>,
         over: &dyn Fn() -> bool,
-        shared: &Mutex<Shared>,
+        shared: &Mutex<Shared<S>>,
     ) -> anyhow::Result<()> {
         let mut histories = None;
         for schedule in &run.schedules {
@@ -172,7 +178,7 @@ impl Court<'_> {
                 } else {
                     &mut now.verdict.late
                 };
-                late.push(schedule.seed);
+                late.push(schedule.seed());
                 continue;
             }
             drop(now);
@@ -181,14 +187,14 @@ impl Court<'_> {
                 Some(histories) => histories,
                 none => none.insert(Histories::logging(
                     self.program,
-                    schedule.stem.clone(),
+                    schedule.stem().clone(),
                     self.log,
                 )?),
             };
             let mut outcome = histories.run(schedule);
             let log = trace::hash(&outcome.lines);
             // Whichever round ends later compares: the last histories of the first may still run in the second.
-            let before = lock(shared).logs.insert(schedule.seed, log);
+            let before = lock(shared).logs.insert(schedule.seed(), log);
             if before.is_some_and(|before| before != log) {
                 outcome
                     .violations
@@ -227,12 +233,12 @@ const ONE_HISTORY: &str = "one-history";
 ///
 /// # Errors
 /// `program` does not start.
-pub fn compare(
+pub fn compare<S: Script>(
     program: &Path,
-    schedule: &Schedule,
+    schedule: &S,
     one: &Outcome,
 ) -> anyhow::Result<Option<Violation>> {
-    let other = Histories::of(program, schedule.stem.clone())?.run(schedule);
+    let other = Histories::of(program, schedule.stem().clone())?.run(schedule);
     let difference = outcome::difference(&one.lines, &other.lines);
     Ok(difference.map(|(line, one, other)| Violation {
         invariant: ONE_HISTORY.into(),
@@ -240,6 +246,6 @@ pub fn compare(
     }))
 }
 
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
+fn lock<S>(shared: &Mutex<Shared<S>>) -> MutexGuard<'_, Shared<S>> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

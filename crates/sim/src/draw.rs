@@ -375,8 +375,19 @@ fn wire_fault(draw: &mut Draw, from_ms: u64, for_ms: u64) -> Fault {
         on: None,
         to: pick(draw, &CLUSTERS, 60),
     };
+    let what = on_the_wire(draw);
+    Fault {
+        from_ms,
+        to_ms: from_ms + for_ms,
+        whom,
+        what,
+    }
+}
+
+/// One thing that can happen to requests.
+pub(crate) fn on_the_wire(draw: &mut Draw) -> Wire {
     let percent = draw.between(10, 90);
-    let what = match draw.between(0, 9) {
+    match draw.between(0, 9) {
         0 => Wire::Latency {
             min_ms: 1,
             max_ms: draw.between(2, 4_000),
@@ -393,11 +404,5 @@ fn wire_fault(draw: &mut Draw, from_ms: u64, for_ms: u64) -> Fault {
         7 => Wire::SilentWatch,
         8 => Wire::ExpiredWatch { percent },
         _ => Wire::Conflict { percent },
-    };
-    Fault {
-        from_ms,
-        to_ms: from_ms + for_ms,
-        whom,
-        what,
     }
 }

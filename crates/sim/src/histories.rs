@@ -7,25 +7,25 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use anyhow::Context;
 
 use crate::outcome::Outcome;
-use crate::schedule::{Schedule, Stem};
+use crate::script::Script;
 
 /// The argument with which `farshore-sim` is such a process.
 pub const SERVE: &str = "--serve-stem";
 
 /// Histories of one stem. The stem grows with the first of them.
-pub struct Histories {
-    stem: Stem,
+pub struct Histories<S: Script> {
+    stem: S::Stem,
     process: Child,
     schedules: ChildStdin,
     outcomes: BufReader<ChildStdout>,
 }
 
-impl Histories {
+impl<S: Script> Histories<S> {
     /// Starts `program`, which is `farshore-sim`, for histories of `stem`.
     ///
     /// # Errors
     /// The program does not start.
-    pub fn of(program: &Path, stem: Stem) -> anyhow::Result<Self> {
+    pub fn of(program: &Path, stem: S::Stem) -> anyhow::Result<Self> {
         Self::logging(program, stem, "off")
     }
 
@@ -33,9 +33,9 @@ impl Histories {
     ///
     /// # Errors
     /// The program does not start.
-    pub fn logging(program: &Path, stem: Stem, log: &str) -> anyhow::Result<Self> {
+    pub fn logging(program: &Path, stem: S::Stem, log: &str) -> anyhow::Result<Self> {
         let mut process = Command::new(program)
-            .args([SERVE, "--log", log])
+            .args([SERVE, "--story", S::STORY, "--log", log])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -51,13 +51,13 @@ impl Histories {
     }
 
     /// The stem.
-    pub fn stem(&self) -> &Stem {
+    pub fn stem(&self) -> &S::Stem {
         &self.stem
     }
 
     /// Runs one from the end of the stem to its own end.
-    pub fn run(&mut self, schedule: &Schedule) -> Outcome {
-        assert_eq!(schedule.stem, self.stem, "a history has one stem");
+    pub fn run(&mut self, schedule: &S) -> Outcome {
+        assert_eq!(*schedule.stem(), self.stem, "a history has one stem");
         let asked = serde_json::to_string(schedule)
             .map_err(std::io::Error::from)
             .and_then(|line| writeln!(self.schedules, "{line}"))
@@ -79,7 +79,7 @@ impl Histories {
     }
 }
 
-impl Drop for Histories {
+impl<S: Script> Drop for Histories<S> {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();

@@ -11,8 +11,8 @@ use farshore_sim::court::{self, Court};
 use farshore_sim::histories::{Histories, SERVE};
 use farshore_sim::outcome::{Outcome, Violation};
 use farshore_sim::schedule::Schedule;
-use farshore_sim::serve;
-use farshore_sim::{draw, moments, shrink, trace};
+use farshore_sim::script::Script;
+use farshore_sim::{draw, moments, serve, shrink, testudo, trace, world};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -27,15 +27,19 @@ const TRIES: usize = 60;
     about = "Rehearses disasters in virtual time: one seed, one history, every promise checked"
 )]
 struct Cli {
-    /// Seeds to run, `A..B` without B.
-    #[arg(long, default_value = "0..100", value_parser = seeds)]
-    seeds: Range<u64>,
+    /// Whose disasters.
+    #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
+    story: Story,
+    /// Seeds to run, `A..B` without B; 0..100 unless given. With --every-moment, only the histories of these numbers.
+    #[arg(long, value_parser = seeds)]
+    seeds: Option<Range<u64>>,
     /// Histories at a time; 0 for one on each core.
     #[arg(long, default_value_t = 0)]
     threads: usize,
     /// In place of seeds, disturb a protection, a planned and an unplanned failover and a test of one at every moment:
-    /// each process dies at each of its writes, the link and each API server go away in each state.
-    #[arg(long, conflicts_with_all = ["seeds", "schedule"])]
+    /// each process dies at each of its writes, the link and each API server go away in each state. For Testudo: syncs,
+    /// failovers, a reprotect, an undo and a drill; either site and the object store go away.
+    #[arg(long, conflicts_with = "schedule")]
     every_moment: bool,
     /// In each history, a site loses power and is left by an unplanned failover.
     #[arg(long)]
@@ -66,6 +70,12 @@ struct Cli {
     serve_stem: bool,
 }
 
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Story {
+    SiteRecovery,
+    Testudo,
+}
+
 fn seeds(text: &str) -> Result<Range<u64>, String> {
     let (from, to) = text
         .split_once("..")
@@ -83,7 +93,10 @@ fn main() -> ExitCode {
         .without_time()
         .init();
     if cli.serve_stem {
-        return serve::serve();
+        return match cli.story {
+            Story::SiteRecovery => serve::serve(world::history),
+            Story::Testudo => serve::serve(testudo::world::history),
+        };
     }
     match run(&cli) {
         Ok(true) => ExitCode::SUCCESS,
@@ -97,45 +110,75 @@ fn main() -> ExitCode {
 
 fn run(cli: &Cli) -> anyhow::Result<bool> {
     let program = std::env::current_exe().context("finding this program")?;
-    if let Some(file) = &cli.schedule {
-        let text =
-            std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
-        let schedule: Schedule =
-            serde_json::from_str(&text).with_context(|| format!("{}", file.display()))?;
-        let mut outcome =
-            Histories::logging(&program, schedule.stem.clone(), &cli.log)?.run(&schedule);
-        if !cli.once {
-            outcome
-                .violations
-                .extend(court::compare(&program, &schedule, &outcome)?);
+    let seeds = cli.seeds.clone().unwrap_or(0..100);
+    match (cli.story, &cli.schedule) {
+        (Story::SiteRecovery, Some(file)) => replay::<Schedule>(cli, &program, file),
+        (Story::SiteRecovery, None) if cli.every_moment => every_moment(cli, &program),
+        (Story::SiteRecovery, None) if cli.lost_sites => {
+            judge(cli, &program, seeds.map(draw::with_a_lost_site))
         }
-        print(cli, &schedule, &outcome);
-        return Ok(outcome.violations.is_empty());
+        (Story::SiteRecovery, None) => judge(cli, &program, seeds.map(draw::schedule)),
+        (Story::Testudo, _) if cli.lost_sites => {
+            bail!("--lost-sites is for Site Recovery; Testudo's seeds lose sites without it")
+        }
+        (Story::Testudo, Some(file)) => replay::<testudo::schedule::Schedule>(cli, &program, file),
+        (Story::Testudo, None) if cli.every_moment => every_moment_of_testudo(cli, &program),
+        (Story::Testudo, None) => judge(cli, &program, seeds.map(testudo::draw::schedule)),
     }
-    if !cli.every_moment {
-        let draw = match cli.lost_sites {
-            true => draw::with_a_lost_site,
-            false => draw::schedule,
-        };
-        return judge(cli, &program, cli.seeds.clone().map(draw));
+}
+
+fn replay<S: Script>(cli: &Cli, program: &Path, file: &Path) -> anyhow::Result<bool> {
+    let text =
+        std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
+    let schedule: S = serde_json::from_str(&text)
+        .with_context(|| format!("{} is no schedule of --story {}", file.display(), S::STORY))?;
+    let mut outcome =
+        Histories::logging(program, schedule.stem().clone(), &cli.log)?.run(&schedule);
+    if !cli.once {
+        outcome
+            .violations
+            .extend(court::compare(program, &schedule, &outcome)?);
     }
+    print(cli, &schedule, &outcome);
+    Ok(outcome.violations.is_empty())
+}
+
+/// All stories are judged together, so `--within` is for all of them.
+fn every_moment_of_testudo(cli: &Cli, program: &Path) -> anyhow::Result<bool> {
+    let mut all = Vec::new();
+    for (name, story) in testudo::moments::stories() {
+        let quiet = Histories::of(program, story.stem.clone())?.run(&story);
+        print(cli, &story, &quiet);
+        let disturbed = testudo::moments::disturbed(&story, &quiet.lines);
+        if !quiet.violations.is_empty() || disturbed.is_empty() {
+            bail!("{name} goes wrong although nothing disturbs it");
+        }
+        println!("{name}: {} moments", disturbed.len());
+        all.extend(disturbed);
+    }
+    println!("{} moments in all", all.len());
+    testudo::moments::number(&mut all);
+    judge(cli, program, all)
+}
+
+fn every_moment(cli: &Cli, program: &Path) -> anyhow::Result<bool> {
     let mut kept = true;
     for (name, story) in moments::stories() {
-        let quiet = Histories::of(&program, story.stem.clone())?.run(&story);
+        let quiet = Histories::of(program, story.stem.clone())?.run(&story);
         print(cli, &story, &quiet);
         let disturbed = moments::disturbed(&story, &quiet.lines);
         println!("{name}, disturbed at {} moments:", disturbed.len());
         kept &= quiet.violations.is_empty() && !disturbed.is_empty();
-        kept &= judge(cli, &program, disturbed)?;
+        kept &= judge(cli, program, disturbed)?;
     }
     Ok(kept)
 }
 
 /// Runs histories on all threads, tells of them, and returns whether every promise was kept.
-fn judge(
+fn judge<S: Script>(
     cli: &Cli,
     program: &Path,
-    schedules: impl IntoIterator<Item = Schedule>,
+    schedules: impl IntoIterator<Item = S>,
 ) -> anyhow::Result<bool> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let court = Court {
@@ -145,9 +188,14 @@ fn judge(
         within: cli.within.map(Duration::from_secs),
         first: cli.first,
         log: &cli.log,
-        tell: &|schedule, outcome| print(cli, schedule, outcome),
+        tell: &|schedule: &S, outcome| print(cli, schedule, outcome),
     };
-    let verdict = court.judge(schedules)?;
+    let wanted = |s: &S| {
+        cli.seeds
+            .as_ref()
+            .is_none_or(|seeds| seeds.contains(&s.seed()))
+    };
+    let verdict = court.judge(schedules.into_iter().filter(wanted))?;
     println!("{}", verdict.figures(court.threads));
     for (what, seeds) in [
         ("NOT JUDGED", &verdict.late),
@@ -171,7 +219,11 @@ fn judge(
         println!("every promise was kept");
         return Ok(true);
     }
-    let names: Vec<String> = verdict.failed.iter().map(|s| s.seed.to_string()).collect();
+    let names: Vec<String> = verdict
+        .failed
+        .iter()
+        .map(|s| s.seed().to_string())
+        .collect();
     println!("promises were broken with seeds {}", names.join(", "));
     if let Some(schedule) = verdict.failed.first().filter(|_| !cli.no_shrink) {
         explain(program, schedule)?;
@@ -179,14 +231,14 @@ fn judge(
     Ok(false)
 }
 
-fn print(cli: &Cli, schedule: &Schedule, outcome: &Outcome) {
+fn print(cli: &Cli, schedule: &impl Script, outcome: &Outcome) {
     if cli.trace {
         println!("{}", outcome.lines.join("\n"));
     }
     if cli.trace || cli.schedule.is_some() {
         println!(
             "seed {}: {:.1} s, log {:016x}",
-            schedule.seed,
+            schedule.seed(),
             outcome.seconds,
             trace::hash(&outcome.lines)
         );
@@ -194,21 +246,23 @@ fn print(cli: &Cli, schedule: &Schedule, outcome: &Outcome) {
     for violation in &outcome.violations {
         println!(
             "seed {}: {}: {}",
-            schedule.seed, violation.invariant, violation.text
+            schedule.seed(),
+            violation.invariant,
+            violation.text
         );
     }
 }
 
 /// Prints the shortest schedule that breaks the same promise, and its story.
-fn explain(program: &Path, schedule: &Schedule) -> anyhow::Result<()> {
-    let mut histories = Histories::of(program, schedule.stem.clone())?;
+fn explain<S: Script>(program: &Path, schedule: &S) -> anyhow::Result<()> {
+    let mut histories = Histories::of(program, schedule.stem().clone())?;
     let outcome = histories.run(schedule);
     let Some(first) = outcome.violations.first() else {
         return Ok(());
     };
     let (short, ended) = shrink::shrink(schedule, TRIES, |shorter| {
-        if shorter.stem != *histories.stem() {
-            histories = Histories::of(program, shorter.stem.clone())?;
+        if shorter.stem() != histories.stem() {
+            histories = Histories::of(program, shorter.stem().clone())?;
         }
         let outcome = histories.run(shorter);
         let same = |v: &Violation| v.invariant == first.invariant;
@@ -216,10 +270,10 @@ fn explain(program: &Path, schedule: &Schedule) -> anyhow::Result<()> {
     })?;
     println!(
         "seed {}: {} is broken by {} of {} things that happen:\n{}",
-        schedule.seed,
+        schedule.seed(),
         first.invariant,
-        short.len(),
-        schedule.len(),
+        short.size(),
+        schedule.size(),
         serde_json::to_string_pretty(&short)?
     );
     let ended = ended.unwrap_or(outcome);

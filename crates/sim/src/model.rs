@@ -47,15 +47,18 @@ pub fn key(object: &Value) -> String {
 impl Model {
     /// Takes a change in.
     pub fn take(&mut self, cluster: &str, object: &Value, deleted: bool) {
-        let kind = text(object, "/kind");
-        if !KINDS.contains(&kind) {
-            return;
+        if KINDS.contains(&text(object, "/kind")) {
+            self.keep(cluster, object, deleted);
         }
-        let place = (cluster.to_owned(), kind.to_owned(), key(object));
+    }
+
+    /// Takes in a change of whatever kind, and returns the state before it.
+    pub fn keep(&mut self, cluster: &str, object: &Value, deleted: bool) -> Option<Value> {
+        let place = (cluster.into(), text(object, "/kind").into(), key(object));
         if deleted {
-            self.0.remove(&place);
+            self.0.remove(&place)
         } else {
-            self.0.insert(place, object.clone());
+            self.0.insert(place, object.clone())
         }
     }
 

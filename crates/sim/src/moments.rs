@@ -157,14 +157,14 @@ pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
 }
 
 /// Time of a line in milliseconds, and the rest.
-fn split(line: &str) -> Option<(u64, &str)> {
+pub(crate) fn split(line: &str) -> Option<(u64, &str)> {
     let (time, what) = line.trim_start().split_once(' ')?;
     let seconds: f64 = time.parse().ok()?;
     Some(((seconds * 1000.0) as u64, what))
 }
 
 /// The process that a line tells of a write of, and its cluster: `tsr-manager@hub -> east PATCH …`.
-fn writer(line: &str) -> Option<(String, String)> {
+pub(crate) fn writer(line: &str) -> Option<(String, String)> {
     let (from, asked) = line.trim_start().split_once(" -> ")?;
     let (process, cluster) = from.split_once('@')?;
     let method = asked.split(' ').nth(1)?;

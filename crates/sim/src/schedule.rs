@@ -6,6 +6,8 @@ use farshore_lab::fence::Moment;
 use farshore_lab::story::Vm;
 use serde::{Deserialize, Serialize};
 
+use crate::script::Script;
+
 /// Everything that a history is a function of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -361,20 +363,30 @@ impl Schedule {
             .into_iter()
             .chain(farewell)
     }
+}
 
-    /// How many things happen.
-    pub fn len(&self) -> usize {
+impl Script for Schedule {
+    const STORY: &str = "site-recovery";
+    type Stem = Stem;
+
+    fn stem(&self) -> &Stem {
+        &self.stem
+    }
+
+    fn stem_seed(&self) -> u64 {
+        self.stem.seed
+    }
+
+    fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    fn size(&self) -> usize {
         let farewell = self.farewell.as_ref().map_or(0, |f| f.meanwhile.len());
         self.stem.setup.len() + self.drill.len() + farewell
     }
 
-    /// Whether nothing happens.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// The same without the `at`-th thing that happens.
-    pub fn without(&self, mut at: usize) -> Self {
+    fn without(&self, mut at: usize) -> Self {
         let mut shorter = self.clone();
         for part in shorter.parts() {
             if at < part.len() {

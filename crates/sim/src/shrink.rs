@@ -1,23 +1,23 @@
 //! Makes a schedule shorter while it still breaks the same promise.
 
-use crate::schedule::Schedule;
+use crate::script::Script;
 
 /// Drops one thing after the other, as long as `breaks` still finds what is left guilty and has been asked at most
 /// `tries` times. Returns what is left, and what `breaks` said of it.
 ///
 /// # Errors
 /// Those of `breaks`.
-pub fn shrink<T>(
-    schedule: &Schedule,
+pub fn shrink<S: Script, T>(
+    schedule: &S,
     tries: usize,
-    mut breaks: impl FnMut(&Schedule) -> anyhow::Result<Option<T>>,
-) -> anyhow::Result<(Schedule, Option<T>)> {
+    mut breaks: impl FnMut(&S) -> anyhow::Result<Option<T>>,
+) -> anyhow::Result<(S, Option<T>)> {
     let (mut best, mut ended) = (schedule.clone(), None);
     let mut left = tries;
     loop {
-        let before = best.len();
+        let before = best.size();
         // From the end: what came last is least likely to be what the rest hangs on.
-        let mut at = best.len();
+        let mut at = best.size();
         while at > 0 && left > 0 {
             at -= 1;
             left -= 1;
@@ -26,7 +26,7 @@ pub fn shrink<T>(
                 (best, ended) = (shorter, Some(guilty));
             }
         }
-        if best.len() == before || left == 0 {
+        if best.size() == before || left == 0 {
             return Ok((best, ended));
         }
     }
@@ -36,14 +36,14 @@ pub fn shrink<T>(
 mod tests {
     use super::*;
     use crate::draw;
-    use crate::schedule::Event;
+    use crate::schedule::{Event, Schedule};
 
     /// A promise that is broken by a schedule with both of these.
     fn breaks_with(both: [&Event; 2]) -> impl Fn(&Schedule) -> anyhow::Result<Option<usize>> {
         move |schedule| {
             let events = &schedule.drill.events;
             let guilty = both.iter().all(|event| events.contains(event));
-            Ok(guilty.then_some(schedule.len()))
+            Ok(guilty.then_some(schedule.size()))
         }
     }
 
@@ -55,7 +55,7 @@ mod tests {
         let both = [&events[1], &events[4]];
         let (short, said) = shrink(&schedule, 1000, breaks_with(both)).unwrap();
         assert_eq!(short.drill.events.iter().collect::<Vec<_>>(), both);
-        assert_eq!((short.len(), said), (2, Some(2)));
+        assert_eq!((short.size(), said), (2, Some(2)));
     }
 
     #[test]

@@ -121,6 +121,17 @@ fn digest(object: &Value) -> String {
         "Lease" => &["/spec/holderIdentity"],
         "VirtualMachine" => &["/spec/runStrategy", "/status/printableStatus"],
         "VirtualMachineInstance" => &["/status/phase", "/metadata/deletionTimestamp"],
+        "DisasterInstance" => &[
+            "/status/fsmState",
+            "/status/primaryCluster",
+            "/status/standbyLock",
+            "/status/reason",
+        ],
+        "DisasterOperation" | "DisasterDrill" | "DataSync" | "ResourceSync" => {
+            &["/status/state", "/status/message"]
+        }
+        "AppRestore" => &["/status/status", "/status/message"],
+        "Backup" | "Restore" | "PodVolumeBackup" | "PodVolumeRestore" => &["/status/phase"],
         "Event" => &["/reason", "/note"],
         _ => &[],
     };
@@ -140,7 +151,11 @@ fn digest(object: &Value) -> String {
 
 /// The lines worth reading: what was done, and changes of what matters.
 pub fn story(lines: &[String]) -> Vec<&String> {
-    const KINDS: [&str; 7] = [
+    const KINDS: [&str; 11] = [
+        " Disaster",
+        "Sync ",
+        "Restore ",
+        " Backup ",
         "FailoverRequest",
         "ProtectionGroup",
         "ProtectionRequest",

@@ -50,14 +50,11 @@ struct World<'a> {
     trace: Trace,
 }
 
-/// Lets a world come about in the current runtime, whose time must be paused, and go on as each branch
-/// of its own: returns the outcome of a branch in the process of that branch, and nothing in the process
-/// that they come from.
-pub async fn history(stem: &Stem, branches: &mut Branches) -> Option<Outcome> {
-    let trace = Trace::new();
-    let options = LabOptions {
+/// The lab of a history.
+pub(crate) fn options(seed: u64, nodes: usize) -> LabOptions {
+    LabOptions {
         engine: Engine::Embedded,
-        nodes: stem.nodes,
+        nodes,
         dir: None,
         timings: Timings {
             guest_write: Duration::from_millis(500),
@@ -67,8 +64,19 @@ pub async fn history(stem: &Stem, branches: &mut Branches) -> Option<Outcome> {
         },
         drbd: drbd::Options::default(),
         clock: Clock::virtual_from(jiff::Timestamp::constant(1_767_225_600, 0)), // 2026-01-01
-        seed: stem.seed,
+        seed,
+        webhooks: false,
+    }
+}
+
+/// Lets a world come about in the current runtime, whose time must be paused, and go on as each branch
+/// of its own: returns the outcome of a branch in the process of that branch, and nothing in the process
+/// that they come from.
+pub async fn history(stem: &Stem, branches: &mut Branches<Schedule>) -> Option<Outcome> {
+    let trace = Trace::new();
+    let options = LabOptions {
         webhooks: stem.webhooks,
+        ..options(stem.seed, stem.nodes)
     };
     let clock = options.clock.clone();
     let lab = match Lab::start(options, CancellationToken::new()).await {

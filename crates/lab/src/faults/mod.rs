@@ -160,7 +160,7 @@ pub struct Faults(Arc<Mutex<Inner>>, Arc<Pulse>);
 
 #[derive(Default)]
 struct Inner {
-    listener: Option<Listener>,
+    listeners: Vec<Listener>,
     seed: u64,
     faults: Vec<Planned>,
     streams: BTreeMap<(Route, &'static str), Draw>,
@@ -270,18 +270,18 @@ impl Faults {
     /// Tells `listener` of every request of a process from now on. From then on, too, the server's
     /// work outlives its client.
     pub fn listen(&self, listener: impl Fn(&Traffic<'_>) + Send + Sync + 'static) {
-        self.lock().listener = Some(Arc::new(listener));
+        self.lock().listeners.push(Arc::new(listener));
     }
 
     /// Whether anybody cares about what happens on the wire.
     pub(crate) fn matter(&self) -> bool {
         let inner = self.lock();
-        inner.listener.is_some() || !inner.faults.is_empty()
+        !inner.listeners.is_empty() || !inner.faults.is_empty()
     }
 
     pub(crate) fn tell(&self, traffic: &Traffic<'_>) {
-        let listener = self.lock().listener.clone();
-        if let Some(listener) = listener {
+        let listeners = self.lock().listeners.clone();
+        for listener in listeners {
             listener(traffic);
         }
     }

@@ -3,3 +3,4 @@
 mod judge;
 mod kept;
 mod repeats;
+mod testudo;

@@ -10,7 +10,7 @@ use farshore_sim::histories::Histories;
 use farshore_sim::outcome::{self, Outcome};
 use farshore_sim::schedule::Schedule;
 
-fn histories(schedule: &Schedule) -> Histories {
+fn histories(schedule: &Schedule) -> Histories<Schedule> {
     let program = Path::new(env!("CARGO_BIN_EXE_farshore-sim"));
     Histories::of(program, schedule.stem.clone()).unwrap()
 }

@@ -1,0 +1,289 @@
+//! The promises about the order of steps and about history, checked at every change of every cluster. The lab's oracle
+//! checks the bytes; a later check of the operator would hide from it a step that came too early.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_lab::objects::{condition, items, name_of, namespace_of, text};
+use farshore_lab::testudo::{NAMESPACE, state_of};
+use serde_json::Value;
+use tokio::sync::oneshot;
+
+use super::{SHOP, SYNC_STATES};
+use crate::model::Model;
+use crate::trace::Trace;
+
+/// In the log, before a state that a scene is in for the first time.
+pub(super) const REACHED: &str = "the scene reaches ";
+
+/// Runs that a sync remembers.
+const HISTORY: usize = 20;
+
+/// The name of a rule, and how it was broken.
+pub type Broken = (&'static str, String);
+
+/// Fails with a rule and a formatted sentence, unless something holds.
+macro_rules! promise {
+    ($holds:expr, $rule:literal, $($how:tt)+) => {
+        let holds: bool = $holds;
+        if !holds {
+            return Err(($rule, format!($($how)+)));
+        }
+    };
+}
+pub(super) use promise;
+
+/// What it has seen.
+#[derive(Default)]
+pub struct Checker {
+    trace: Trace,
+    model: Model,
+    /// The claim of each completed PodVolumeBackup, by Backup and name.
+    backed_up: BTreeMap<String, BTreeMap<String, String>>,
+    /// The cluster and the Backup of each Restore that was ever created.
+    restores: BTreeMap<String, (String, String)>,
+    /// The Restores that a run has named.
+    recorded: BTreeSet<String>,
+    /// The secondary cluster when each operation began.
+    secondaries: BTreeMap<String, String>,
+    reached: BTreeSet<String>,
+    cues: Vec<(String, oneshot::Sender<()>)>,
+}
+
+impl Checker {
+    /// One that logs the states of each scene.
+    pub fn new(trace: Trace) -> Self {
+        Self {
+            trace,
+            ..Self::default()
+        }
+    }
+
+    /// The newest state of each object.
+    pub(super) fn model(&self) -> &Model {
+        &self.model
+    }
+
+    /// The status of one of Testudo's objects; `null` if there is none.
+    pub(super) fn status(&self, kind: &str, name: &str) -> &Value {
+        let object = self.model.get("hub", kind, &format!("{NAMESPACE}/{name}"));
+        object.map_or(&Value::Null, |object| &object["status"])
+    }
+
+    /// The Deployments and StatefulSets of a namespace.
+    pub(super) fn workloads(&self, cluster: &str, namespace: &str) -> Vec<&Value> {
+        let all = ["Deployment", "StatefulSet"]
+            .into_iter()
+            .flat_map(|kind| self.model.all(cluster, kind));
+        all.filter(|w| namespace_of(w) == namespace).collect()
+    }
+
+    /// Whether the application has neither replicas nor pods on a cluster.
+    pub(super) fn is_stopped(&self, cluster: &str) -> bool {
+        let serves = |pod: &Value| {
+            namespace_of(pod) == SHOP && pod["metadata"]["labels"]["trafficless"].is_null()
+        };
+        self.workloads(cluster, SHOP)
+            .iter()
+            .all(|w| w["spec"]["replicas"] == 0)
+            && !self.model.all(cluster, "Pod").any(serves)
+    }
+
+    /// Resolves when a state is reached, and fails when the cues are dropped first.
+    pub(super) fn cue(&mut self, state: &str) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.cues.push((state.into(), sender));
+        receiver
+    }
+
+    /// Forgets the states that were reached, and returns those that were awaited in vain.
+    pub(super) fn drop_cues(&mut self) -> Vec<String> {
+        self.reached.clear();
+        self.cues.drain(..).map(|(state, _)| state).collect()
+    }
+
+    /// Takes in a change.
+    ///
+    /// # Errors
+    /// The promise that it breaks.
+    pub fn changed(&mut self, cluster: &str, object: &Value, deleted: bool) -> Result<(), Broken> {
+        let kind = text(&object["kind"]);
+        if matches!(kind, "Lease" | "Event" | "Node") {
+            return Ok(());
+        }
+        let before = self
+            .model
+            .keep(cluster, object, deleted)
+            .unwrap_or_default();
+        if deleted {
+            return Ok(());
+        }
+        if let Some(state) = state(object).filter(|now| state(&before).as_ref() != Some(now)) {
+            self.reach(state);
+        }
+        match kind {
+            "PodVolumeBackup" if object["status"]["phase"] == "Completed" => {
+                let metadata = &object["metadata"];
+                let backup = text(&metadata["labels"]["velero.io/backup-name"]);
+                let claim = text(&metadata["annotations"]["velero.io/pvc-name"]);
+                self.backed_up
+                    .entry(backup.into())
+                    .or_default()
+                    .insert(name_of(object).into(), claim.into());
+                Ok(())
+            }
+            "Restore" if before.is_null() => self.restore(cluster, object),
+            "DataSync" | "ResourceSync" => self.history(&before["status"], object),
+            "DisasterOperation" => self.operation(&before["status"], object),
+            _ => Ok(()),
+        }
+    }
+
+    fn reach(&mut self, state: String) {
+        if self.reached.insert(state.clone()) {
+            self.trace.did(&format!("{REACHED}{state}"));
+        }
+        for (_, cue) in self.cues.extract_if(.., |(awaited, _)| *awaited == state) {
+            let _ = cue.send(());
+        }
+    }
+
+    fn restore(&mut self, cluster: &str, restore: &Value) -> Result<(), Broken> {
+        let (name, backup) = (name_of(restore), text(&restore["spec"]["backupName"]));
+        let earlier = self
+            .restores
+            .insert(name.into(), (cluster.into(), backup.into()));
+        promise!(
+            earlier.is_none(),
+            "restored-once",
+            "Restore {name} was created a second time"
+        );
+        if restore["spec"]["namespaceMapping"][SHOP].is_string() {
+            // A drill's, which is no run.
+            self.recorded.insert(name.into());
+        }
+        for (volume, _) in self.backed_up.get(backup).into_iter().flatten() {
+            promise!(
+                self.model
+                    .get(cluster, "PodVolumeBackup", &format!("velero/{volume}"))
+                    .is_some(),
+                "volume-backups-first",
+                "Restore {name} was created while {cluster} lacked PodVolumeBackup {volume}"
+            );
+        }
+        Ok(())
+    }
+
+    fn history(&mut self, before: &Value, sync: &Value) -> Result<(), Broken> {
+        let (name, status) = (name_of(sync), &sync["status"]);
+        let restore_of = |run: &Value| format!("res-{}", text(&run["restoreName"]));
+        let (old, new) = (
+            items(&before["history"]).as_slice(),
+            items(&status["history"]).as_slice(),
+        );
+        if old == new {
+            return Ok(());
+        }
+        let Some((run, _)) = new
+            .split_last()
+            .filter(|(_, kept)| *kept == old || (kept.len() + 1 == HISTORY && old.ends_with(kept)))
+        else {
+            return Err(("history", format!("the history of {name} was rewritten")));
+        };
+        let restore = restore_of(run);
+        let first = self.recorded.insert(restore.clone());
+        if run["status"] != "Completed" {
+            return Ok(());
+        }
+        let (target, backup) = (text(&run["targetCluster"]), text(&run["backupName"]));
+        promise!(
+            first && self.restores.get(&restore) == Some(&(target.into(), backup.into())),
+            "history",
+            "{name} records a Completed run without a Restore of its own of {backup} on {target}"
+        );
+        let claims = self
+            .model
+            .all(text(&run["sourceCluster"]), "PersistentVolumeClaim");
+        for claim in claims
+            .filter(|c| sync["kind"] == "DataSync" && namespace_of(c) == SHOP)
+            .map(name_of)
+        {
+            let mut held = self.backed_up.get(backup).into_iter().flatten();
+            promise!(
+                held.any(|(_, of)| of == claim)
+                    || text(&condition(sync, "VolumesSkipped")["message"]).contains(claim),
+                "whole-backup",
+                "{name} is Ready and does not say that {backup} lacks {claim}"
+            );
+        }
+        Ok(())
+    }
+
+    /// For a moment at which no run is in progress.
+    ///
+    /// # Errors
+    /// There was a Restore of which no history has told.
+    pub fn all_is_recorded(&self) -> Result<(), Broken> {
+        for name in self.restores.keys() {
+            promise!(
+                self.recorded.contains(name),
+                "history",
+                "no run tells of Restore {name}"
+            );
+        }
+        Ok(())
+    }
+
+    fn operation(&mut self, before: &Value, operation: &Value) -> Result<(), Broken> {
+        let (name, spec, status) = (name_of(operation), &operation["spec"], &operation["status"]);
+        let turned = |field: &str, to: &str| status[field] == to && before[field] != to;
+        let (start, left, fenced) = match text(&spec["operationType"]) {
+            "failover" => ("ScaleUpTarget", "sourceCluster", "SourceFenced"),
+            "undo" => ("ScaleUpSource", "targetCluster", "TargetFenced"),
+            _ => return Ok(()),
+        };
+        let instance = self.status("DisasterInstance", SHOP).clone();
+        if turned("state", "Running") {
+            self.secondaries
+                .insert(name.into(), text(&instance["secondaryCluster"]).into());
+        }
+        if turned("currentStep", start) {
+            let left = text(&status[left]);
+            let warns = matches!(
+                text(&condition(operation, fenced)["status"]),
+                "False" | "Unknown"
+            );
+            promise!(
+                self.is_stopped(left) || (spec["force"] == true && warns),
+                "fenced",
+                "{name} began {start} while the application was not stopped on {left}"
+            );
+        }
+        if turned("state", "Completed") {
+            let wanted = self.secondaries.get(name).map_or("", String::as_str);
+            promise!(
+                instance["primaryCluster"] == wanted && !self.is_stopped(wanted),
+                "roles",
+                "{name} is Completed and has not moved the application to {wanted}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The state of an object, if it is one at which a fault can strike.
+fn state(object: &Value) -> Option<String> {
+    let (kind, status) = (text(&object["kind"]), &object["status"]);
+    if kind == "DisasterOperation" {
+        return status["currentStep"].as_str().map(Into::into);
+    }
+    // A ResourceSync goes through the same states beside the DataSync.
+    let state = format!("{kind} {}", state_of(status));
+    let is_of_resources = [
+        &object["metadata"]["name"],
+        &object["spec"]["backupName"],
+        &object["spec"]["backupSource"],
+    ]
+    .iter()
+    .any(|name| text(name).contains("dr-rs-"));
+    (SYNC_STATES.contains(&state.as_str()) && !is_of_resources).then_some(state)
+}

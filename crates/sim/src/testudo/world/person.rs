@@ -1,0 +1,198 @@
+//! What a user does, and what they must find when it is said to be done.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use farshore_api::testudo::operation::OperationType;
+use farshore_lab::objects::{items, text};
+use farshore_lab::testudo::state_of;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{LOOK, PATIENCE, World};
+use crate::schedule::other;
+use crate::testudo::checker::{Broken, promise};
+use crate::testudo::schedule::Action;
+use crate::testudo::{COPY, SHOP, SYNCS};
+
+/// For each step of an operation, and each Backup and Restore.
+const TIMEOUT_MINUTES: u64 = 2;
+
+impl World {
+    /// Returns the status in which the operation, the drill or the instance has ended up.
+    pub(super) async fn act(&self, action: Action, seed: u64) -> Result<Value, Broken> {
+        self.trace.did(&format!("{action:?}"));
+        match action {
+            Action::Protect => self.protect().await,
+            Action::Operate(kind) => self.operate(kind, false).await,
+            Action::Force(kind) => self.operate(kind, true).await,
+            Action::Drill => self.drill().await,
+            Action::StartStandby => self.start_standby().await,
+            Action::Recover => self.recover(seed).await.map(|()| self.instance()),
+        }
+    }
+
+    fn name(&self, prefix: &str) -> String {
+        format!("{prefix}-{}", self.created.fetch_add(1, Ordering::Relaxed))
+    }
+
+    async fn create(&self, kind: &str, name: &str, spec: Value) -> Result<(), Broken> {
+        insist(|| self.user.create(kind, name, spec.clone())).await
+    }
+
+    async fn ended(&self, kind: &str, name: &str) -> Result<Value, Broken> {
+        let ended = || {
+            matches!(
+                state_of(self.checker().status(kind, name)),
+                "Completed" | "Failed"
+            )
+        };
+        self.until(&format!("the end of {name}"), ended).await?;
+        Ok(self.status(kind, name))
+    }
+
+    /// Waits for something that a fault may prevent for as long as it lasts.
+    async fn a_while(&self, look: impl Fn() -> bool) -> Result<(), Broken> {
+        let limit = Instant::now() + Duration::from_mins(TIMEOUT_MINUTES);
+        self.until("the end of a wait", || look() || Instant::now() >= limit)
+            .await
+    }
+
+    pub(super) async fn protect(&self) -> Result<Value, Broken> {
+        let mut spec = json!({ "operationTimeoutMinutes": TIMEOUT_MINUTES });
+        if self.stem.scheduled {
+            spec["dataSyncPolicy"] = json!("data-every-minute");
+        }
+        insist(|| self.user.create_instance(SHOP, spec.clone())).await?;
+        self.until("a status of the instance", || !self.instance().is_null())
+            .await?;
+        self.a_while(|| self.instance()["fsmState"] == "Protected")
+            .await?;
+        Ok(self.instance())
+    }
+
+    /// Creates an operation and returns its name.
+    pub(super) async fn ask(&self, kind: OperationType, force: bool) -> Result<String, Broken> {
+        let name = self.name(&kind.to_string());
+        let carries_on =
+            kind == OperationType::Failover && self.instance()["standbyLock"] == "Failover";
+        let spec = json!({ "instanceName": SHOP, "operationType": kind, "force": force, "skipFinalSync": carries_on });
+        self.create("DisasterOperation", &name, spec).await?;
+        Ok(name)
+    }
+
+    /// A file is written just before. If the operation says that it has synced, the other cluster must have that file.
+    pub(super) async fn operate(&self, kind: OperationType, force: bool) -> Result<Value, Broken> {
+        let (source, file) = (self.primary(), self.name("order"));
+        let written = self.serves(source, SHOP);
+        for volume in self
+            .user
+            .apps(source)
+            .claims(SHOP)
+            .values()
+            .filter(|_| written)
+        {
+            volume.write(&file, file.clone(), self.user.lab.clock.now());
+        }
+        let name = self.ask(kind, force).await?;
+        let status = self.ended("DisasterOperation", &name).await?;
+        let synced = items(&status["steps"])
+            .any(|step| text(&step["name"]).ends_with("Sync") && step["state"] == "Completed");
+        if written && synced && status["sourceCluster"] == source {
+            for claim in self.user.apps(source).claims(SHOP).keys() {
+                let copy = self.user.volume(other(source), SHOP, claim);
+                promise!(
+                    copy.is_ok_and(|copy| copy.tree().contains_key(&file)),
+                    "fresh-sync",
+                    "{name} has synced, but the copy of {claim} lacks a file that was written before it was asked for"
+                );
+            }
+        }
+        // The instance follows its operation.
+        self.until("the instance's release", || {
+            self.instance()["currentOperation"]["name"] != name
+        })
+        .await?;
+        Ok(status)
+    }
+
+    /// Whether the whole application is ready in a namespace of a cluster, and writes.
+    pub(super) fn serves(&self, cluster: &str, namespace: &str) -> bool {
+        self.user.apps(cluster).runs(namespace) && self.is_ready(cluster, namespace)
+    }
+
+    fn is_ready(&self, cluster: &str, namespace: &str) -> bool {
+        let checker = self.checker();
+        let ready = checker
+            .workloads(cluster, namespace)
+            .into_iter()
+            .filter(|w| w["spec"]["replicas"] == 1 && w["status"]["readyReplicas"] == 1);
+        ready.count() == 1 + usize::from(self.stem.database)
+    }
+
+    async fn drill(&self) -> Result<Value, Broken> {
+        let (name, standby) = (self.name("drill"), other(self.primary()));
+        let apps = self.user.apps(standby);
+        let starts = || {
+            apps.starts()
+                .iter()
+                .filter(|start| start.namespace == COPY)
+                .count()
+        };
+        let (kind, sync) = SYNCS[0];
+        let (started, files, synced) = (
+            starts(),
+            self.user.files(standby, SHOP),
+            self.status(kind, sync),
+        );
+        let spec = json!({ "instanceName": SHOP, "namespaceMapping": { SHOP: COPY }, "confirmed": true, "waitUntilReady": true });
+        self.create("DisasterDrill", &name, spec).await?;
+        let status = self.ended("DisasterDrill", &name).await?;
+        // The oracle compares what each start finds.
+        promise!(
+            state_of(&status) != "Completed"
+                || starts() - started == 1 + usize::from(self.stem.database),
+            "drill",
+            "{name} is Completed, but the copy has not started on each restored volume"
+        );
+        let rests = synced["state"] == "Ready"
+            && synced == self.status(kind, sync)
+            && self.checker().is_stopped(standby);
+        promise!(
+            !rests || files == self.user.files(standby, SHOP),
+            "drill",
+            "{name} has changed the standby's files"
+        );
+        let drills = self.user.hub("DisasterDrill");
+        insist(|| drills.delete(&name)).await?;
+        self.a_while(|| self.status("DisasterDrill", &name).is_null())
+            .await?;
+        Ok(status)
+    }
+
+    async fn start_standby(&self) -> Result<Value, Broken> {
+        let standby = other(self.primary());
+        let deployments = self.user.objects(standby, "Deployment", SHOP);
+        let scale = |n: u32| deployments.patch("web", json!({ "spec": { "replicas": n } }));
+        insist(|| scale(1)).await?;
+        self.until("the standby's start", || self.user.apps(standby).runs(SHOP))
+            .await?;
+        let status = self.operate(OperationType::SyncData, false).await?;
+        insist(|| scale(0)).await?;
+        Ok(status)
+    }
+}
+
+/// Repeats a request while its server is down.
+pub(super) async fn insist<T, E, F>(request: impl Fn() -> F) -> Result<(), Broken>
+where
+    E: std::fmt::Display,
+    F: Future<Output = Result<T, E>>,
+{
+    let limit = Instant::now() + PATIENCE;
+    while let Err(error) = request().await {
+        promise!(Instant::now() < limit, "converges", "{error:#}");
+        sleep(LOOK).await;
+    }
+    Ok(())
+}

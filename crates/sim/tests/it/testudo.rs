@@ -1,0 +1,134 @@
+//! Testudo's checker sees each of its rules broken in a forged history, and a schedule is data.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use farshore_lab::testudo::NAMESPACE;
+use farshore_sim::script::Script;
+use farshore_sim::shrink::shrink;
+use farshore_sim::testudo::checker::Checker;
+use farshore_sim::testudo::draw;
+use farshore_sim::testudo::schedule::Schedule;
+use serde_json::{Value, json};
+
+/// A cluster, and an object that is written there.
+type Change = (&'static str, Value);
+
+fn object(kind: &str, namespace: &str, name: &str, spec: Value, status: Value) -> Value {
+    json!({"kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec, "status": status})
+}
+
+/// The first rule that a history breaks when these changes are left out.
+fn broken(history: &[Change], without: &[usize]) -> Option<&'static str> {
+    let mut checker = Checker::default();
+    let mut left = history
+        .iter()
+        .enumerate()
+        .filter(|(n, _)| !without.contains(n));
+    let kept = left.try_for_each(|(_, (cluster, object))| checker.changed(cluster, object, false));
+    Some(kept.and(checker.all_is_recorded()).err()?.0)
+}
+
+#[test]
+fn a_sync_that_leaves_out_a_step_repeats_one_or_rewrites_its_history_is_seen() {
+    let mut volume = object(
+        "PodVolumeBackup",
+        "velero",
+        "b-1",
+        json!({}),
+        json!({"phase": "Completed"}),
+    );
+    volume["metadata"]["labels"] = json!({"velero.io/backup-name": "b"});
+    volume["metadata"]["annotations"] = json!({"velero.io/pvc-name": "web"});
+    let restore = object(
+        "Restore",
+        "velero",
+        "res-r",
+        json!({"backupName": "b"}),
+        json!({}),
+    );
+    let sync = |result: &str| {
+        let run = json!({"status": result, "backupName": "b", "restoreName": "r", "sourceCluster": "east", "targetCluster": "west"});
+        object(
+            "DataSync",
+            NAMESPACE,
+            "dr-ds-shop",
+            json!({}),
+            json!({"history": [run]}),
+        )
+    };
+    let history = [
+        (
+            "east",
+            object("PersistentVolumeClaim", "shop", "web", json!({}), json!({})),
+        ),
+        ("east", volume.clone()),
+        ("west", volume),
+        ("west", restore.clone()),
+        ("hub", sync("Completed")),
+    ];
+    assert_eq!(broken(&history, &[]), None);
+    assert_eq!(broken(&history, &[1, 2]), Some("whole-backup"));
+    assert_eq!(broken(&history, &[2]), Some("volume-backups-first"));
+    assert_eq!(broken(&history, &[3]), Some("history"));
+    assert_eq!(broken(&history, &[4]), Some("history"));
+    let then = |change| broken(&[&history[..], &[change]].concat(), &[]);
+    assert_eq!(then(("east", restore)), Some("restored-once"));
+    assert_eq!(then(("hub", sync("Failed"))), Some("history"));
+}
+
+#[test]
+fn a_failover_that_leaves_out_the_stop_the_start_or_the_switch_is_seen() {
+    let web = |n: u32| {
+        object(
+            "Deployment",
+            "shop",
+            "web",
+            json!({"replicas": n}),
+            json!({}),
+        )
+    };
+    let roles = |primary: &str, secondary: &str| {
+        let status = json!({"primaryCluster": primary, "secondaryCluster": secondary});
+        object("DisasterInstance", NAMESPACE, "shop", json!({}), status)
+    };
+    let failover = |state: &str| {
+        let status =
+            json!({"state": state, "currentStep": "ScaleUpTarget", "sourceCluster": "east"});
+        object(
+            "DisasterOperation",
+            NAMESPACE,
+            "move",
+            json!({"operationType": "failover"}),
+            status,
+        )
+    };
+    let history = [
+        ("hub", roles("east", "west")),
+        ("east", web(1)),
+        ("east", web(0)),
+        ("hub", failover("Running")),
+        ("west", web(1)),
+        ("hub", roles("west", "east")),
+        ("hub", failover("Completed")),
+    ];
+    assert_eq!(broken(&history, &[]), None);
+    assert_eq!(broken(&history, &[2]), Some("fenced"));
+    assert_eq!(broken(&history, &[4]), Some("roles"));
+    assert_eq!(broken(&history, &[5]), Some("roles"));
+}
+
+#[test]
+fn a_schedule_reads_back_as_printed_and_shrinks_to_the_guilty_fault_and_its_scene() {
+    for schedule in (0..100).map(draw::schedule) {
+        let read: Schedule = serde_json::from_value(json!(schedule)).unwrap();
+        assert_eq!(read, schedule);
+        for guilty in schedule.scenes.iter().flat_map(|scene| &scene.faults) {
+            let breaks = |s: &Schedule| {
+                Ok(s.scenes
+                    .iter()
+                    .position(|scene| scene.faults.contains(guilty)))
+            };
+            assert_eq!(shrink(&schedule, 100, breaks).unwrap().0.size(), 2);
+        }
+    }
+}
