@@ -749,6 +749,7 @@ spec:
                       - NotMounted
                       - Unsupported
                       - Excluded
+                      - Gone
                       type: string
                     volume:
                       description: That pod's name for the volume.

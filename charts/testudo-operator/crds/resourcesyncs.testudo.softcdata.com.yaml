@@ -752,6 +752,7 @@ spec:
                       - NotMounted
                       - Unsupported
                       - Excluded
+                      - Gone
                       type: string
                     volume:
                       description: That pod's name for the volume.

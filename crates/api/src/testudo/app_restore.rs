@@ -173,7 +173,7 @@ pub struct AppRestoreStatus {
 }
 
 string_enum! {
-    /// What became of a PVC. The last four say why the backup has no data of it.
+    /// What became of a PVC. The last five say why the backup has no data of it.
     pub enum VolumeState {
         Pending = "Pending",
         Verified = "Verified",
@@ -182,6 +182,7 @@ string_enum! {
         NotMounted = "NotMounted",
         Unsupported = "Unsupported",
         Excluded = "Excluded",
+        Gone = "Gone",
     }
 }
 

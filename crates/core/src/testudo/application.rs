@@ -178,6 +178,27 @@ impl TrafficlessPod {
     }
 }
 
+/// The PVCs that a pod can write to, except those that it keeps out of backups.
+fn written_claims(pod: &Value) -> impl Iterator<Item = &str> {
+    let spec = &pod["spec"];
+    let excluded =
+        text(&pod["metadata"]["annotations"]["backup.velero.io/backup-volumes-excludes"]);
+    items(&spec["volumes"]).filter_map(move |volume| {
+        let claim = &volume["persistentVolumeClaim"];
+        let containers = items(&spec["containers"]).chain(items(&spec["initContainers"]));
+        let mounts: Vec<_> = containers
+            .flat_map(|c| items(&c["volumeMounts"]))
+            .filter(|m| m["name"] == volume["name"])
+            .collect();
+        let only_reads = claim["readOnly"] == true
+            || (!mounts.is_empty() && mounts.iter().all(|m| m["readOnly"] == true));
+        let is_excluded = excluded.split(',').any(|name| volume["name"] == name);
+        claim["claimName"]
+            .as_str()
+            .filter(|_| !only_reads && !is_excluded)
+    })
+}
+
 /// What one cluster has of an application. Pods are named `Pod <namespace>/<name>`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Application {
@@ -218,12 +239,10 @@ impl Application {
             .filter(|(kind, object)| *kind != WorkloadKind::Job || !skeleton::has_ended(object))
             .map(|(kind, object)| Workload::read(*kind, object))
             .collect();
-        let writes_to_ours = |volume: &Value| {
-            let claim = &volume["persistentVolumeClaim"];
-            claim["readOnly"] != true
-                && workloads
-                    .iter()
-                    .any(|(_, w)| selects(w) && skeleton::mounts(w, text(&claim["claimName"])))
+        let is_ours = |claim: &str| {
+            workloads
+                .iter()
+                .any(|(_, w)| selects(w) && skeleton::mounts(w, claim))
         };
         for pod in pods {
             let name = format!("Pod {}", path(pod));
@@ -239,18 +258,10 @@ impl Application {
                 .any(|w| w.selector.as_ref().is_some_and(|own| matches(own, pod)))
             {
                 self.pods.push(name);
-            } else if (mounts_claim && selects(pod))
-                || items(&pod["spec"]["volumes"]).any(writes_to_ours)
-            {
-                for claim in items(&pod["spec"]["volumes"]).map(|v| &v["persistentVolumeClaim"]) {
-                    if claim.is_object() && claim["readOnly"] != true {
-                        let claim = format!(
-                            "{}/{}",
-                            text(&pod["metadata"]["namespace"]),
-                            text(&claim["claimName"])
-                        );
-                        self.unmanaged_writes.push((claim, name.clone()));
-                    }
+            } else if (mounts_claim && selects(pod)) || written_claims(pod).any(is_ours) {
+                for claim in written_claims(pod) {
+                    let claim = format!("{}/{claim}", text(&pod["metadata"]["namespace"]));
+                    self.unmanaged_writes.push((claim, name.clone()));
                 }
                 self.unmanaged_pods.push(name);
             }

@@ -82,14 +82,27 @@ impl Pass<'_> {
     pub(super) fn drill_on_live_storage(&self, plan: &Plan) -> Option<Fault> {
         let restore = &self.observed.restore;
         restore.metadata.labels.as_ref()?.get(labels::DRILL)?;
-        plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter().find_map(|claim| {
-let there = mapped(&restore.spec.template, namespace(claim));
-let planned = plan.volumes.iter().find(|v| v.namespace == there && v.pvc == name(claim))?;
-let volume = find(plan.contents.of(kinds::PERSISTENT_VOLUME), "", text(&claim["spec"]["volumeName"]))?;
-(!planned.state.is_carried() && volume["spec"]["persistentVolumeReclaimPolicy"] != "Delete").then(|| {
-let why = format!("the backup has no data of PVC {}, so the drill would use the source's own PV {}; have it backed up, or label it velero.io/exclude-from-backup=true, and sync again", path(claim), name(volume));
-Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why)
-})})
+        let mut claims = plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
+        let (claim, volume) = claims.find_map(|claim| {
+            let there = mapped(&restore.spec.template, namespace(claim));
+            let planned = plan
+                .volumes
+                .iter()
+                .find(|v| v.namespace == there && v.pvc == name(claim))?;
+            let volume = find(
+                plan.contents.of(kinds::PERSISTENT_VOLUME),
+                "",
+                text(&claim["spec"]["volumeName"]),
+            )?;
+            let is_retained = volume["spec"]["persistentVolumeReclaimPolicy"] != "Delete";
+            (is_retained && !planned.state.is_carried()).then_some((claim, volume))
+        })?;
+        let why = format!(
+            "the backup has no data of PVC {}, so the drill would use the source's own PV {}; have it backed up, or label it velero.io/exclude-from-backup=true, and sync again",
+            path(claim),
+            name(volume)
+        );
+        Some(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why))
     }
 
     /// Velero restores a retained PV without data as it is. To write to that one later is to write to the source.

@@ -26,6 +26,8 @@ const IN_USE_LIMIT: Duration = Duration::from_mins(1);
 const RESYNC_AFTER: Duration = Duration::from_secs(90);
 /// The most bytes of an in-memory volume that are restored into memory: a trafficless pod has little.
 const IN_MEMORY_LIMIT: i64 = 32 << 20;
+/// The most bytes of a PVC outside the backup that are restored to a node's own disk, and dropped there.
+const ON_NODE_LIMIT: i64 = 1 << 30;
 
 impl Pass<'_> {
     pub(super) fn prepare(&mut self) {
@@ -91,6 +93,7 @@ impl Pass<'_> {
             .in_use(target)
             .or_else(|| self.shared_storage(plan, target))
             .or_else(|| self.drill_on_live_storage(plan))
+            .or_else(|| fills_the_node(plan).filter(|_| self.is_data()))
         {
             return Err(fault);
         }
@@ -258,6 +261,30 @@ fn collected(claim: &Value) -> ResourceModifierRule {
     rule.conditions.namespaces = vec![namespace(claim).into()];
     rule.conditions.resource_name_regex = Some(format!("^{}$", regex::escape(name(claim))));
     rule
+}
+
+/// Velero can back up the files of a PVC without the PVC. They have no place on the target but an emptyDir.
+fn fills_the_node(plan: &Plan) -> Option<Fault> {
+    let claims = plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM);
+    let (pod, volume) = plan.contents.of(kinds::POD).iter().find_map(|pod| {
+        let is_large_and_left_out = |volume: &&Value| {
+            let claim = &volume["persistentVolumeClaim"]["claimName"];
+            claim.is_string()
+                && plan.contents.bytes(pod, volume) > ON_NODE_LIMIT
+                && !claims
+                    .iter()
+                    .any(|c| namespace(c) == namespace(pod) && claim == name(c))
+        };
+        let mut volumes = pod["spec"]["volumes"].as_array()?.iter();
+        Some((pod, volumes.find(is_large_and_left_out)?))
+    })?;
+    let why = format!(
+        "the backup has over 1 GiB of volume {} of pod {}/{} but not its PVC, and that would fill a node's disk; name the volume in the pod's annotation backup.velero.io/backup-volumes-excludes",
+        volume["name"],
+        namespace(pod),
+        name(pod)
+    );
+    Some(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why))
 }
 
 /// Velero restores a shared claim through one of its pods. Another, on another node, could attach it first and keep that

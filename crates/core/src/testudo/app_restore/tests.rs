@@ -434,3 +434,14 @@ fn volumes_that_no_standby_gets_are_named() {
     assert!(world.status().differences["InlineVolumes"].contains("data of pod shop/db-0"));
     assert!(world.status().differences["ClaimsMissing"].contains("shop/excluded"));
 }
+
+#[test]
+fn a_large_volume_without_its_pvc_is_not_restored_to_the_disk_of_a_node() {
+    for (bytes, refused) in [(1_i64 << 20, false), (2 << 30, true)] {
+        let (mut world, mut backup) = (World::pending(), contents());
+        backup.objects.remove("persistentvolumeclaims");
+        backup.volume_backups[0]["status"]["progress"]["totalBytes"] = json!(bytes);
+        world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
+        assert_eq!(world.at(0).is_empty(), refused);
+    }
+}

@@ -1,6 +1,6 @@
 //! Whether the application runs where the roles say.
 
-use farshore_api::testudo::app_restore::Volume;
+use farshore_api::testudo::app_restore::{Volume, VolumeState};
 use farshore_api::testudo::instance::reason;
 
 use crate::conditions::Truth;
@@ -28,6 +28,7 @@ pub(super) fn judge(
     let is_synced = |claim: &str| {
         synced
             .iter()
+            .filter(|v| !matches!(v.state, VolumeState::Excluded | VolumeState::Gone))
             .any(|v| claim.split_once('/') == Some((&v.namespace, &v.pvc)))
     };
     if !on_secondary.runs()

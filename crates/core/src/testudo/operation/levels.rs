@@ -231,13 +231,19 @@ fn crossing(seen: &Observed) -> Option<String> {
         return None;
     }
     let mut moves = BTreeMap::new();
-    seen.instances.iter().find_map(|instance| {
-let (member, (primary, secondary)) = (name(&instance.metadata), instance.roles()?);
-let (from, to) = if has_arrived(seen, member) { (secondary, primary) } else { (primary, secondary) };
-moves.insert((from, to), member);
-let other = moves.get(&(to, from))?;
-Some(format!("Member {member} would end on cluster {to} and {other} on {from}. Move the members one by one, with spec.instanceName."))
-})
+    let (member, other, from, to) = seen.instances.iter().find_map(|instance| {
+        let (member, (primary, secondary)) = (name(&instance.metadata), instance.roles()?);
+        let (from, to) = if has_arrived(seen, member) {
+            (secondary, primary)
+        } else {
+            (primary, secondary)
+        };
+        moves.insert((from, to), member);
+        Some((member, *moves.get(&(to, from))?, from, to))
+    })?;
+    Some(format!(
+        "Member {member} would end on cluster {to} and {other} on {from}. Move the members one by one, with spec.instanceName."
+    ))
 }
 
 /// A sentence, after a space, on the members that got no operation; empty if all did.

@@ -337,7 +337,8 @@ impl<'a> Step<'a> {
                 format!("{sync} has no backup. Drill when it is Ready."),
             );
         };
-        let spec = templates::restore(&templates::Request {
+        let mapping = mapping(instance, &drill);
+        let request = templates::Request {
             part: sync.part,
             instance,
             config: &self.config()?.spec,
@@ -346,30 +347,21 @@ impl<'a> Step<'a> {
             first: false,
             drill: Some(templates::Drill {
                 cluster: self.target.cluster,
-                mapping: &mapping(instance, &drill),
+                mapping: &mapping,
                 policy: drill.restore_policy.as_ref(),
                 hooks: drill
                     .velero_hooks
                     .as_ref()
                     .and_then(|hooks| hooks.data_restore.as_ref()),
             }),
-        });
+        };
+        let spec = templates::restore(&request);
         let mut restore =
             AppRestore::new(restore, spec.or_else(|why| fail(reason::STEP_FAILED, why))?);
-        // Unless a rule renames their hosts, they would claim those of the standby's.
-        let renamed = restore.spec.resource_modifier_rules.iter().any(|rule| {
-            rule.conditions.group_resource.starts_with("ingresses")
-                && rule
-                    .patches
-                    .iter()
-                    .any(|patch| patch.path.starts_with("/spec/rules"))
-        });
-        if sync.part == Part::Resources && !renamed {
-            restore
-                .spec
-                .template
-                .excluded_resources
-                .push("ingresses.networking.k8s.io".into());
+        // Else they would claim the hosts of the standby's.
+        if sync.part == Part::Resources && !templates::renames_hosts(&request) {
+            let excluded = &mut restore.spec.template.excluded_resources;
+            excluded.push("ingresses.networking.k8s.io".into());
         }
         let mut all = labelled(&mark(&self.seen.operation));
         all.insert(

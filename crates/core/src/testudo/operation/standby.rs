@@ -132,6 +132,9 @@ impl Step<'_> {
         let changed = instance
             .and_then(|status| status.scope_change_time.as_ref())
             .filter(|_| !self.spec.force);
+        // But a cluster that was rebuilt has none of them.
+        let config = self.seen.config.as_ref();
+        let changed = changed.max(config.and_then(|config| config.replaced(target)));
         let arrived = |run: &Run| run.target_cluster == target && Some(&run.start_time) >= changed;
         if let Some(sync) = syncs
             .both()

@@ -31,7 +31,10 @@ impl Step<'_> {
         let syncs = &self.seen.syncs;
         let volumes = || syncs.data.status.volumes.iter();
         let left: Vec<_> = volumes()
-            .filter(|v| !v.state.is_carried() && v.state != VolumeState::Excluded)
+            .filter(|v| {
+                !v.state.is_carried()
+                    && !matches!(v.state, VolumeState::Excluded | VolumeState::Gone)
+            })
             .collect();
         if !left.is_empty() {
             let message = format!(

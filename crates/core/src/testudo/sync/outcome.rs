@@ -16,6 +16,8 @@ use crate::{Note, words};
 /// Pause after one failure. It doubles with each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(30);
 const LONGEST_RETRY: Duration = Duration::from_mins(15);
+/// How many PVCs that left the backup are remembered, the latest first.
+const MOST_GONE: usize = 100;
 
 impl Pass<'_> {
     /// Ends a run whose AppRestore has ended.
@@ -167,6 +169,16 @@ impl Pass<'_> {
                 volume.backup_time = was.and_then(|was| was.backup_time.clone());
             }
         }
+        // Should one come back empty, its copy on the standby is the last.
+        let is_gone = |was: &&Volume| {
+            let same = |v: &Volume| v.namespace == was.namespace && v.pvc == was.pvc;
+            same_standby && was.backup_time.is_some() && !volumes.iter().any(same)
+        };
+        let gone = before.volumes.iter().filter(is_gone).take(MOST_GONE);
+        self.out.status.volumes.extend(gone.map(|was| Volume {
+            state: VolumeState::Gone,
+            ..was.clone()
+        }));
         whole
     }
 

@@ -57,13 +57,27 @@ impl Survey {
             selector.is_none_or(|selector| matches(selector, w)) && !skeleton::has_ended(w)
         });
         own.find_map(|workload| {
-let who = format!("{} {}", text(&workload["kind"]), path(workload));
-if let Some(lost) = self.gone(volumes).find(|v| v.namespace == namespace(workload) && skeleton::names_claim(workload, &v.pvc)) {
-return Some(format!("{who} mounts PVC {}, which the source no longer has. If that is a loss, fail over with skipFinalSync; if not, remove the volume from the workload.", lost.pvc));
-}
-let claim = self.objects.iter().find(|claim| namespace(claim) == namespace(workload) && skeleton::mounts(workload, name(claim)) && !selected.contains(claim) && label(claim, "velero.io/exclude-from-backup") != "true")?;
-Some(format!("{who} mounts PVC {}, but the instance's labelSelector selects neither that nor a pod of it. Label the pod template and the PVC, or label the PVC velero.io/exclude-from-backup=true.", name(claim)))
-})
+            let who = format!("{} {}", text(&workload["kind"]), path(workload));
+            let is_needed = |v: &&Volume| {
+                v.namespace == namespace(workload) && skeleton::names_claim(workload, &v.pvc)
+            };
+            if let Some(lost) = self.gone(volumes).find(is_needed) {
+                return Some(format!(
+                    "{who} mounts PVC {}, which the source no longer has. If that is a loss, fail over with skipFinalSync; if not, remove the volume from the workload.",
+                    lost.pvc
+                ));
+            }
+            let claim = self.objects.iter().find(|claim| {
+                namespace(claim) == namespace(workload)
+                    && skeleton::mounts(workload, name(claim))
+                    && !selected.contains(claim)
+                    && label(claim, "velero.io/exclude-from-backup") != "true"
+            })?;
+            Some(format!(
+                "{who} mounts PVC {}, but the instance's labelSelector selects neither that nor a pod of it. Label the pod template and the PVC, or label the PVC velero.io/exclude-from-backup=true.",
+                name(claim)
+            ))
+        })
     }
 
     fn selected(&self, instance: &DisasterInstance) -> Vec<&Value> {

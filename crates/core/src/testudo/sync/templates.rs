@@ -199,6 +199,27 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
     })
 }
 
+/// Whether a drill patches the rules of Ingresses in a way that the standby's sync does not.
+pub fn renames_hosts(drill: &Request) -> bool {
+    let patches = |request: &Request| -> Vec<_> {
+        let rules = restore(request)
+            .into_iter()
+            .flat_map(|spec| spec.resource_modifier_rules);
+        rules
+            .filter(|rule| rule.conditions.group_resource.starts_with("ingresses"))
+            .flat_map(|rule| rule.patches)
+            .filter(|patch| patch.path.starts_with("/spec/rules"))
+            .collect()
+    };
+    let of_standby = patches(&Request {
+        drill: None,
+        ..*drill
+    });
+    patches(drill)
+        .iter()
+        .any(|patch| !of_standby.contains(patch))
+}
+
 /// The rules that were written for drills. They keep the copy away from production, also under a drill's own policy.
 fn drill_rules(policy: &RestorePolicy) -> RestorePolicy {
     let written = if policy.modifier_rule_snapshot.is_empty() {

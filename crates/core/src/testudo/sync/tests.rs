@@ -429,3 +429,55 @@ fn a_pvc_that_is_replaced_lost_or_not_selected_fails_the_run_by_name() {
         );
     }
 }
+
+#[test]
+fn a_pvc_that_was_gone_for_some_runs_and_comes_back_erases_nothing() {
+    let mut world = World::new();
+    world.run(succeeded(&["Verified", "Verified"]));
+    for second in [100, 200] {
+        world.due(second);
+        world.again(succeeded(&["Verified"]));
+        assert_eq!(world.status().state, Some(SyncState::Ready));
+    }
+    let claim = json!({"metadata": {"namespace": "shop", "name": "v1", "creationTimestamp": "1970-01-01T00:03:00Z"}});
+    world.0.survey = Some(Ok(Survey {
+        objects: vec![claim],
+        ..Survey::default()
+    }));
+    world.ask();
+    world.look();
+    let said = world.status().message.as_ref().unwrap();
+    assert!(said.contains("shop/v1 was created anew"), "{said}");
+}
+
+#[test]
+fn only_a_rule_that_the_standby_lacks_gives_a_drill_hosts_of_its_own() {
+    let mut world = World::new();
+    world.run(succeeded(&["Verified"]));
+    for (apply_to, renames) in [(json!([]), false), (json!(["drill"]), true)] {
+        let patch =
+            json!({"operation": "replace", "path": "/spec/rules/0/host", "value": "other.example"});
+        let rule = json!({"id": "host", "mode": "veleroNative", "applyTo": apply_to,
+            "conditions": {"groupResource": "ingresses.networking.k8s.io"}, "veleroRule": {"patches": [patch]}});
+        let mut instance = world.0.instance.clone().unwrap();
+        instance.spec.restore_policy =
+            from_value(json!({"useUnifiedDirectionResolver": true, "modifierRules": [rule]}))
+                .unwrap();
+        let request = templates::Request {
+            part: Part::Resources,
+            instance: &instance,
+            config: world.0.config.as_ref().unwrap(),
+            point: world.status().last_success.as_ref().unwrap(),
+            trafficless: None,
+            first: false,
+            drill: Some(templates::Drill {
+                cluster: "west",
+                mapping: &Default::default(),
+                policy: None,
+                hooks: None,
+            }),
+        };
+        templates::restore(&request).unwrap();
+        assert_eq!(templates::renames_hosts(&request), renames);
+    }
+}

@@ -177,13 +177,18 @@ fn a_stateful_set_keeps_its_pvcs_while_it_is_held() {
 #[test]
 fn a_pod_that_writes_to_a_protected_pvc_counts_whatever_its_labels() {
     let pod = |read_only: bool| json!({"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "db", "readOnly": read_only}}]}});
+    let mut reader = pod(false);
+    reader["spec"]["volumes"][0]["name"] = json!("db");
+    let mut sharer = reader.clone();
+    reader["spec"]["containers"] = json!([{"volumeMounts": [{"name": "db", "readOnly": true}]}]);
+    sharer["metadata"]["annotations"] = json!({"backup.velero.io/backup-volumes-excludes": "db"});
     let web = json!({"metadata": {"labels": {"app": "shop"}}, "spec": {"template": pod(false)}});
     let selector = from_value(json!({"matchLabels": {"app": "shop"}})).unwrap();
     let mut application = Application::default();
     application.add(
         Some(&selector),
         &[(WorkloadKind::Deployment, web)],
-        &[pod(false), pod(true)],
+        &[pod(false), pod(true), reader, sharer],
     );
     assert_eq!(application.unmanaged_pods.len(), 1);
 }

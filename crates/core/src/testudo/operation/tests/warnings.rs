@@ -85,3 +85,20 @@ fn an_ended_operation_expires_unless_applying_it_again_would_do_harm() {
     world.operations[1].metadata.generate_name = Some("failover-".into());
     assert_eq!(expire(&world), [false, true, false]);
 }
+
+#[test]
+fn force_does_not_take_a_rebuilt_cluster_for_the_standby() {
+    let mut world = World::protected();
+    world.down.insert("east");
+    let later = world.now + jiff::SignedDuration::from_secs(1);
+    world
+        .config
+        .status
+        .get_or_insert_default()
+        .replaced_clusters = from_value(json!({"west": later})).unwrap();
+    let said = world.run("failover", &["force"]).message.unwrap();
+    assert!(
+        said.contains("has not copied the whole application"),
+        "{said}"
+    );
+}
