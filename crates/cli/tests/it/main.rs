@@ -6,4 +6,5 @@ mod helm;
 mod readme;
 mod runbook;
 mod terminal;
+mod testudo;
 mod tools;
