@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use farshore_lab::objects::text;
+use farshore_lab::objects::{items, text};
 use farshore_lab::testudo::SITES;
 use farshore_velero_sim::Version;
+use futures::StreamExt;
+use serde_json::Value;
 
 use super::*;
 
@@ -52,6 +54,31 @@ async fn use_everything(user: &User) -> Result<()> {
     user.delete("AppBackup", &name).await
 }
 
+/// The first object that a controller of Velero finds fault with. Watched, as the operator deletes many of them again.
+async fn first_refusal(user: &User) -> Option<Value> {
+    let kinds = [
+        "Backup",
+        "Restore",
+        "Schedule",
+        "BackupStorageLocation",
+        "DeleteBackupRequest",
+    ];
+    let watches = SITES
+        .into_iter()
+        .flat_map(|site| kinds.map(|kind| user.objects(site, kind, "velero").changes()));
+    let mut changes = futures::stream::select_all(watches);
+    loop {
+        let (object, _) = changes.next().await?;
+        let status = &object["status"];
+        if text(&status["phase"]).contains("Failed")
+            || status["phase"] == "Unavailable"
+            || status["errors"][0].is_string()
+        {
+            return Some(object);
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn velero_accepts_every_object_that_the_operator_creates() -> Result<()> {
     for (version, standby_access) in [
@@ -63,7 +90,13 @@ async fn velero_accepts_every_object_that_the_operator_creates() -> Result<()> {
         options.velero.read_only_repository_fails = true;
         let user = lab_of(options).await?;
         user.register().await?;
-        use_everything(&user).await?;
+        user.change("StorageRepository", "lab", json!({"checksumAlgorithm": ""}))
+            .await?;
+        tokio::select! {
+            biased;
+            refused = first_refusal(&user) => panic!("Velero refuses {refused:?}"),
+            used = use_everything(&user) => used?,
+        }
 
         let mut created = BTreeSet::new();
         for site in SITES {
@@ -80,11 +113,6 @@ async fn velero_accepts_every_object_that_the_operator_creates() -> Result<()> {
                     "{write}"
                 );
                 created.extend((write.code == 201).then_some(write.resource));
-            }
-            for kind in ["Backup", "Restore"] {
-                for object in user.objects(site, kind, "velero").list("").await? {
-                    assert_ne!(object["status"]["phase"], "FailedValidation", "{object}");
-                }
             }
         }
         assert_eq!(
@@ -127,4 +155,40 @@ async fn a_field_that_velero_lacks_is_refused_and_not_dropped() -> Result<()> {
         0
     );
     Ok(())
+}
+
+/// Asserts that Velero's schema has each field of ours, with the same type.
+fn fits(ours: &Value, theirs: &Value, path: &str) {
+    assert_eq!(ours["type"], theirs["type"], "{path}");
+    for (name, field) in ours["properties"].as_object().into_iter().flatten() {
+        fits(
+            field,
+            &theirs["properties"][name],
+            &format!("{path}.{name}"),
+        );
+    }
+    if ours["type"] == "array" {
+        fits(&ours["items"], &theirs["items"], path);
+    }
+}
+
+#[test]
+fn each_field_of_a_template_is_one_of_velero() {
+    let spec = |definitions: Value, kind: &str| {
+        let found = items(&definitions)
+            .find(|d| d["spec"]["names"]["kind"] == kind)
+            .unwrap();
+        found["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone()
+    };
+    for kind in ["Backup", "Restore"] {
+        let ours = spec(
+            json!(farshore_api::testudo::crds::all()),
+            &format!("App{kind}"),
+        );
+        fits(
+            &ours["properties"]["template"],
+            &spec(json!(farshore_velero_sim::crds()), kind),
+            kind,
+        );
+    }
 }

@@ -1,4 +1,4 @@
-//! What [S3] says of DataSync and ResourceSync.
+//! What DataSync and ResourceSync do beyond [S3].
 
 use farshore_lab::objects::{items, name_of, text};
 use farshore_lab::testudo::{App, User};
@@ -8,7 +8,6 @@ use super::{lab, protected_shop};
 
 pub(super) const DATA: &str = "dr-ds-shop";
 const RESOURCES: &str = "dr-rs-shop";
-const OWNED: &str = "testudo.softcdata.com/app-resource-owner-kind=datasync,testudo.softcdata.com/app-resource-owner-name=dr-ds-shop";
 const BACKUPS: &str = "testudo.softcdata.com/app-backup-name=ds-dr-ds-shop";
 
 /// Asserts that an object has all that `part` has.
@@ -57,126 +56,6 @@ pub(super) async fn arrives(user: &User) -> Value {
     );
     user.writing(true);
     status
-}
-
-/// One lab for all claims about the first runs; each function is one claim.
-#[tokio::test(start_paused = true)]
-async fn the_first_runs_are_as_the_source_document_says() {
-    let user = protected_shop().await.unwrap();
-    let first = user.status("DataSync", DATA).await.unwrap();
-    an_initial_sync_records_names_counts_duration_and_result(&first);
-    the_backup_takes_pods_and_volumes_by_file_system_backup(&user, &first).await;
-    both_locations_have_the_source_cluster_as_suffix_and_prefix(&user).await;
-    the_restore_leaves_existing_resources_alone(&user, &first).await;
-    let second = arrives(&user).await;
-    each_run_writes_a_new_action_to_one_long_lived_app_backup(&user, &second).await;
-    pods_are_trafficless_and_only_the_first_restore_removes_volume_name(&user, &first).await;
-}
-
-fn an_initial_sync_records_names_counts_duration_and_result(status: &Value) {
-    let run = &status["history"][0];
-    has(
-        run,
-        json!({"trigger": "Initial", "status": "Completed", "completionTime": status["lastSyncTime"]}),
-    );
-    has(
-        run,
-        json!({"backupName": status["lastBackupName"], "restoreName": status["lastRestoreName"]}),
-    );
-    assert!(
-        text(&run["restoreName"]).starts_with("rec-ds-dr-ds-shop-")
-            && text(&run["duration"]).ends_with('s')
-    );
-    assert!(
-        run["backupResourceCount"].as_i64() >= Some(6)
-            && run["restoreResourceCount"].as_i64() >= Some(4),
-        "{run}"
-    );
-}
-
-async fn the_backup_takes_pods_and_volumes_by_file_system_backup(user: &User, status: &Value) {
-    has(
-        &list(user, "east", "Backup", BACKUPS).await[0],
-        json!({
-            "metadata": {"namespace": "velero", "name": status["lastBackupName"]},
-            "spec": {
-                "includedNamespaces": ["shop"], "excludedNamespaces": ["velero", "kube-system"],
-                "includedResources": ["pods", "persistentvolumeclaims", "persistentvolumes"],
-                "snapshotVolumes": false, "defaultVolumesToFsBackup": true, "storageLocation": "lab-east",
-            },
-        }),
-    );
-    assert_eq!(list(user, "east", "PodVolumeBackup", "").await.len(), 2);
-}
-
-async fn both_locations_have_the_source_cluster_as_suffix_and_prefix(user: &User) {
-    for cluster in ["east", "west"] {
-        let locations = list(user, cluster, "BackupStorageLocation", "").await;
-        has(
-            &locations[0],
-            json!({"metadata": {"name": "lab-east"}, "spec": {"objectStorage": {"prefix": "east"}}}),
-        );
-    }
-}
-
-async fn the_restore_leaves_existing_resources_alone(user: &User, status: &Value) {
-    let own = format!(
-        "testudo.softcdata.com/app-restore-name={}",
-        text(&status["lastRestoreName"])
-    );
-    has(
-        &list(user, "west", "Restore", &own).await[0]["spec"],
-        json!({
-            "backupName": status["lastBackupName"], "includedNamespaces": ["shop"],
-            "includedResources": ["pods", "persistentvolumeclaims", "persistentvolumes"],
-            "restorePVs": true, "existingResourcePolicy": "none", "preserveNodePorts": true,
-        }),
-    );
-    assert_eq!(list(user, "west", "PodVolumeRestore", "").await.len(), 2);
-}
-
-async fn each_run_writes_a_new_action_to_one_long_lived_app_backup(user: &User, status: &Value) {
-    let backups = list(user, "hub", "AppBackup", OWNED).await;
-    assert_eq!(
-        backups.iter().map(name_of).collect::<Vec<_>>(),
-        ["ds-dr-ds-shop"]
-    );
-    has(
-        &backups[0]["spec"]["action"],
-        json!({"type": "Backup", "requestAt": status["history"][1]["startTime"]}),
-    );
-    assert_eq!(list(user, "east", "Backup", BACKUPS).await.len(), 2);
-}
-
-async fn pods_are_trafficless_and_only_the_first_restore_removes_volume_name(
-    user: &User,
-    first: &Value,
-) {
-    let rules = [
-        json!({"conditions": {"groupResource": "pods"}, "patches": [
-            {"operation": "add", "path": "/metadata/labels", "value": r#"{"trafficless":"true"}"#},
-            {"operation": "add", "path": "/metadata/ownerReferences", "value": "[]"},
-            {"operation": "replace", "path": "/spec/containers/0/image", "value": "busybox:1.36"},
-            {"operation": "add", "path": "/spec/containers/0/command", "value": r#"["sleep","3600"]"#},
-        ]}),
-        json!({
-            "conditions": {"groupResource": "persistentvolumeclaims", "namespaces": ["shop"]},
-            "patches": [{"operation": "remove", "path": "/spec/volumeName"}],
-        }),
-    ];
-    let restores = list(user, "hub", "AppRestore", OWNED).await;
-    assert_eq!(restores.len(), 2);
-    for restore in restores {
-        let count = if first["lastRestoreName"] == name_of(&restore) {
-            2
-        } else {
-            1
-        };
-        assert_eq!(
-            restore["spec"]["resourceModifierRules"],
-            json!(rules[..count])
-        );
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,15 +1,21 @@
 //! Testudo as a whole: the operator under its RBAC, a simulated Velero, an object store and real files.
 //!
-//! Each test starts a lab of its own, in virtual time, or on real API servers with `FARSHORE_ENGINE=kube`. Whatever
+//! A test reads the `record` or starts a lab of its own, in virtual time, or on real API servers with `FARSHORE_ENGINE=kube`. Whatever
 //! else it asserts, it fails if the oracle saw a promise broken. `FARSHORE_LOG=farshore=debug` shows the logs.
 
+mod admission;
 mod backups;
 mod compatibility;
+mod coverage;
 mod data_sync;
+mod differences;
 mod kubernetes;
+mod metrics;
 mod operations;
 mod pitfalls;
+mod record;
 mod registration;
+mod source;
 mod story;
 mod sync_faults;
 

@@ -289,6 +289,7 @@ async fn a_restart_of_velero_fails_only_what_is_in_progress() {
     let user = paused(&App::shop()).await.unwrap();
     for (cluster, phase, reason) in [
         ("east", "Queued", None),
+        ("east", "ReadyToStart", None),
         ("east", "InProgress", Some("BackupFailed")),
         ("east", "Finalizing", None),
         ("west", "InProgress", Some("RestoreFailed")),
@@ -303,34 +304,9 @@ async fn a_restart_of_velero_fails_only_what_is_in_progress() {
     }
 }
 
-/// The oracle compares the files whenever a run says Ready.
 #[tokio::test(start_paused = true)]
-async fn a_sync_gets_over_an_outage_of_either_cluster_or_the_store_in_each_half() {
+async fn a_sync_without_the_object_store_names_the_repository() {
     let user = paused(&App::shop()).await.unwrap();
-    for lost in ["store", "east", "west"] {
-        for cluster in ["east", "west"] {
-            futures::join!(run(&user), async {
-                hold(&user, cluster, "InProgress").await.unwrap();
-                user.fault(&format!("{lost} down")).await.unwrap();
-                mend(&user, cluster);
-                super::pass(20).await;
-                user.fault(&format!("{lost} up")).await.unwrap();
-            });
-            user.in_state("DisasterConfig", "east-west", "Ready")
-                .await
-                .unwrap();
-            user.rolled_out("east", "shop").await.unwrap();
-            for site in ["east", "west"] {
-                let locations = user.objects(site, "BackupStorageLocation", "velero");
-                user.until_object(locations, "lab-east", &|l| {
-                    l["status"]["phase"] == "Available"
-                })
-                .await
-                .unwrap();
-            }
-            arrives(&user).await;
-        }
-    }
     user.fault("store down").await.unwrap();
     user.in_state("StorageRepository", "lab", "Unavailable")
         .await
