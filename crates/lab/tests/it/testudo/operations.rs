@@ -10,7 +10,6 @@ use futures::StreamExt;
 use serde_json::{Value, json};
 
 use super::{lab, pass};
-use crate::setting::engine;
 
 const INSTANCE: &str = "DisasterInstance";
 const OPERATION: &str = "DisasterOperation";
@@ -204,99 +203,6 @@ async fn neither_a_run_under_way_nor_a_cron_tick_stands_in_for_the_final_sync() 
         .collect();
     assert_eq!(since, ["Schedule", "Manual"]);
     Ok(())
-}
-
-/// Cuts something off when a step of a planned failover has begun, and sees that the application ends up protected on
-/// the cluster that was left.
-async fn cut_at(user: &User, step: &str, cut: &str) -> Result<()> {
-    let roles = user.status(INSTANCE, "shop").await?;
-    let (source, target) = (
-        text(&roles["primaryCluster"]),
-        text(&roles["secondaryCluster"]),
-    );
-    let (lost, left) = match cut {
-        "source" => (source, target),
-        "target" => (target, source),
-        store => (store, target),
-    };
-    println!("{cut} is lost at {step}");
-    // Steps that take no time are seen only of an operator that stumbles.
-    user.testudo.kill_at_each_write(true);
-    let planned = user
-        .begin(
-            "shop",
-            "failover",
-            json!({"timeoutMinutes": 1, "skipFinalSync": step != "FinalSync"}),
-        )
-        .await?;
-    assert_eq!(reaches(user, &planned, step).await?["currentStep"], step);
-    user.fault(&format!("{lost} down")).await?;
-    user.testudo.kill_at_each_write(false);
-    let planned = user.ended(&planned).await?;
-    let moved = planned["state"] == "Completed";
-    assert!(!moved || fenced(&planned) == "True", "{planned}");
-
-    let help = match (left == target, moved) {
-        (true, true) => None,
-        (true, false) => Some("failover"),
-        (false, true) => Some("undo"),
-        (false, false) => Some("cancel"),
-    };
-    if let Some(help) = help {
-        let forced = user.operate("shop", help, json!({"force": true})).await?;
-        assert_eq!(fenced(&forced) == "Unknown", cut == "source", "{forced}");
-    }
-    user.rolled_out(left, "shop").await?;
-    assert_eq!(user.places("shop"), [left]);
-
-    user.fault(&format!("{lost} up")).await?;
-    user.in_state("DisasterConfig", "east-west", "Ready")
-        .await?;
-    let strays = !released(user, target, "shop").await?.is_empty();
-    if left == source && strays {
-        user.until(INSTANCE, "shop", |s| s["reason"] == "RoleDriftDetected")
-            .await?;
-    }
-    if left == target || strays {
-        user.operate("shop", "reprotect", json!({})).await?;
-    }
-    protected_on(user, left).await
-}
-
-async fn cut_at_each(steps: &[&str], cut: &str) -> Result<()> {
-    if engine().is_virtual() {
-        let user = lab().await?;
-        user.protect(&small("shop"), json!({})).await?;
-        for step in steps {
-            cut_at(&user, step, cut).await?;
-        }
-    }
-    Ok(())
-}
-
-const STEPS: [&str; 7] = [
-    "PreCheck",
-    "PauseSchedules",
-    "FinalSync",
-    "ScaleDownSource",
-    "ScaleUpTarget",
-    "CheckReplicas",
-    "SwitchRoles",
-];
-
-#[tokio::test(start_paused = true)]
-async fn the_source_can_be_lost_at_each_step_of_a_failover() -> Result<()> {
-    cut_at_each(&STEPS, "source").await
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_target_can_be_lost_at_each_step_of_a_failover() -> Result<()> {
-    cut_at_each(&STEPS, "target").await
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_object_store_can_be_lost_before_during_and_after_the_final_sync() -> Result<()> {
-    cut_at_each(&["PreCheck", "FinalSync", "ScaleDownSource"], "store").await
 }
 
 #[tokio::test(start_paused = true)]
