@@ -14,6 +14,7 @@ pub mod faults;
 pub mod fence;
 pub mod guest;
 pub mod guests;
+mod installing;
 pub mod lab;
 pub mod logs;
 pub mod measure;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 16] = [
+const KINDS: [(&str, &str, bool, &str); 26] = [
     ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet"),
@@ -20,7 +20,7 @@ const KINDS: [(&str, &str, bool, &str); 16] = [
     ("autoscaling", "v2", true, "HorizontalPodAutoscaler"),
     ("networking.k8s.io", "v1", true, "Ingress NetworkPolicy"),
     ("networking.k8s.io", "v1", false, "IngressClass"),
-    ("storage.k8s.io", "v1", false, "StorageClass"),
+    ("storage.k8s.io", "v1", false, "StorageClass VolumeAttachment"),
     ("scheduling.k8s.io", "v1", false, "PriorityClass"),
     ("rbac.authorization.k8s.io", "v1", true, "Role RoleBinding"),
     ("rbac.authorization.k8s.io", "v1", false, "ClusterRole ClusterRoleBinding"),
@@ -32,6 +32,18 @@ const KINDS: [(&str, &str, bool, &str); 16] = [
     ("testudo.softcdata.com", "v1", true, "StorageRepository DisasterPolicy DisasterInstance DataSync ResourceSync \
         AppBackup AppRestore DisasterOperation DisasterDrill DisasterGroup BackupRestoreStatistics \
         OperatorRuntimeConfig BackupPolicy DisasterBackup DisasterJob"),
+    ("ramendr.openshift.io", "v1alpha1", true, "DRPlacementControl VolumeReplicationGroup"),
+    ("ramendr.openshift.io", "v1alpha1", false, "DRPolicy DRCluster DRClusterConfig DRGlobalGroup MaintenanceMode \
+        ProtectedVolumeReplicationGroupList"),
+    ("replication.storage.openshift.io", "v1alpha1", true, "VolumeReplication VolumeGroupReplication"),
+    ("replication.storage.openshift.io", "v1alpha1", false, "VolumeReplicationClass VolumeGroupReplicationClass \
+        VolumeGroupReplicationContent"),
+    ("cluster.open-cluster-management.io", "v1", false, "ManagedCluster"),
+    ("cluster.open-cluster-management.io", "v1beta1", true, "Placement PlacementDecision"),
+    ("work.open-cluster-management.io", "v1", true, "ManifestWork"),
+    ("view.open-cluster-management.io", "v1beta1", true, "ManagedClusterView"),
+    ("apps.open-cluster-management.io", "v1", true, "PlacementRule"),
+    ("argoproj.io", "v1alpha1", true, "ApplicationSet"),
 ];
 
 /// The objects of one kind on one cluster.
@@ -39,6 +51,7 @@ const KINDS: [(&str, &str, bool, &str); 16] = [
 pub struct Objects {
     client: Client,
     resource: ApiResource,
+    namespace: Option<String>,
     request: Request,
 }
 
@@ -54,7 +67,26 @@ impl Objects {
             client: client.clone(),
             request: Request::new(DynamicObject::url_path(&resource, namespace)),
             resource,
+            namespace: namespace.map(str::to_owned),
         }
+    }
+
+    /// The kind of this name, if [`Self::new`] takes it.
+    pub fn known(kind: &str) -> Option<&'static str> {
+        let mut all = KINDS.iter().flat_map(|k| k.3.split_whitespace());
+        all.find(|known| *known == kind)
+    }
+
+    /// Their group, version and plural.
+    pub fn resource(&self) -> &ApiResource {
+        &self.resource
+    }
+
+    /// Whether they live in namespaces.
+    pub fn is_namespaced(kind: &str) -> bool {
+        KINDS
+            .iter()
+            .any(|k| k.2 && k.3.split(' ').any(|k| k == kind))
     }
 
     /// Their kind.
@@ -90,6 +122,25 @@ impl Objects {
         let params = PatchParams::default();
         self.send(self.request.patch(name, &params, &Patch::Merge(patch)))
             .await
+    }
+
+    /// Replaces one, unless it has changed since it was read.
+    pub async fn replace(&self, object: &Value) -> kube::Result<Value> {
+        let body = object.to_string().into_bytes();
+        self.send(
+            self.request
+                .replace(name_of(object), &Default::default(), body),
+        )
+        .await
+    }
+
+    /// Replaces the status of one, unless it has changed since it was read.
+    pub async fn replace_status(&self, object: &Value) -> kube::Result<Value> {
+        let (name, body) = (name_of(object), object.to_string().into_bytes());
+        let request = self
+            .request
+            .replace_subresource("status", name, &Default::default(), body);
+        or_null(self.send(request).await)
     }
 
     /// Merges fields into the status of an object, unless another has taken its name since.
@@ -129,6 +180,33 @@ impl Objects {
         changes.boxed()
     }
 
+    /// What a watch of them brings, with the beginning and the end of each list.
+    pub fn events(&self) -> BoxStream<'static, Event<Value>> {
+        let api: Api<DynamicObject> = match &self.namespace {
+            Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, &self.resource),
+            None => Api::all_with(self.client.clone(), &self.resource),
+        };
+        let plain = |mut object: DynamicObject| {
+            object.metadata.managed_fields = None;
+            json!(object)
+        };
+        let events = watcher::watcher(api, watcher::Config::default().timeout(60));
+        let events = events.filter_map(move |event| async move {
+            Some(match event {
+                Ok(Event::Apply(object)) => Event::Apply(plain(object)),
+                Ok(Event::InitApply(object)) => Event::InitApply(plain(object)),
+                Ok(Event::Delete(object)) => Event::Delete(plain(object)),
+                Ok(Event::Init) => Event::Init,
+                Ok(Event::InitDone) => Event::InitDone,
+                Err(_) => {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                    return None;
+                }
+            })
+        });
+        events.boxed()
+    }
+
     fn send(
         &self,
         request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
@@ -166,6 +244,26 @@ pub fn name_of(object: &Value) -> &str {
 /// `metadata.namespace`.
 pub fn namespace_of(object: &Value) -> &str {
     text(&object["metadata"]["namespace"])
+}
+
+/// The value of a label, or `""`.
+pub fn label<'a>(object: &'a Value, key: &str) -> &'a str {
+    text(&object["metadata"]["labels"][key])
+}
+
+/// The value of an annotation, or `""`.
+pub fn annotation<'a>(object: &'a Value, key: &str) -> &'a str {
+    text(&object["metadata"]["annotations"][key])
+}
+
+/// Whether its deletion has begun.
+pub fn is_deleting(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// Whether it has this finalizer.
+pub fn has_finalizer(object: &Value, finalizer: &str) -> bool {
+    items(&object["metadata"]["finalizers"]).any(|own| own == finalizer)
 }
 
 /// The condition of this type, or `null`.

@@ -2,7 +2,7 @@
 //! that virtual time is not misled by sockets.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -33,12 +33,12 @@ pub struct Endpoint {
 /// The name of the object store in faults.
 pub const STORE: &str = "store";
 
-/// All API servers of the lab, the faults on the way to them, and its object store with the URL, if it has one.
+/// All API servers of the lab, the faults on the way to them, and its object stores by URL.
 #[derive(Clone, Default)]
 pub struct Wire(
     Arc<Mutex<BTreeMap<String, Endpoint>>>,
     Faults,
-    Arc<OnceLock<(String, Client)>>,
+    Arc<Mutex<BTreeMap<String, Client>>>,
 );
 
 impl Wire {
@@ -55,14 +55,15 @@ impl Wire {
             .insert(cluster.into(), endpoint);
     }
 
-    /// Adds the object store.
+    /// Adds an object store.
     pub(crate) fn add_store(&self, url: &str, store: Client) {
-        self.2.get_or_init(|| (url.into(), store));
+        let mut stores = self.2.lock().expect("no panic while held");
+        stores.insert(url.into(), store);
     }
 
     fn store_at(&self, url: &str) -> Option<Client> {
-        let (own, store) = self.2.get()?;
-        (own == url.trim_end_matches('/')).then(|| store.clone())
+        let stores = self.2.lock().expect("no panic while held");
+        stores.get(url.trim_end_matches('/')).cloned()
     }
 
     /// A cluster's endpoint.

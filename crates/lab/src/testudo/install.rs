@@ -8,14 +8,13 @@ use farshore_chart::Release;
 use farshore_velero_sim::{self as velero, Now, S3, Velero};
 use futures::StreamExt;
 use serde_json::{Value, json};
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::{BUCKET, NAMESPACE, Options, Oracle, SITES, Site, Testudo};
+use crate::installing::{all_have, expose};
 use crate::lab::{Lab, apply};
-use crate::objects::{Objects, condition, name_of, namespace_of, text};
+use crate::objects::{Objects, name_of, namespace_of, text};
 use crate::processes::account_token;
-use crate::story::eventually;
 
 const ACCESS: &str = include_str!("../../../../charts/testudo-access.yaml");
 const ACCESS_KEY: &str = "lab-access-key";
@@ -32,7 +31,7 @@ impl Testudo {
         let secret_key = farshore_runtime::secret::generate(&lab.clock, "store")?;
         store.add_user(ACCESS_KEY, &secret_key);
         store.create_bucket(BUCKET);
-        let endpoint = expose(lab, &store, shutdown).await?;
+        let endpoint = expose(lab, "s3", &store, shutdown).await?;
         let mut registration = repository(&endpoint, &secret_key);
         let mut sites = BTreeMap::new();
         for name in SITES {
@@ -108,25 +107,6 @@ impl Testudo {
     }
 }
 
-/// Puts the store where the API servers are, on a loopback port or inside the process, and returns its URL.
-async fn expose(lab: &Lab, store: &S3, shutdown: &CancellationToken) -> Result<String> {
-    let mut url = "http://s3.lab".to_owned();
-    if lab
-        .wire
-        .endpoint("hub")
-        .is_some_and(|hub| hub.authority.is_some())
-    {
-        let listener = TcpListener::bind("127.0.0.1:0")
-            .await
-            .context("opening a loopback port")?;
-        url = format!("http://{}", listener.local_addr()?);
-        let (store, shutdown) = (store.clone(), shutdown.clone());
-        tokio::spawn(async move { store.serve(listener, shutdown).await });
-    }
-    lab.wire.add_store(&url, store.client());
-    Ok(url)
-}
-
 fn secret(name: &str, data: Value) -> Value {
     json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name, "namespace": NAMESPACE }, "stringData": data })
 }
@@ -194,19 +174,6 @@ async fn operator(lab: &Lab) -> Result<()> {
         apply(hub, &manifest).await?;
     }
     all_have(lab, "hub", "Deployment", "Available").await
-}
-
-/// Waits until a condition is true of every object of a kind.
-async fn all_have(lab: &Lab, cluster: &str, kind: &str, wanted: &str) -> Result<()> {
-    let objects = Objects::new(&lab.cluster(cluster).admin, kind, "");
-    eventually(&format!("every {kind} on {cluster} {wanted}"), || async {
-        let all = objects.list("").await?;
-        Ok(all
-            .iter()
-            .all(|o| condition(o, wanted)["status"] == "True")
-            .then_some(()))
-    })
-    .await
 }
 
 /// Shows the oracle every change of these kinds: at its commit, or as a watch of a real server brings it.
