@@ -11,7 +11,8 @@ usage: cargo xtask <task>
           write the CRDs of the controller's chart from the API types, and deploy/ from that chart
   layers  check that dependencies between the crates only point down
   bench   print the figures of the lab; `bench site-recovery` those of a zone with 1,000 VMs;
-          `bench testudo` those of 200 instances with a one-minute schedule; `bench apiserver`
+          `bench testudo` those of 200 instances with a one-minute schedule; `bench ramen` those
+          of 500 VRGs in one group; `bench apiserver`
           compares its API server with the real one, which it takes from KUBEBUILDER_ASSETS (release build)
   e2e-drbd
           run the node agent on a real kernel, in two virtual machines under QEMU (release build)

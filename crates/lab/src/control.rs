@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::faults::{Order, Words};
 use crate::lab::{CLUSTERS, Lab};
+use crate::ramen::SITES;
 
 /// What `farshore fault` can do.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,7 +25,7 @@ pub enum Fault {
     Site { cluster: String, up: bool },
     /// The replication link between the sites is cut or healed.
     Link { up: bool },
-    /// The object store of a Testudo lab is lost or returns.
+    /// The object stores of a lab for Testudo or Ramen are lost or return.
     Store { up: bool },
     /// A node loses power or gets it back.
     Node {
@@ -116,6 +117,9 @@ impl Lab {
             }
             Fault::Link { up } => {
                 self.world.link(*up);
+                if let Ok(ramen) = self.ramen() {
+                    ramen.array.set_link(*up);
+                }
                 Ok(format!(
                     "the replication link is {}",
                     if *up { "healed" } else { "cut" }
@@ -129,7 +133,10 @@ impl Lab {
                 ))
             }
             Fault::Store { up } => {
-                self.testudo()?.store.set_down(!up);
+                match self.ramen() {
+                    Ok(ramen) => SITES.iter().for_each(|site| ramen.set_store(site, *up)),
+                    Err(_) => self.testudo()?.store.set_down(!up),
+                }
                 Ok(format!(
                     "the object store is {}",
                     if *up { "up" } else { "down" }

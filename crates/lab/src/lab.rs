@@ -23,6 +23,8 @@ use crate::engine::{Engine, RealServer, Server};
 use crate::faults::Faults;
 use crate::guests::Guests;
 use crate::processes::{Processes, account_token};
+use crate::ramen::{self, Array, Ramen};
+use crate::sim::apps::Apps;
 use crate::sim::{self, Addresses, Sim, Timings, node_names};
 use crate::storage::Storage;
 use crate::testudo::{self, Testudo};
@@ -71,15 +73,16 @@ pub struct Lab {
     /// How its processes reach its API servers.
     pub wire: Wire,
     testudo: Option<Arc<Testudo>>,
+    ramen: Option<Arc<Ramen>>,
     shutdown: CancellationToken,
     nodes: usize,
 }
 
 /// What runs on east and west.
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum Workload {
     Vms,
-    Applications,
+    /// With their volumes on a storage array, if there is one.
+    Applications(Option<Array>),
 }
 
 /// One cluster.
@@ -124,7 +127,8 @@ impl Lab {
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
         Box::pin(async move {
             let dir = options.dir.clone();
-            let mut lab = Self::clusters(options, Workload::Applications, shutdown.clone()).await?;
+            let mut lab =
+                Self::clusters(options, Workload::Applications(None), shutdown.clone()).await?;
             let testudo = Testudo::install(&lab, testudo, &shutdown).await?;
             if let Some(dir) = dir {
                 let list =
@@ -144,6 +148,27 @@ impl Lab {
         self.testudo.as_ref().context(
             "this lab has no Velero and no object store; start one with `farshore up --testudo`",
         )
+    }
+
+    /// Starts a lab for Ramen: a replicating storage array, two object stores, GitOps and Open Cluster Management.
+    pub fn with_ramen(
+        options: LabOptions,
+        ramen: ramen::Options,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let array = Array::default();
+            let workload = Workload::Applications(Some(array.clone()));
+            let mut lab = Self::clusters(options, workload, shutdown.clone()).await?;
+            lab.ramen = Some(Ramen::install(&lab, ramen, array, &shutdown).await?);
+            Ok(lab)
+        })
+    }
+
+    /// What a lab for Ramen has beside its clusters; an error in any other lab.
+    pub fn ramen(&self) -> anyhow::Result<&Arc<Ramen>> {
+        let lacks = "this lab has no storage array; start one with `farshore up --ramen`";
+        self.ramen.as_ref().context(lacks)
     }
 
     async fn clusters(
@@ -178,10 +203,16 @@ impl Lab {
             let (server, token) = (access.server, access.admin);
             wire.add(name, access.endpoint);
             let client = wire.own_client(name, &access.simulators).await?;
-            let runs = |what| name != "hub" && workload == what;
-            let vms = runs(Workload::Vms);
+            let (vms, apps) = match &workload {
+                _ if name == "hub" => (false, None),
+                Workload::Vms => (true, None),
+                Workload::Applications(array) => {
+                    let driver = array.as_ref().map(|array| array.driver(name));
+                    (false, Some(Arc::new(Apps::with(driver))))
+                }
+            };
             let sim = Arc::new(Sim {
-                apps: runs(Workload::Applications).then(Arc::default),
+                apps,
                 cluster: name.into(),
                 index,
                 client,
@@ -229,6 +260,7 @@ impl Lab {
             clock: options.clock,
             wire,
             testudo: None,
+            ramen: None,
             shutdown,
             nodes: options.nodes,
         };
@@ -272,7 +304,7 @@ impl Lab {
         for (name, token) in access {
             let own = self.wire.kubeconfig(&[(name, token)])?;
             write_private(&dir.join(format!("{name}.kubeconfig")), &own)?;
-            if name != "hub" && workload == Workload::Vms {
+            if name != "hub" && matches!(workload, Workload::Vms) {
                 let zone = self.zone_kubeconfig(name).await?;
                 write_private(&dir.join(format!("zone-{name}.kubeconfig")), &zone)?;
             }
@@ -339,6 +371,9 @@ impl Lab {
         }
         if let Some(testudo) = &self.testudo {
             testudo.set_site(cluster, up);
+        }
+        if let Some(ramen) = &self.ramen {
+            ramen.set_site(cluster, up);
         }
         for node in node_names(cluster, nodes_of(cluster, self.nodes)) {
             // The node's object cannot be written while its API server is away: the heartbeat does it.

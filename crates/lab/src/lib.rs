@@ -21,6 +21,7 @@ pub mod measure;
 pub mod objects;
 pub mod processes;
 mod pulse;
+pub mod ramen;
 pub mod sim;
 pub mod storage;
 pub mod story;

@@ -10,7 +10,9 @@ use clap::{Parser, Subcommand};
 use farshore_lab::engine::Engine;
 use farshore_lab::faults::Words;
 use farshore_lab::lab::{Lab, LabOptions};
-use farshore_lab::{bench, bench_api, bench_memory, control, demo, drbd, logs, sim, testudo};
+use farshore_lab::{
+    bench, bench_api, bench_memory, control, demo, drbd, logs, ramen, sim, testudo,
+};
 use farshore_runtime::Clock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -48,7 +50,10 @@ enum Command {
         /// A lab for Testudo, with Velero and an object store, in place of one for Site Recovery.
         #[arg(long)]
         testudo: bool,
-        /// Leave the zone controller or Testudo's operator out, to install it yourself as docs/install.md says.
+        /// A lab for Ramen, with a replicating storage array, object stores and GitOps.
+        #[arg(long, conflicts_with = "testudo")]
+        ramen: bool,
+        /// Leave the zone controller or the operators of Testudo or Ramen out, to install them yourself as docs/install.md says.
         #[arg(long)]
         bare: bool,
     },
@@ -71,7 +76,8 @@ enum Command {
         /// A process is named by its image: `tsr-manager`, `protectionzone`, `workload-manager`, `drbd-node-agent`. It
         /// starts again by itself. `slow <cluster> 0` takes the delay away.
         ///
-        /// A Testudo lab has `store down|up`, and the processes `testudo-operator`, `velero` and `node-agent`.
+        /// A Testudo lab has `store down|up`, and the processes `testudo-operator`, `velero` and `node-agent`. A Ramen
+        /// lab has `store down|up`, and the processes `ramen-hub` and `ramen-dr-cluster`.
         #[arg(num_args = 0..)]
         what: Vec<String>,
         #[command(subcommand)]
@@ -82,6 +88,7 @@ enum Command {
         /// `apiserver`: the API servers of both engines side by side; wants KUBEBUILDER_ASSETS.
         /// `site-recovery`: many VMs in one zone and one group, in virtual time, and then `memory`: the same in real
         /// time, with each process as a program of its own. `testudo`: many instances with a one-minute schedule.
+        /// `ramen`: many applications in one global group, and their failover.
         #[arg(value_enum)]
         what: Option<Bench>,
         /// Number of VMs. Each disk takes one of a zone's 1001 ports.
@@ -90,6 +97,12 @@ enum Command {
         /// Number of Testudo's instances.
         #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..))]
         instances: u16,
+        /// Number of Ramen's VolumeReplicationGroups on each site.
+        #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u16).range(1..))]
+        vrgs: u16,
+        /// How Ramen's hub reaches east and west.
+        #[arg(long, value_enum, default_value_t = ramen::Transport::Ocm)]
+        transport: ramen::Transport,
     },
 }
 
@@ -110,6 +123,7 @@ enum Bench {
     SiteRecovery,
     Memory,
     Testudo,
+    Ramen,
 }
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -118,6 +132,8 @@ enum Story {
     SiteRecovery,
     /// A namespace, copied by Velero on a schedule.
     Testudo,
+    /// Applications that share one replication group of a storage array.
+    Ramen,
 }
 
 #[derive(clap::Args)]
@@ -131,6 +147,9 @@ struct Place {
     /// Worker nodes of each workload cluster.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=20))]
     nodes: u8,
+    /// How Ramen's hub reaches east and west.
+    #[arg(long, value_enum, default_value_t = ramen::Transport::Ocm)]
+    transport: ramen::Transport,
 }
 
 fn main() -> ExitCode {
@@ -170,15 +189,24 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Up {
             place,
             testudo,
+            ramen,
             bare,
-        } => up(place, testudo, bare).await,
+        } => {
+            let story = match (testudo, ramen) {
+                (true, _) => Story::Testudo,
+                (_, true) => Story::Ramen,
+                _ => Story::SiteRecovery,
+            };
+            up(place, story, bare).await
+        }
         Command::Demo { place, story } => {
             let begun = tokio::time::Instant::now();
             let mut interrupts = Interrupts::listen()?;
-            let lab = start(&place, story == Story::Testudo, false, &mut interrupts).await?;
+            let lab = start(&place, story, false, &mut interrupts).await?;
             let telling = match story {
                 Story::SiteRecovery => demo::run(&lab, &place.dir, begun),
                 Story::Testudo => testudo::demo::run(lab.clone(), &place.dir, begun),
+                Story::Ramen => ramen::demo::run(lab.clone(), &place.dir, begun),
             };
             let told = tokio::select! {
                 biased;
@@ -204,6 +232,8 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             what,
             vms,
             instances,
+            vrgs,
+            transport,
         } => {
             match what {
                 None => bench::run().await?,
@@ -213,6 +243,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                     bench_memory::run(vms).await?;
                 }
                 Some(Bench::Testudo) => testudo::bench::run(instances.into()).await?,
+                Some(Bench::Ramen) => ramen::bench::run(vrgs.into(), transport).await?,
                 Some(Bench::Memory) => bench_memory::run(vms).await?,
             }
             Ok(ExitCode::SUCCESS)
@@ -220,16 +251,17 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn up(place: Place, testudo: bool, bare: bool) -> anyhow::Result<ExitCode> {
+async fn up(place: Place, story: Story, bare: bool) -> anyhow::Result<ExitCode> {
     let begun = tokio::time::Instant::now();
     let mut interrupts = Interrupts::listen()?;
-    let lab = start(&place, testudo, bare, &mut interrupts).await?;
-    let next = match testudo {
-        true => format!(
+    let lab = start(&place, story, bare, &mut interrupts).await?;
+    let next = match story {
+        Story::Testudo => format!(
             "apply -f {}",
             place.dir.join(testudo::REGISTRATION).display()
         ),
-        false => "get pz,pr,pg,fr,rgs -A".into(),
+        Story::Ramen => "apply -f examples/ramen/1-policy.yaml".into(),
+        Story::SiteRecovery => "get pz,pr,pg,fr,rgs -A".into(),
     };
     say(&format!(
         "lab is ready ({:.2} s)\n  export KUBECONFIG={}\n  kubectl --context hub {next}",
@@ -250,7 +282,7 @@ fn say(words: &str) {
 
 async fn start(
     place: &Place,
-    testudo: bool,
+    story: Story,
     bare: bool,
     interrupts: &mut Interrupts,
 ) -> anyhow::Result<Arc<Lab>> {
@@ -274,12 +306,19 @@ async fn start(
         seed: u64::from_str_radix(&drawn[..16], 16)?,
         webhooks: true,
     };
-    let begin = if testudo {
+    let begin = if story == Story::Testudo {
         let testudo = testudo::Options {
             operator: !bare,
             ..Default::default()
         };
         Lab::with_testudo(options, testudo, shutdown.clone())
+    } else if story == Story::Ramen {
+        let ramen = ramen::Options {
+            transport: place.transport,
+            operators: !bare,
+            ..Default::default()
+        };
+        Lab::with_ramen(options, ramen, shutdown.clone())
     } else if bare {
         Lab::bare(options, shutdown.clone())
     } else {

@@ -81,7 +81,7 @@ pub struct Sim {
     pub world: World,
     /// Running guests of all clusters.
     pub guests: Guests,
-    /// Files and containers of applications, on the workload clusters of a Testudo lab.
+    /// Files and containers of applications, on the workload clusters of a lab for Testudo or Ramen.
     pub apps: Option<Arc<apps::Apps>>,
     /// Running processes of ours.
     pub processes: Processes,
@@ -138,7 +138,9 @@ impl Sim {
         tokio::spawn(nodes::heartbeats(self.clone(), nodes));
         workloads::start(self);
         pods::start(self);
-        volumes::start(self);
+        if self.apps.as_ref().is_none_or(|apps| apps.driver.is_none()) {
+            volumes::start(self);
+        }
         if let Some(apps) = &self.apps {
             tokio::spawn(apps::write(self.clone(), apps.clone()));
         }

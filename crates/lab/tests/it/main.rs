@@ -8,6 +8,7 @@ mod drbd_properties;
 mod engine;
 mod guest;
 mod pair;
+mod ramen;
 mod scenarios;
 mod setting;
 mod simulators;

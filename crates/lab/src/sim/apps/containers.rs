@@ -70,6 +70,7 @@ impl Starting<'_> {
     async fn mount(&self) -> Result<Option<String>, SimError> {
         let node = text(&self.pod["spec"]["nodeName"]);
         let (mut mounts, mut exclusive) = (BTreeMap::new(), Vec::new());
+        let mut driven = Vec::new();
         for volume in items(&self.pod["spec"]["volumes"]) {
             let name = text(&volume["name"]);
             // Nobody publishes kube-root-ca.crt on the lab's real API servers.
@@ -92,6 +93,9 @@ impl Starting<'_> {
                     return Ok(Some(format!("PersistentVolumeClaim {claim} is not bound")));
                 }
                 let pv = text(&live["spec"]["volumeName"]).to_owned();
+                if self.apps.driver.is_some() {
+                    driven.push(self.objects("PersistentVolume").get(&pv).await?);
+                }
                 if !items(&live["spec"]["accessModes"]).any(|mode| text(mode).ends_with("Many")) {
                     exclusive.push(pv.clone());
                 }
@@ -118,6 +122,11 @@ impl Starting<'_> {
                     other.name
                 )));
             }
+        }
+        if let Some(driver) = &self.apps.driver
+            && let Err(why) = driver.mount(self.pod, &driven)
+        {
+            return Ok(Some(why));
         }
         let sandbox = Sandbox {
             namespace: namespace_of(self.pod).into(),

@@ -1,5 +1,5 @@
 //! Kubernetes as an application meets it: files in volumes, init containers, ReplicaSets, and the many reasons for
-//! which a pod does not start. Only the workload clusters of a Testudo lab have this. Site Recovery's own pods need none
+//! which a pod does not start. Only the workload clusters of labs for Testudo and Ramen have this. Site Recovery's own pods need none
 //! of it, and each request would be paid for in every simulated history.
 
 pub(super) mod claims;
@@ -80,10 +80,21 @@ pub fn last_write(volume: &Volume) -> Option<Timestamp> {
     volume.with(|tree| tree.values().map(|file| file.mtime).max())
 }
 
+/// A CSI driver's part on the nodes. Who brings one also binds the claims of its cluster.
+pub(crate) trait Driver: Send + Sync {
+    /// Gives a pod all of these PersistentVolumes, or none and says why.
+    fn mount(&self, pod: &Value, volumes: &[Value]) -> Result<(), String>;
+    /// The pod has stopped.
+    fn unmount(&self, pod_uid: &str);
+    /// A node loses its power, or gets it back.
+    fn set_node(&self, node: &str, up: bool);
+}
+
 /// The file systems and containers on the nodes of one cluster.
 #[derive(Default)]
 pub struct Apps {
     state: Mutex<State>,
+    pub(super) driver: Option<Box<dyn Driver>>,
     /// Held from the choice of a node to the binding, so that two pods do not take the same host port.
     pub(super) scheduling: tokio::sync::Mutex<()>,
 }
@@ -145,6 +156,14 @@ impl State {
 }
 
 impl Apps {
+    /// Nodes whose volumes come from a driver, if there is one.
+    pub(crate) fn with(driver: Option<Box<dyn Driver>>) -> Self {
+        Self {
+            driver,
+            ..Self::default()
+        }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -197,6 +216,9 @@ impl Apps {
 
     pub(super) fn set_node(&self, node: &str, up: bool) {
         include(&mut self.state().nodes_down, node, !up);
+        if let Some(driver) = &self.driver {
+            driver.set_node(node, up);
+        }
     }
 
     pub(super) fn bind(&self, namespace: &str, claim: &str, pv: &str) {
@@ -215,6 +237,9 @@ impl Apps {
 
     pub(super) fn stop(&self, pod_uid: &str) {
         self.state().pods.remove(pod_uid);
+        if let Some(driver) = &self.driver {
+            driver.unmount(pod_uid);
+        }
     }
 }
 
@@ -251,7 +276,7 @@ fn include(set: &mut BTreeSet<String>, member: &str, included: bool) {
 }
 
 /// Whether a label selector, or a term of a node selector, matches these labels.
-fn selects(selector: &Value, labels: &Value) -> bool {
+pub(crate) fn selects(selector: &Value, labels: &Value) -> bool {
     let mut exact = selector["matchLabels"].as_object().into_iter().flatten();
     exact.all(|(key, value)| labels[key] == *value)
         && items(&selector["matchExpressions"]).all(|expression| {

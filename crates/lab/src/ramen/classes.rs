@@ -1,0 +1,80 @@
+//! The StorageClasses of both sites and their replication classes: one for each way in which Ramen protects a volume.
+
+use serde_json::{Value, json};
+
+/// Offloaded and global, in the group `replication-group-01`; intervals `0m` and `5m`.
+pub const GLOBAL: &str = "sc-global";
+/// The same, in the group `replication-group-02`.
+pub const GLOBAL_2: &str = "sc-global-2";
+/// Offloaded and not global; intervals `0m` and `5m`.
+pub const OFFLOADED: &str = "sc-offloaded";
+/// A VolumeGroupReplication of csi-addons; interval `5m`.
+pub const GROUP: &str = "sc-group";
+/// A VolumeReplication for each volume; interval `5m`.
+pub const VOLUME: &str = "sc-volume";
+/// The same, and a failover needs a MaintenanceMode.
+pub const MAINTENANCE: &str = "sc-maintenance";
+/// One storage for both sites. Only a lab with `Options::metro` has it.
+pub const METRO: &str = "sc-metro";
+/// All but [`METRO`].
+pub const REGIONAL: [&str; 6] = [GLOBAL, GLOBAL_2, OFFLOADED, GROUP, VOLUME, MAINTENANCE];
+
+/// The array's CSI driver.
+pub const PROVISIONER: &str = "array.lab.farshore.io";
+/// The parameter of a StorageClass whose volumes have one copy for both sites.
+pub(super) const STRETCHED: &str = "stretched";
+
+/// One of the StorageClasses above on a site, and its replication classes, which are named `<class>-<interval>`.
+pub fn manifests(site: &str, class: &str) -> Vec<Value> {
+    let key = |name: &str| format!("ramendr.openshift.io/{name}");
+    let short = class.trim_start_matches("sc-");
+    let storage = if class == METRO {
+        short.into()
+    } else {
+        format!("{site}-{short}")
+    };
+    let group = match class {
+        GLOBAL => Some("replication-group-01"),
+        GLOBAL_2 => Some("replication-group-02"),
+        OFFLOADED => Some("offloaded-group"),
+        GROUP => Some("plain-group"),
+        _ => None,
+    };
+    let offloaded = matches!(class, GLOBAL | GLOBAL_2 | OFFLOADED);
+    let replication = |kind: &str, interval: &str, labels: &Value| {
+        json!({
+            "apiVersion": "replication.storage.openshift.io/v1alpha1", "kind": kind,
+            "metadata": { "name": format!("{class}-{interval}"), "labels": labels },
+            "spec": { "provisioner": PROVISIONER, "parameters": { "schedulingInterval": interval } },
+        })
+    };
+    let base = json!({ key("storageid"): storage });
+    let (mut all, mut labels) = (Vec::new(), base.clone());
+    if matches!(class, GROUP | VOLUME | MAINTENANCE) {
+        labels[key("replicationid")] = json!(format!("replication-{short}"));
+        let mut own = labels.clone();
+        if class == MAINTENANCE {
+            own[key("maintenancemodes")] = json!("Failover");
+        }
+        all.push(replication("VolumeReplicationClass", "5m", &own));
+    }
+    if let Some(group) = group {
+        let mut own = base;
+        own[key("groupreplicationid")] = json!(group);
+        labels[key("groupreplicationid")] = json!(group);
+        if matches!(class, GLOBAL | GLOBAL_2) {
+            own[key("global")] = json!("true");
+        }
+        all.push(replication("VolumeGroupReplicationClass", "5m", &own));
+        if offloaded {
+            labels[key("offloaded")] = json!("true");
+            all.push(replication("VolumeGroupReplicationClass", "0m", &own));
+        }
+    }
+    all.push(json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": class, "labels": labels },
+        "provisioner": PROVISIONER, "parameters": { STRETCHED: (class == METRO).to_string() },
+        "reclaimPolicy": "Delete", "volumeBindingMode": "Immediate", "allowVolumeExpansion": true,
+    }));
+    all
+}

@@ -1,0 +1,139 @@
+//! What a scenario can change about the simulators while they run.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+/// How the simulators behave.
+#[derive(Clone, Debug)]
+pub struct Knobs {
+    /// The storage controller of each site that differs from the default.
+    pub vendors: BTreeMap<String, Vendor>,
+    /// From a change of a ManifestWork to its application.
+    pub work_delay: Duration,
+    /// From a change of an object to that of its ManagedClusterView. The real agent looks every 30 s.
+    pub view_delay: Duration,
+    /// From the loss of a site to `ManagedClusterConditionAvailable=Unknown`.
+    pub unknown_after: Duration,
+    /// How long a VolumeAttachment outlives its last pod.
+    pub detach: Duration,
+}
+
+impl Default for Knobs {
+    fn default() -> Self {
+        Self {
+            vendors: BTreeMap::new(),
+            work_delay: Duration::ZERO,
+            view_delay: Duration::from_millis(200),
+            unknown_after: Duration::from_secs(15),
+            detach: Duration::from_secs(1),
+        }
+    }
+}
+
+/// How the storage vendor's controller and csi-addons behave on one site.
+#[derive(Clone, Debug)]
+pub struct Vendor {
+    /// From a new spec to the deed.
+    pub delay: Duration,
+    /// How long a resync takes.
+    pub resync: Duration,
+    /// It does nothing at all.
+    pub paused: bool,
+    /// Whether an external VGR gets conditions. By default it does unless its class has the interval `0m`.
+    pub conditions: Option<bool>,
+    /// Whether an external VGR gets `status.observedGeneration`. By default it does if it gets conditions.
+    pub observed_generation: Option<bool>,
+    /// Between two reports of `lastSyncTime`; zero is never. By default, the interval of the class.
+    pub sync_every: Option<Duration>,
+    /// Promotions fail with this message.
+    pub fail_promote: Option<String>,
+    /// Demotions fail with this message.
+    pub fail_demote: Option<String>,
+    /// Promotions are not tried: `Validated=False` with this message.
+    pub invalid: Option<String>,
+    /// A promotion fails while the other site can be reached and is primary.
+    pub refuse_second_primary: bool,
+    /// Whether an external VGR gets `status.persistentVolumeClaimsRefList`.
+    pub list_claims: bool,
+    /// Whether MaintenanceModes are activated.
+    pub maintenance: bool,
+}
+
+impl Default for Vendor {
+    fn default() -> Self {
+        Self {
+            delay: Duration::from_secs(1),
+            resync: Duration::from_secs(3),
+            paused: false,
+            conditions: None,
+            observed_generation: None,
+            sync_every: None,
+            fail_promote: None,
+            fail_demote: None,
+            invalid: None,
+            refuse_second_primary: false,
+            list_claims: true,
+            maintenance: true,
+        }
+    }
+}
+
+/// The knobs and the power of the sites, with the simulators that want to hear of a change.
+#[derive(Default)]
+pub(super) struct Setting(Mutex<State>);
+
+#[derive(Default)]
+pub(super) struct State {
+    pub knobs: Knobs,
+    pub store_failed: BTreeMap<String, bool>,
+    down_since: BTreeMap<String, Instant>,
+    listeners: Vec<Arc<Notify>>,
+}
+
+impl State {
+    pub fn set_power(&mut self, cluster: &str, up: bool) {
+        if up {
+            self.down_since.remove(cluster);
+        } else {
+            self.down_since
+                .entry(cluster.into())
+                .or_insert_with(Instant::now);
+        }
+    }
+}
+
+impl Setting {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.state();
+        state.listeners.iter().for_each(|l| l.notify_one());
+        change(&mut state)
+    }
+
+    /// Is notified of each change from now on.
+    pub fn listen(&self) -> Arc<Notify> {
+        let listener = Arc::new(Notify::new());
+        self.state().listeners.push(listener.clone());
+        listener
+    }
+
+    pub fn knob<T>(&self, read: impl FnOnce(&Knobs) -> T) -> T {
+        read(&self.state().knobs)
+    }
+
+    pub fn vendor(&self, site: &str) -> Vendor {
+        self.knob(|knobs| knobs.vendors.get(site).cloned().unwrap_or_default())
+    }
+
+    /// How long a cluster has been without power, if it is.
+    pub fn down_for(&self, cluster: &str) -> Option<Duration> {
+        self.state().down_since.get(cluster).map(Instant::elapsed)
+    }
+}

@@ -1,0 +1,201 @@
+//! The promises about DRPCs and placements.
+
+use serde_json::Value;
+
+use super::{Commit, Court, is_freshly_true};
+use crate::objects::{annotation, is_deleting, items, label, name_of, namespace_of, text};
+use crate::ramen::sim::gitops::PLACEMENT;
+use crate::ramen::{GLOBAL_VGR, VRG, peer_of};
+
+/// What is known of a DRPC.
+#[derive(Default)]
+pub(super) struct Control {
+    pub placement: String,
+    pub deleting: bool,
+    /// The last action that it had, if it ever had one.
+    pub last_action: Option<String>,
+    pub action: String,
+    pub target: String,
+    /// Its global group, or `""`.
+    group: String,
+    /// The last cluster on which the application was placed.
+    home: String,
+    /// Since it has this action and target: all of its group had them too at some moment.
+    unanimous: bool,
+    /// Since then, too: it has said `GlobalAction=True`.
+    announced: bool,
+}
+
+impl Court {
+    pub(super) fn control(&mut self, commit: &Commit<'_>) -> Vec<String> {
+        let (drpc, spec) = (commit.object(), &commit.object()["spec"]);
+        let namespace = match annotation(
+            drpc,
+            "drplacementcontrol.ramendr.openshift.io/app-namespace",
+        ) {
+            "" => namespace_of(drpc),
+            namespace => namespace,
+        };
+        let key = (namespace.to_owned(), name_of(drpc).to_owned());
+        let placement = (
+            namespace_of(drpc).to_owned(),
+            text(&spec["placementRef"]["name"]).to_owned(),
+        );
+        // A second DRPC of one placement is refused, and has no say in it.
+        let known = self
+            .placements
+            .get(&placement)
+            .filter(|known| known.1 == key.1)
+            .cloned();
+        let mut control = self
+            .controls
+            .remove(known.as_ref().unwrap_or(&key))
+            .unwrap_or_default();
+        let (action, group) = (text(&spec["action"]), label(drpc, GLOBAL_VGR));
+        let target = text(
+            &spec[if action == "Failover" {
+                "failoverCluster"
+            } else {
+                "preferredCluster"
+            }],
+        );
+        let changed_mind = control.action != action || control.target != target;
+        let recount = changed_mind
+            || control.group != group
+            || control.deleting != is_deleting(drpc)
+            || commit.after.is_null();
+        if changed_mind {
+            (control.action, control.target) = (action.into(), target.into());
+            (control.unanimous, control.announced) = (false, false);
+        }
+        if !action.is_empty() {
+            control.last_action = Some(action.into());
+        } else if control.home.is_empty() {
+            control.home = target.into();
+        }
+        control.announced |= is_freshly_true(drpc, "GlobalAction");
+        (control.group, control.deleting, control.placement) =
+            (group.into(), is_deleting(drpc), placement.1.clone());
+        if known.is_some() {
+            self.placements.remove(&placement);
+        }
+        if !commit.after.is_null() {
+            self.placements
+                .entry(placement.clone())
+                .or_insert(key.clone());
+            self.controls.insert(key.clone(), control);
+        }
+        if recount && !group.is_empty() {
+            self.count_votes(group);
+        }
+        let completed = |drpc: &Value| {
+            let status = &drpc["status"];
+            let moved = if action == "Failover" {
+                "FailedOver"
+            } else {
+                "Relocated"
+            };
+            status["progression"] == "Completed" && status["phase"] == moved
+        };
+        let current = drpc["status"]["observedGeneration"] == drpc["metadata"]["generation"];
+        let source = peer_of(target);
+        let lies = !action.is_empty()
+            && current
+            && commit.began(completed)
+            && self.array.places(&key.0, &placement.1).contains(&source);
+        Vec::from_iter(
+            lies.then(|| format!("says Completed while the application still runs on {source}")),
+        )
+    }
+
+    /// A DRPC that is being deleted has no vote.
+    fn count_votes(&mut self, group: &str) {
+        let mut voters = Vec::from_iter(
+            self.controls
+                .values_mut()
+                .filter(|c| c.group == group && !c.deleting),
+        );
+        if voters
+            .windows(2)
+            .all(|pair| pair[0].action == pair[1].action && pair[0].target == pair[1].target)
+        {
+            voters.iter_mut().for_each(|voter| voter.unanimous = true);
+        }
+    }
+
+    /// Why a DRPC may not take a step towards its target yet, if it may not. One whose target is primary already, or that
+    /// goes back to where it came from, needs nobody's consent.
+    pub(super) fn lacks_consent(&self, key: &(String, String)) -> Option<String> {
+        let control = self.controls.get(key)?;
+        let there = self
+            .clusters
+            .get(control.target.as_str())?
+            .get(VRG, &key.0, &key.1);
+        let free = control.group.is_empty()
+            || control.action.is_empty()
+            || control.deleting
+            || control.target == control.home
+            || there["spec"]["replicationState"] == "primary";
+        let lacking = match (control.unanimous, control.announced) {
+            _ if free => return None,
+            (true, true) => return None,
+            (false, _) => "its group had agreed",
+            (_, false) => "its DRPC said GlobalAction=True",
+        };
+        Some(format!(
+            "began the {} to {} before {lacking}",
+            control.action, control.target
+        ))
+    }
+
+    pub(super) fn decision(&mut self, kind: &str, commit: &Commit<'_>) -> Vec<String> {
+        let object = commit.after;
+        let placement = if kind == "PlacementRule" {
+            name_of(object)
+        } else {
+            label(object, PLACEMENT)
+        };
+        let Some(key) = self
+            .placements
+            .get(&(namespace_of(object).into(), placement.into()))
+            .cloned()
+        else {
+            return Vec::new();
+        };
+        let Some(control) = self.controls.get(&key) else {
+            return Vec::new();
+        };
+        let (before, after, mut broken) = (placed(commit.before), placed(commit.after), Vec::new());
+        if before
+            .iter()
+            .any(|cluster| !after.contains(cluster) && *cluster != control.target)
+        {
+            broken.extend(self.lacks_consent(&key));
+        }
+        let moves = control.last_action.is_some();
+        for cluster in after.iter().filter(|cluster| !before.contains(cluster)) {
+            let site = self
+                .clusters
+                .get_key_value(cluster)
+                .map_or("", |(site, _)| *site);
+            if moves
+                && !self
+                    .primaries
+                    .contains(&(site, key.0.clone(), key.1.clone()))
+            {
+                broken.push(format!(
+                    "names {cluster}, whose VRG has not reported Primary"
+                ));
+            }
+            self.controls.entry(key.clone()).or_default().home = (*cluster).into();
+        }
+        broken
+    }
+}
+
+/// The clusters that a decision names, without those that it only retains.
+fn placed(decision: &Value) -> Vec<&str> {
+    let decisions =
+        items(&decision["status"]["decisions"]).filter(|d| d["reason"] != "RetainedForFailover");
+    decisions.map(|d| text(&d["clusterName"])).collect()
+}

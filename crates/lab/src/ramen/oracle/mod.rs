@@ -1,0 +1,219 @@
+//! Judges what Ramen does against every change on the three clusters and against the records in the array. It shares no
+//! code with the operators. `docs/ramen/lab.md` lists the promises.
+
+mod feed;
+mod hub;
+mod site;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use serde_json::{Value, json};
+
+use super::sim::{Seen, key};
+use super::{Array, DRPC, PV, PVC, VGR, VRG};
+use crate::lab::{CLUSTERS, Lab};
+use crate::objects::{name_of, namespace_of};
+use hub::Control;
+
+/// The judge of a Ramen lab.
+pub struct Oracle(Mutex<Court>);
+
+struct Court {
+    array: Array,
+    /// Whether changes come in their true order across clusters. Watches of real servers keep it within one only.
+    ordered: bool,
+    clusters: BTreeMap<&'static str, Seen>,
+    /// Each DRPC, by the namespace and name of its VRGs.
+    controls: BTreeMap<(String, String), Control>,
+    /// The key of `controls` for the namespace and name of each placement.
+    placements: BTreeMap<(String, String), (String, String)>,
+    /// VRGs, by cluster, namespace and name, that have reported Primary since they were last asked to be.
+    primaries: BTreeSet<(&'static str, String, String)>,
+    /// The volume on which each claim last ran.
+    handles: BTreeMap<(String, String), String>,
+    /// How many of the array's starts were judged.
+    starts: usize,
+    compared: usize,
+    violations: BTreeSet<String>,
+}
+
+/// One change of one object. What is not there is `null`.
+struct Commit<'a> {
+    cluster: &'static str,
+    before: &'a Value,
+    after: &'a Value,
+}
+
+impl Commit<'_> {
+    /// Whether something has become true of an object that is there.
+    fn began(&self, holds: impl Fn(&Value) -> bool) -> bool {
+        !self.after.is_null() && holds(self.after) && (self.before.is_null() || !holds(self.before))
+    }
+
+    /// Its last state.
+    fn object(&self) -> &Value {
+        if self.after.is_null() {
+            self.before
+        } else {
+            self.after
+        }
+    }
+}
+
+impl Oracle {
+    /// Begins to watch a lab.
+    pub(super) fn start(lab: &Lab, array: Array) -> Arc<Self> {
+        let oracle = Arc::new(Self(Mutex::new(Court {
+            array,
+            ordered: lab.cluster("hub").server.embedded().is_some(),
+            clusters: CLUSTERS.map(|name| (name, Seen::default())).into(),
+            controls: BTreeMap::new(),
+            placements: BTreeMap::new(),
+            primaries: BTreeSet::new(),
+            handles: BTreeMap::new(),
+            starts: 0,
+            compared: 0,
+            violations: BTreeSet::new(),
+        })));
+        feed::start(lab, &oracle);
+        let listener = oracle.clone();
+        lab.faults().listen(move |traffic| {
+            if traffic.outcome == "403" && CLUSTERS.contains(&traffic.route.to.as_str()) {
+                let path = traffic.target.split('?').next().unwrap_or_default();
+                let how = format!(
+                    "{} was forbidden to {} {path}",
+                    traffic.route, traffic.method
+                );
+                listener.court().violations.insert(how);
+            }
+        });
+        oracle
+    }
+
+    /// Starts are judged first, by what was asked when they happened.
+    fn court(&self) -> MutexGuard<'_, Court> {
+        let mut court = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        court.judge_starts();
+        court
+    }
+
+    /// How many times the records that an application found after a move were compared with those that it had written.
+    pub fn compared(&self) -> usize {
+        self.court().compared
+    }
+
+    /// The broken promises, a sentence each.
+    pub fn violations(&self) -> Vec<String> {
+        self.court().violations.iter().cloned().collect()
+    }
+
+    /// The same, and they are forgotten: for a test that breaks a promise on purpose.
+    pub fn take_violations(&self) -> Vec<String> {
+        std::mem::take(&mut self.court().violations)
+            .into_iter()
+            .collect()
+    }
+
+    fn see(&self, cluster: &'static str, kind: &'static str, object: &Value, gone: bool) {
+        let court = &mut *self.court();
+        let key = key(kind, namespace_of(object), name_of(object));
+        let after = if gone { Value::Null } else { slim(object) };
+        let before = court
+            .clusters
+            .entry(cluster)
+            .or_default()
+            .0
+            .remove(&key)
+            .unwrap_or_default();
+        let commit = &Commit {
+            cluster,
+            before: &before,
+            after: &after,
+        };
+        let broken = match kind {
+            DRPC => court.control(commit),
+            "PlacementDecision" | "PlacementRule" => court.decision(kind, commit),
+            VRG => court.group(commit),
+            VGR => court.replication(commit),
+            PVC => court.claim(commit),
+            PV => court.volume(commit),
+            _ => Vec::new(),
+        };
+        let subject = |how| format!("{kind} {}/{} on {cluster} {how}", key.1, key.2);
+        court.violations.extend(broken.into_iter().map(subject));
+        if !gone {
+            court
+                .clusters
+                .entry(cluster)
+                .or_default()
+                .0
+                .insert(key, after);
+        }
+    }
+}
+
+impl Court {
+    /// An application finds its own volume, with all that it wrote after a Relocate and all that was replicated after a Failover.
+    fn judge_starts(&mut self) {
+        for start in self.array.starts(self.starts) {
+            self.starts += 1;
+            let (namespace, claim) = (&start.namespace, &start.claim);
+            let own = self
+                .handles
+                .insert((namespace.clone(), claim.clone()), start.handle.clone());
+            let here = self.controls.range((namespace.clone(), String::new())..);
+            let mut here = here
+                .take_while(|(key, _)| key.0 == *namespace)
+                .map(|(_, control)| control);
+            let control = here.find(|control| control.placement == start.app && !control.deleting);
+            let (Some(own), Some(action)) = (own, control.and_then(|c| c.last_action.as_deref()))
+            else {
+                continue;
+            };
+            self.compared += 1;
+            let (owed, which) = match action {
+                "Relocate" => (&start.acknowledged, "acknowledged"),
+                _ => (&start.replicated, "replicated"),
+            };
+            let said = format!(
+                "after a {action} the application started on {namespace}/{claim} on {}",
+                start.site
+            );
+            let missing = owed.missing_in(&start.found);
+            if own != start.handle {
+                self.violations.insert(format!(
+                    "{said} with the volume {} in place of its own, {own}",
+                    start.handle
+                ));
+            } else if missing > 0 {
+                self.violations.insert(format!(
+                    "{said} without {missing} of {} {which} records",
+                    owed.count()
+                ));
+            }
+        }
+    }
+}
+
+/// An object without what no rule reads and is large.
+fn slim(object: &Value) -> Value {
+    let fields = [
+        "name",
+        "namespace",
+        "generation",
+        "labels",
+        "annotations",
+        "finalizers",
+        "deletionTimestamp",
+    ];
+    let metadata = Value::from_iter(fields.map(|field| (field, object["metadata"][field].clone())));
+    json!({ "metadata": metadata, "spec": object["spec"], "status": object["status"] })
+}
+
+/// Whether a condition is true, and of the object as it is now.
+fn is_freshly_true(object: &Value, kind: &str) -> bool {
+    let condition = crate::objects::condition(object, kind);
+    condition["status"] == "True"
+        && condition["observedGeneration"] == object["metadata"]["generation"]
+}

@@ -1,0 +1,163 @@
+//! The promises about VRGs, global VGRs, claims and volumes.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{Commit, Court, is_freshly_true};
+use crate::objects::{
+    annotation, condition, has_finalizer, is_deleting, label, name_of, namespace_of, text,
+};
+use crate::ramen::sim::claims_of;
+use crate::ramen::{GLOBAL_VGR, NAMESPACE, PV, PVC, Role, VRG, peer_of};
+use crate::sim::apps::selects;
+
+const FINALIZER: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
+const PROTECTED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-protected";
+const RETAINED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-retained";
+
+impl Court {
+    pub(super) fn group(&mut self, commit: &Commit<'_>) -> Vec<String> {
+        let (vrg, mut broken) = (commit.object(), Vec::new());
+        let key = (namespace_of(vrg).to_owned(), name_of(vrg).to_owned());
+        let place = (commit.cluster, key.0.clone(), key.1.clone());
+        if !asks(commit.after, "primary") {
+            self.primaries.remove(&place);
+        } else if vrg["status"]["state"] == "Primary"
+            && vrg["status"]["observedGeneration"] == vrg["metadata"]["generation"]
+        {
+            self.primaries.insert(place);
+        }
+        let Some(control) = self.controls.get(&key) else {
+            return broken;
+        };
+        let other = self.clusters[peer_of(commit.cluster)].get(VRG, &key.0, &key.1);
+        let (promoted, rival) = (
+            commit.began(|vrg| asks(vrg, "primary")),
+            asks(other, "primary") && !is_deleting(other),
+        );
+        let failover = vrg["spec"]["action"] == "Failover" || other["spec"]["action"] == "Failover";
+        if promoted && rival && !failover && vrg["spec"]["dryRun"] != true {
+            broken.push("became a second primary without a failover".into());
+        }
+        let demoted = asks(commit.before, "primary") && asks(commit.after, "secondary");
+        let step = if commit.cluster == control.target {
+            promoted
+        } else {
+            demoted
+        };
+        if self.ordered && step && vrg["spec"]["action"] == *control.action {
+            broken.extend(self.lacks_consent(&key));
+        }
+        broken
+    }
+
+    pub(super) fn replication(&self, commit: &Commit<'_>) -> Vec<String> {
+        let (vgr, seen, mut broken) = (commit.object(), &self.clusters[commit.cluster], Vec::new());
+        let deleted = commit.began(is_deleting) || (commit.after.is_null() && !is_deleting(vgr));
+        let demoted = commit.began(|vgr| asks(vgr, "secondary"));
+        if namespace_of(vgr) != NAMESPACE || !(deleted || demoted) {
+            return broken;
+        }
+        let attachments = seen.within("VolumeAttachment", "");
+        let attached = BTreeSet::from_iter(
+            attachments.map(|a| text(&a["spec"]["source"]["persistentVolumeName"])),
+        );
+        // One that is being deleted has left the group.
+        for vrg in seen
+            .within(VRG, "")
+            .filter(|vrg| label(vrg, GLOBAL_VGR) == name_of(vgr) && !is_deleting(vrg))
+        {
+            let namespace = namespace_of(vrg);
+            let who = format!("VRG {namespace}/{}", name_of(vrg));
+            if deleted {
+                broken.push(format!("was deleted while {who} lives"));
+                continue;
+            }
+            if !asks(vrg, "secondary") {
+                broken.push(format!("turned secondary while {who} is primary"));
+            } else if !is_freshly_true(vrg, "GlobalSecondary")
+                || condition(vrg, "GlobalSecondary")["reason"] != "PVCsNotInUse"
+            {
+                broken.push(format!("turned secondary before {who} said PVCsNotInUse"));
+            }
+            for claim in seen
+                .within(PVC, namespace)
+                .filter(|claim| covers(vrg, claim) && has_finalizer(claim, FINALIZER))
+            {
+                let used = seen
+                    .within("Pod", namespace)
+                    .flat_map(claims_of)
+                    .any(|name| name == name_of(claim));
+                if used || attached.contains(text(&claim["spec"]["volumeName"])) {
+                    broken.push(format!(
+                        "turned secondary while the claim {} of {who} is in use",
+                        name_of(claim)
+                    ));
+                }
+            }
+        }
+        broken
+    }
+
+    pub(super) fn claim(&self, commit: &Commit<'_>) -> Vec<String> {
+        let (claim, seen, mut broken) =
+            (commit.object(), &self.clusters[commit.cluster], Vec::new());
+        let volume = seen.get(PV, "", text(&claim["spec"]["volumeName"]));
+        if volume.is_null() {
+            return broken;
+        }
+        let protected = |claim: &Value| {
+            has_finalizer(claim, FINALIZER) && !annotation(claim, PROTECTED).is_empty()
+        };
+        if commit.began(protected) && !retains(volume) {
+            broken.push("is called protected while its volume is not retained".into());
+        }
+        if !has_finalizer(commit.before, FINALIZER) || has_finalizer(commit.after, FINALIZER) {
+            return broken;
+        }
+        let vrg = seen
+            .within(VRG, namespace_of(claim))
+            .find(|vrg| covers(vrg, claim))
+            .unwrap_or(&Value::Null);
+        let metro = asks(vrg, "secondary") && vrg["spec"]["sync"].is_object();
+        let moving =
+            is_deleting(claim) || asks(vrg, "secondary") || vrg["spec"]["action"].is_string();
+        if retains(volume)
+            && !annotation(volume, RETAINED).is_empty()
+            && !metro
+            && !(is_deleting(vrg) && moving)
+        {
+            broken.push("was released before its volume had its reclaim policy back".into());
+        }
+        let role = self
+            .array
+            .role(commit.cluster, text(&volume["spec"]["csi"]["volumeHandle"]));
+        if asks(vrg, "secondary") && !is_deleting(vrg) && role == Some(Role::Primary) {
+            broken.push("was released by a secondary VRG while its volume is still primary".into());
+        }
+        broken
+    }
+
+    pub(super) fn volume(&self, commit: &Commit<'_>) -> Vec<String> {
+        let owner = &commit.after["spec"]["claimRef"];
+        let claim =
+            self.clusters[commit.cluster].get(PVC, text(&owner["namespace"]), text(&owner["name"]));
+        let taken = !commit.before.is_null()
+            && commit.began(|volume| retains(volume) && !annotation(volume, RETAINED).is_empty());
+        let early = taken && !claim.is_null() && !has_finalizer(claim, FINALIZER);
+        Vec::from_iter(early.then(|| "was retained before its claim had the finalizer".into()))
+    }
+}
+
+fn asks(object: &Value, state: &str) -> bool {
+    object["spec"]["replicationState"] == state
+}
+
+fn covers(vrg: &Value, claim: &Value) -> bool {
+    selects(&vrg["spec"]["pvcSelector"], &claim["metadata"]["labels"])
+}
+
+fn retains(volume: &Value) -> bool {
+    volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+}

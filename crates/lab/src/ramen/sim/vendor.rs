@@ -1,0 +1,300 @@
+//! The storage vendor's controller and csi-addons in one: they give the array's volumes the roles that VolumeReplications
+//! and VolumeGroupReplications ask for, and activate MaintenanceModes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use futures::future::BoxFuture;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::vendor_status::{Outcome, Report};
+use super::{
+    Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, ensure, key, report, set_finalizer,
+};
+use crate::objects::{is_deleting, name_of, namespace_of, text};
+use crate::ramen::array::Group;
+use crate::ramen::classes::PROVISIONER;
+use crate::ramen::{NAMESPACE, PV, PVC, VGR, VR, Vendor};
+use crate::sim::apps::selects;
+
+const MODE: &str = "MaintenanceMode";
+const CONTENT: &str = "VolumeGroupReplicationContent";
+const CONTENT_NAME: &str = "volumeGroupReplicationContentName";
+const FINALIZER: &str = "replication.storage.openshift.io/protection";
+/// Claims that change within this time cost one look at their group.
+const GATHER: Duration = Duration::from_millis(500);
+
+pub(super) fn start(site: &Site) {
+    let controller = Controller {
+        site: site.clone(),
+        asked: BTreeMap::new(),
+        members: BTreeMap::new(),
+    };
+    site.run(
+        controller,
+        [VR, VGR, MODE, PVC, PV]
+            .map(|kind| site.objects(kind, ""))
+            .into(),
+    );
+}
+
+struct Controller {
+    site: Site,
+    /// The UID and generation of each object, and since when it has them.
+    asked: BTreeMap<Key, (Value, Instant)>,
+    /// The handles that each object covered when it was last looked at.
+    members: BTreeMap<Key, BTreeSet<String>>,
+}
+
+/// A bound claim that is replicated.
+pub(super) struct Member<'a> {
+    pub claim: &'a str,
+    volume: &'a str,
+    handle: &'a str,
+}
+
+impl Simulator for Controller {
+    fn changed(&mut self, change: &Change<'_>, queue: &mut Queue) {
+        let differs =
+            |part: &str, field: &str| change.object[part][field] != change.before[part][field];
+        match change.key.0 {
+            PVC if differs("metadata", "labels") || differs("spec", "volumeName") => {
+                for namespace in [change.key.1.as_str(), NAMESPACE] {
+                    for group in change.seen.within(VGR, namespace) {
+                        queue.after(GATHER, key(VGR, namespace, name_of(group)));
+                    }
+                }
+            }
+            PVC | PV => {}
+            _ => queue.now(change.key.clone()),
+        }
+    }
+
+    fn reconcile<'a>(&'a mut self, key: &'a Key, seen: &'a Seen) -> BoxFuture<'a, Again> {
+        Box::pin(async move {
+            let (objects, knobs) = (
+                self.site.objects(key.0, &key.1),
+                self.site.setting.vendor(self.site.name),
+            );
+            let object = &objects.get(&key.2).await?;
+            if object.is_null() {
+                self.asked.remove(key);
+                self.members.remove(key);
+                return Ok(None);
+            }
+            if knobs.paused
+                || (key.0 != MODE && !is_deleting(object) && self.take_over(key, object).await?)
+            {
+                return Ok(None);
+            }
+            let version = json!([object["metadata"]["uid"], object["metadata"]["generation"]]);
+            let asked = self
+                .asked
+                .entry(key.clone())
+                .or_insert((Value::Null, Instant::now()));
+            if asked.0 != version {
+                *asked = (version, Instant::now());
+            }
+            match knobs.delay.saturating_sub(asked.1.elapsed()) {
+                left if !left.is_zero() => Ok(Some(left)),
+                _ if key.0 == MODE => self.activate(object, &knobs).await.map(|()| None),
+                _ => self.replicate(key, object, seen, &knobs).await,
+            }
+        })
+    }
+}
+
+impl Controller {
+    /// Writes the finalizer, then the name of the content. Returns whether it wrote.
+    async fn take_over(&self, key: &Key, object: &Value) -> Result<bool> {
+        let objects = self.site.objects(key.0, &key.1);
+        if set_finalizer(&objects, object, FINALIZER, true).await? {
+            return Ok(true);
+        }
+        let unnamed = has_content(key, object) && text(&object["spec"][CONTENT_NAME]).is_empty();
+        if unnamed {
+            let name = format!("vgrcontent-{}", text(&object["metadata"]["uid"]));
+            objects
+                .patch(&key.2, json!({ "spec": { CONTENT_NAME: name } }))
+                .await?;
+        }
+        Ok(unnamed)
+    }
+
+    async fn replicate(&mut self, key: &Key, object: &Value, seen: &Seen, knobs: &Vendor) -> Again {
+        let (site, spec) = (self.site.clone(), &object["spec"]);
+        let objects = site.objects(key.0, &key.1);
+        let global = spec["external"] == true && key.1 == NAMESPACE;
+        let members = members(key, spec, global, seen)?;
+        let handles = BTreeSet::from_iter(members.iter().map(|member| member.handle.to_owned()));
+        let before = self
+            .members
+            .insert(key.clone(), handles.clone())
+            .unwrap_or_default();
+        site.array.disable(
+            site.name,
+            &Group {
+                handles: &(&before - &handles),
+                lun: None,
+            },
+        );
+        let group = Group {
+            handles: &handles,
+            lun: global.then_some(key.2.as_str()),
+        };
+        if is_deleting(object) {
+            site.array.disable(site.name, &group);
+            if let Some(content) = spec[CONTENT_NAME].as_str().filter(|name| !name.is_empty()) {
+                site.objects(CONTENT, "").delete(content).await?;
+            }
+            return set_finalizer(&objects, object, FINALIZER, false)
+                .await
+                .map(|_| None);
+        }
+        let (kind, field) = match key.0 {
+            VR => ("VolumeReplicationClass", "volumeReplicationClass"),
+            _ => (
+                "VolumeGroupReplicationClass",
+                "volumeGroupReplicationClassName",
+            ),
+        };
+        let class = site.objects(kind, "").get(text(&spec[field])).await?;
+        // As csi-addons does, it says nothing about what is not its own or names nothing.
+        if class["spec"]["provisioner"] != PROVISIONER || (key.0 == VR && members.is_empty()) {
+            return Ok(Some(RETRY));
+        }
+        if has_content(key, object) {
+            self.content(object, &members).await?;
+        }
+        let (status, again) = Report {
+            site: &site,
+            object,
+            class: &class,
+            members: (key.0 == VGR).then_some(&members),
+            knobs,
+        }
+        .of(self.carry_out(object, &group, knobs));
+        report(&objects, object, status).await?;
+        Ok(again)
+    }
+
+    fn carry_out(&self, object: &Value, group: &Group<'_>, knobs: &Vendor) -> Outcome {
+        let (array, site, spec) = (&self.site.array, self.site.name, &object["spec"]);
+        // A knob spoils a transition, not a state that was reached.
+        let unless = |state: &str, knob: &Option<String>| {
+            knob.clone().filter(|_| object["status"]["state"] != state)
+        };
+        if spec["replicationState"] == "primary" {
+            if let Some(why) = unless("Primary", &knobs.invalid) {
+                return Outcome::Invalid(why);
+            }
+            let refusal = unless("Primary", &knobs.fail_promote).or_else(|| {
+                array
+                    .promote(site, group, knobs.refuse_second_primary)
+                    .err()
+            });
+            return refusal.map_or(Outcome::Promoted, |why| {
+                Outcome::Failed("FailedToPromote", why)
+            });
+        }
+        let resync = (spec["autoResync"] == true || spec["replicationState"] == "resync")
+            .then_some(knobs.resync);
+        unless("Secondary", &knobs.fail_demote)
+            .map_or_else(|| array.demote(site, group, resync), Err)
+            .map_or_else(
+                |why| Outcome::Failed("FailedToDemote", why),
+                Outcome::Demoted,
+            )
+    }
+
+    /// Creates the content of a group, or takes over one that was restored.
+    async fn content(&self, group: &Value, members: &[Member<'_>]) -> Result<()> {
+        let (contents, name) = (
+            self.site.objects(CONTENT, ""),
+            text(&group["spec"][CONTENT_NAME]),
+        );
+        let own = json!({
+            "volumeGroupReplicationRef": {
+                "apiVersion": group["apiVersion"], "kind": VGR, "namespace": namespace_of(group), "name": name_of(group),
+                "uid": group["metadata"]["uid"],
+            },
+            "source": { "volumeHandles": Vec::from_iter(members.iter().map(|member| member.handle)) },
+        });
+        let mut spec = own.clone();
+        spec["provisioner"] = json!(PROVISIONER);
+        spec["volumeGroupReplicationHandle"] = json!(name);
+        spec["volumeGroupReplicationClassName"] =
+            group["spec"]["volumeGroupReplicationClassName"].clone();
+        let mut content = ensure(
+            &contents,
+            json!({ "metadata": { "name": name }, "spec": spec }),
+        )
+        .await?;
+        if farshore_chart::merged(&content["spec"], &own) != content["spec"] {
+            content = contents.patch(name, json!({ "spec": own })).await?;
+        }
+        let volumes = members
+            .iter()
+            .map(|m| json!({ "name": m.volume, "volumeHandle": m.handle }));
+        report(
+            &contents,
+            &content,
+            json!({ "persistentVolumeMappingList": Vec::from_iter(volumes) }),
+        )
+        .await
+    }
+
+    async fn activate(&self, mode: &Value, knobs: &Vendor) -> Result<()> {
+        let (state, status) = if knobs.maintenance {
+            ("Completed", "True")
+        } else {
+            ("Progressing", "False")
+        };
+        let activated = self.site.condition(
+            mode,
+            [
+                "FailoverActivated",
+                status,
+                state,
+                "maintenance mode Failover",
+            ],
+        );
+        let status = json!({ "state": state, "observedGeneration": mode["metadata"]["generation"], "conditions": [activated] });
+        report(&self.site.objects(MODE, ""), mode, status).await
+    }
+}
+
+fn has_content(key: &Key, object: &Value) -> bool {
+    key.0 == VGR && object["spec"]["external"] != true
+}
+
+/// The bound claims that a VolumeReplication names or a group selects: a global one, in all namespaces.
+fn members<'a>(
+    key: &'a Key,
+    spec: &Value,
+    global: bool,
+    seen: &'a Seen,
+) -> Result<Vec<Member<'a>>> {
+    let covers = |claim: &Value| match key.0 {
+        VR => spec["dataSource"]["name"] == name_of(claim),
+        _ => selects(&spec["source"]["selector"], &claim["metadata"]["labels"]),
+    };
+    let mut members = Vec::new();
+    for claim in seen.within(PVC, if global { "" } else { &key.1 }) {
+        if let Some(volume) = claim["spec"]["volumeName"]
+            .as_str()
+            .filter(|_| covers(claim))
+        {
+            let handle = seen.get(PV, "", volume)["spec"]["csi"]["volumeHandle"].as_str();
+            members.push(Member {
+                claim: name_of(claim),
+                volume,
+                handle: handle
+                    .with_context(|| format!("PersistentVolume {volume} is not there"))?,
+            });
+        }
+    }
+    Ok(members)
+}

@@ -1,0 +1,322 @@
+//! What a user of Ramen does, as functions. Objects are plain JSON, and every step goes through the API.
+
+mod look;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use futures::future::BoxFuture;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::{App, DRPC, Ramen, Removal};
+use crate::lab::{Lab, apply};
+use crate::objects::{Objects, condition};
+
+/// The DRClusters, and the DRPolicies `policy-0m` and `policy-5m`.
+const POLICY: &str = include_str!("../../../../../examples/ramen/1-policy.yaml");
+/// How long a story waits for anything before it gives up.
+const PATIENCE: Duration = Duration::from_secs(600);
+/// Between two looks at what is waited for.
+const GLANCE: Duration = Duration::from_millis(250);
+
+/// A user with a Ramen lab in front of them.
+pub struct User {
+    /// The lab; it ends with its user.
+    pub lab: Arc<Lab>,
+    /// Its array, object stores, knobs and oracle.
+    pub ramen: Arc<Ramen>,
+}
+
+impl User {
+    /// Fails if the lab was started without Ramen.
+    pub fn new(lab: Arc<Lab>) -> Result<Self> {
+        Ok(Self {
+            ramen: lab.ramen()?.clone(),
+            lab,
+        })
+    }
+
+    /// Objects of a kind on a cluster; the namespace `""` is all.
+    pub fn objects(&self, cluster: &str, kind: &str, namespace: &str) -> Objects {
+        Objects::new(&self.lab.cluster(cluster).admin, kind, namespace)
+    }
+
+    /// Applies a manifest on a cluster.
+    pub async fn apply(&self, cluster: &str, manifest: &Value) -> Result<()> {
+        apply(&self.lab.cluster(cluster).admin, manifest)
+            .await
+            .map(drop)
+    }
+
+    /// Applies every document of a manifest file.
+    pub async fn apply_all(&self, cluster: &str, yaml: &str) -> Result<()> {
+        for manifest in serde_saphyr::from_multiple::<Value>(yaml)? {
+            self.apply(cluster, &manifest).await?;
+        }
+        Ok(())
+    }
+
+    /// Injects a fault in the words of `farshore fault`, such as `east down`, `store down` or `restart ramen-hub`.
+    pub async fn fault(&self, words: &str) -> Result<String> {
+        self.lab.inject(&words.parse()?).await
+    }
+
+    /// Waits until an object (`null` while it is absent) is as wanted, and returns it. The error describes the lab.
+    pub fn until<'a>(
+        &'a self,
+        objects: Objects,
+        name: &'a str,
+        wanted: impl Fn(&Value) -> bool + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<Value>> {
+        self.wait(objects, name, Box::new(wanted))
+    }
+
+    fn wait<'a>(
+        &'a self,
+        objects: Objects,
+        name: &'a str,
+        wanted: Box<dyn Fn(&Value) -> bool + Send + Sync + 'a>,
+    ) -> BoxFuture<'a, Result<Value>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + PATIENCE;
+            loop {
+                match objects.get(name).await {
+                    Ok(object) if wanted(&object) => return Ok(object),
+                    last if Instant::now() >= deadline => {
+                        let last = last.map_or_else(|e| e.to_string(), |o| o["status"].to_string());
+                        let (kind, lab) = (objects.kind(), self.describe().await);
+                        bail!("{kind} {name} was not as wanted within {PATIENCE:?}: {last}\n{lab}");
+                    }
+                    _ => sleep(GLANCE).await,
+                }
+            }
+        })
+    }
+
+    /// Creates the DRClusters `east` and `west` and the DRPolicies `policy-0m` and `policy-5m`, or `policy-metro` in a metro
+    /// lab, and waits until these have peer classes.
+    pub async fn register(&self) -> Result<()> {
+        let mut manifests = serde_saphyr::from_multiple::<Value>(POLICY)?;
+        if self.ramen.options.metro {
+            manifests.retain(|manifest| manifest["kind"] != "DRPolicy");
+            manifests.push(json!({
+                "apiVersion": "ramendr.openshift.io/v1alpha1", "kind": "DRPolicy", "metadata": { "name": "policy-metro" },
+                "spec": { "drClusters": super::SITES, "schedulingInterval": "0m" },
+            }));
+        }
+        for manifest in &manifests {
+            self.apply("hub", manifest).await?;
+        }
+        for policy in manifests
+            .iter()
+            .filter(|manifest| manifest["kind"] == "DRPolicy")
+        {
+            self.until(
+                self.objects("hub", "DRPolicy", ""),
+                crate::objects::name_of(policy),
+                |policy| {
+                    let peers = |sort: &str| policy["status"][sort]["peerClasses"][0].is_object();
+                    condition(policy, "Validated")["status"] == "True"
+                        && (peers("async") || peers("sync"))
+                },
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Creates an application's placement. Unless `scheduled`, it runs nowhere before its DRPC decides.
+    pub async fn declare(&self, app: &App, scheduled: bool) -> Result<()> {
+        let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": app.namespace } });
+        self.apply("hub", &namespace).await?;
+        self.apply("hub", &app.placement(scheduled)).await
+    }
+
+    /// Lets GitOps deploy an application without protection, and waits until it runs.
+    pub async fn deploy(&self, app: &App) -> Result<()> {
+        self.declare(app, true).await?;
+        self.runs(app, &app.cluster).await
+    }
+
+    /// Deploys applications, creates their DRPCs, and waits until they are Deployed, Completed and Protected.
+    pub async fn protect(&self, apps: &[App]) -> Result<()> {
+        for app in apps {
+            self.declare(app, true).await?;
+        }
+        for app in apps {
+            self.runs(app, &app.cluster).await?;
+        }
+        for app in apps {
+            self.apply("hub", &app.drpc()).await?;
+        }
+        self.settled(apps, "Deployed").await
+    }
+
+    /// Merges fields into the spec of a DRPC.
+    pub async fn change(&self, app: &App, spec: Value) -> Result<Value> {
+        Ok(self
+            .objects("hub", DRPC, &app.namespace)
+            .patch(&app.name, json!({ "spec": spec }))
+            .await?)
+    }
+
+    /// Asks for the action `Failover` or `Relocate` to a cluster, and does not wait.
+    pub async fn ask(&self, app: &App, action: &str, cluster: &str) -> Result<()> {
+        let field = if action == "Failover" {
+            "failoverCluster"
+        } else {
+            "preferredCluster"
+        };
+        self.change(app, json!({ "action": action, field: cluster }))
+            .await
+            .map(drop)
+    }
+
+    /// Fails applications over and waits until they run on a cluster. The source may be lost; see [`Self::settled`] for the rest.
+    pub async fn fail_over(&self, apps: &[App], cluster: &str) -> Result<()> {
+        for app in apps {
+            self.ask(app, "Failover", cluster).await?;
+        }
+        for app in apps {
+            self.until_drpc(app, |drpc| {
+                is_in(drpc, "FailedOver") && condition(drpc, "Available")["status"] == "True"
+            })
+            .await?;
+            self.runs(app, cluster).await?;
+        }
+        Ok(())
+    }
+
+    /// Relocates applications and waits until they run on a cluster and are settled.
+    pub async fn relocate(&self, apps: &[App], cluster: &str) -> Result<()> {
+        for app in apps {
+            self.ask(app, "Relocate", cluster).await?;
+        }
+        self.settled(apps, "Relocated").await?;
+        for app in apps {
+            self.runs(app, cluster).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes an application's DRPC and does not wait. With `leave` it does not stay for the rest of its global group.
+    pub async fn begin_disable(&self, app: &App, leave: bool) -> Result<()> {
+        let controls = self.objects("hub", DRPC, &app.namespace);
+        if leave {
+            let annotations = json!({ "ramendr.openshift.io/leave-global-group": "true" });
+            controls
+                .patch(
+                    &app.name,
+                    json!({ "metadata": { "annotations": annotations } }),
+                )
+                .await?;
+        }
+        Ok(controls.delete(&app.name).await?)
+    }
+
+    /// Deletes the DRPCs of applications and waits until they are gone, which takes all members of a global group.
+    pub async fn disable(&self, apps: &[App]) -> Result<()> {
+        for app in apps {
+            self.begin_disable(app, false).await?;
+        }
+        for app in apps {
+            self.until_drpc(app, Value::is_null).await?;
+        }
+        Ok(())
+    }
+
+    /// Sets how GitOps removes an application from a cluster.
+    pub async fn set_removal(&self, app: &App, removal: Removal) -> Result<()> {
+        let placements = self.objects("hub", app.placement_kind(), &app.namespace);
+        Ok(placements
+            .patch(&app.name, removal.patch())
+            .await
+            .map(drop)?)
+    }
+
+    /// Waits until an application's DRPC is as wanted, and returns it.
+    pub fn until_drpc<'a>(
+        &'a self,
+        app: &'a App,
+        wanted: impl Fn(&Value) -> bool + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<Value>> {
+        self.until(self.objects("hub", DRPC, &app.namespace), &app.name, wanted)
+    }
+
+    /// Waits until an application's VRG on a site is as wanted, and returns it.
+    pub fn until_vrg<'a>(
+        &'a self,
+        site: &str,
+        app: &'a App,
+        wanted: impl Fn(&Value) -> bool + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<Value>> {
+        self.until(
+            self.objects(site, super::VRG, app.site_namespace()),
+            &app.name,
+            wanted,
+        )
+    }
+
+    /// Waits until the VGR `global-replication-group-01` on a site is as wanted, and returns it.
+    pub fn until_vgr<'a>(
+        &'a self,
+        site: &str,
+        wanted: impl Fn(&Value) -> bool + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<Value>> {
+        self.until(
+            self.objects(site, super::VGR, super::NAMESPACE),
+            super::GROUP,
+            wanted,
+        )
+    }
+
+    /// Waits until a DRPC has a progression for its present spec, and returns it.
+    pub async fn progressed(&self, app: &App, progression: &str) -> Result<Value> {
+        self.until_drpc(app, |drpc| {
+            is_current(drpc) && drpc["status"]["progression"] == progression
+        })
+        .await
+    }
+
+    /// Waits until DRPCs are in a phase for their present spec, Completed, Available, PeerReady and Protected.
+    pub async fn settled(&self, apps: &[App], phase: &str) -> Result<()> {
+        let well = |drpc: &Value| {
+            ["Available", "PeerReady", "Protected"]
+                .iter()
+                .all(|kind| condition(drpc, kind)["status"] == "True")
+        };
+        for app in apps {
+            self.until_drpc(app, |drpc| {
+                is_in(drpc, phase) && drpc["status"]["progression"] == "Completed" && well(drpc)
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until an application is ready on a site, and writes there.
+    pub async fn runs(&self, app: &App, site: &str) -> Result<()> {
+        let deployments = self.objects(site, "Deployment", app.site_namespace());
+        let ready = |deployment: &Value| {
+            deployment["status"]["readyReplicas"] == 1 && self.places(app).contains(&site)
+        };
+        self.until(deployments, &app.name, ready).await.map(drop)
+    }
+
+    /// Fails with what the oracle has seen, if anything.
+    pub fn promises_kept(&self) -> Result<()> {
+        let violations = self.ramen.oracle.take_violations();
+        ensure!(violations.is_empty(), "{}", violations.join("\n"));
+        Ok(())
+    }
+}
+
+fn is_current(object: &Value) -> bool {
+    object["status"]["observedGeneration"] == object["metadata"]["generation"]
+}
+
+fn is_in(drpc: &Value, phase: &str) -> bool {
+    is_current(drpc) && drpc["status"]["phase"] == phase
+}

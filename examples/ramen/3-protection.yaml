@@ -1,0 +1,35 @@
+# Protects both. They share a replication group, so they move only when both are asked to:
+#   kubectl -n app-1-ns patch drpc app-1 --type merge -p '{"spec":{"action":"Failover","failoverCluster":"west"}}'
+#   kubectl -n app-2-ns patch drpc app-2 --type merge -p '{"spec":{"action":"Failover","failoverCluster":"west"}}'
+# And back, with {"spec":{"action":"Relocate","preferredCluster":"east"}} for each.
+apiVersion: ramendr.openshift.io/v1alpha1
+kind: DRPlacementControl
+metadata:
+  name: app-1
+  namespace: app-1-ns
+spec:
+  drPolicyRef:
+    name: policy-0m
+  placementRef:
+    kind: Placement
+    name: app-1
+  preferredCluster: east
+  pvcSelector:
+    matchLabels:
+      app: app-1
+---
+apiVersion: ramendr.openshift.io/v1alpha1
+kind: DRPlacementControl
+metadata:
+  name: app-2
+  namespace: app-2-ns
+spec:
+  drPolicyRef:
+    name: policy-0m
+  placementRef:
+    kind: Placement
+    name: app-2
+  preferredCluster: east
+  pvcSelector:
+    matchLabels:
+      app: app-2
