@@ -6,14 +6,13 @@ use serde_json::Value;
 
 use super::{Commit, Court, is_freshly_true};
 use crate::objects::{
-    annotation, condition, has_finalizer, is_deleting, label, name_of, namespace_of, text,
+    annotation, condition, has_finalizer, is_deleting, items, label, name_of, namespace_of, text,
 };
 use crate::ramen::sim::claims_of;
 use crate::ramen::{GLOBAL_VGR, NAMESPACE, PV, PVC, Role, VRG, peer_of};
 use crate::sim::apps::selects;
 
 const FINALIZER: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
-const PROTECTED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-protected";
 const RETAINED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-retained";
 
 impl Court {
@@ -27,6 +26,7 @@ impl Court {
             && vrg["status"]["observedGeneration"] == vrg["metadata"]["generation"]
         {
             self.primaries.insert(place);
+            broken.extend(self.unretained(commit.cluster, vrg));
         }
         let Some(control) = self.controls.get(&key) else {
             return broken;
@@ -50,6 +50,31 @@ impl Court {
             broken.extend(self.lacks_consent(&key));
         }
         broken
+    }
+
+    /// A VRG that reports Primary has retained the volume of each claim that it calls ready.
+    fn unretained(&self, cluster: &str, vrg: &Value) -> Vec<String> {
+        let seen = &self.clusters[cluster];
+        let ready = |entry: &&Value| {
+            items(&entry["conditions"]).any(|c| c["type"] == "DataReady" && c["status"] == "True")
+        };
+        let entries = items(&vrg["status"]["protectedPVCs"]).filter(ready);
+        let claims =
+            entries.map(|entry| seen.get(PVC, text(&entry["namespace"]), text(&entry["name"])));
+        let held = claims.filter(|claim| {
+            has_finalizer(claim, FINALIZER)
+                && !is_deleting(claim)
+                && covers(vrg, claim)
+                && !is_deleting(vrg)
+        });
+        held.filter(|claim| !retains(seen.get(PV, "", text(&claim["spec"]["volumeName"]))))
+            .map(|claim| {
+                format!(
+                    "calls the claim {} ready while its volume is not retained",
+                    name_of(claim)
+                )
+            })
+            .collect()
     }
 
     pub(super) fn replication(&self, commit: &Commit<'_>) -> Vec<String> {
@@ -106,12 +131,6 @@ impl Court {
         let volume = seen.get(PV, "", text(&claim["spec"]["volumeName"]));
         if volume.is_null() {
             return broken;
-        }
-        let protected = |claim: &Value| {
-            has_finalizer(claim, FINALIZER) && !annotation(claim, PROTECTED).is_empty()
-        };
-        if commit.began(protected) && !retains(volume) {
-            broken.push("is called protected while its volume is not retained".into());
         }
         if !has_finalizer(commit.before, FINALIZER) || has_finalizer(commit.after, FINALIZER) {
             return broken;
