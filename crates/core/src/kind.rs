@@ -26,3 +26,33 @@ pub(crate) const fn kind(
         plural,
     }
 }
+
+/// Declares constants of kinds.
+macro_rules! kinds {
+    ($($name:ident = $api_version:literal $kind:literal $plural:literal;)+) => {$(
+        #[doc = concat!($kind, " of `", $api_version, "`.")]
+        pub const $name: Kind = Kind { api_version: $api_version, kind: $kind, plural: $plural };
+    )+};
+}
+
+pub(crate) use kinds;
+
+kinds! {
+    NAMESPACE = "v1" "Namespace" "namespaces";
+    NODE = "v1" "Node" "nodes";
+    POD = "v1" "Pod" "pods";
+    PERSISTENT_VOLUME_CLAIM = "v1" "PersistentVolumeClaim" "persistentvolumeclaims";
+    PERSISTENT_VOLUME = "v1" "PersistentVolume" "persistentvolumes";
+    CONFIG_MAP = "v1" "ConfigMap" "configmaps";
+    SERVICE = "v1" "Service" "services";
+    SECRET = "v1" "Secret" "secrets";
+    DEPLOYMENT = "apps/v1" "Deployment" "deployments";
+    STATEFUL_SET = "apps/v1" "StatefulSet" "statefulsets";
+    DAEMON_SET = "apps/v1" "DaemonSet" "daemonsets";
+    CRON_JOB = "batch/v1" "CronJob" "cronjobs";
+    JOB = "batch/v1" "Job" "jobs";
+    STORAGE_CLASS = "storage.k8s.io/v1" "StorageClass" "storageclasses";
+    INGRESS = "networking.k8s.io/v1" "Ingress" "ingresses";
+    INGRESS_CLASS = "networking.k8s.io/v1" "IngressClass" "ingressclasses";
+    VOLUME_ATTACHMENT = "storage.k8s.io/v1" "VolumeAttachment" "volumeattachments";
+}

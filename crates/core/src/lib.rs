@@ -13,6 +13,7 @@ pub mod group;
 pub mod kind;
 pub mod needs;
 pub mod note;
+pub mod object;
 pub mod placement;
 pub mod pod;
 pub mod protection;

@@ -16,7 +16,7 @@ use kube::config::Kubeconfig;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use crate::{Context, ReconcileError, Remote, Requeue, Result, in_use, probe, storage};
+use crate::{Context, ReconcileError, Remote, Requeue, Result, Velero, in_use, probe, storage};
 
 /// Longest time between probes while somebody waits for a change.
 const SOON: Duration = Duration::from_secs(10);
@@ -69,7 +69,10 @@ async fn withdraw(cx: &Context, cluster: &Cluster) -> Result<()> {
 
 async fn observe(cx: &Context, cluster: &Cluster) -> Observed {
     let name = cluster.name_any();
-    let kubeconfig = probe::confirmed(cluster.is_ready(), || cx.kubeconfig_of(cluster)).await;
+    let kubeconfig = probe::confirmed(cluster.is_ready(), || {
+        crate::context::kubeconfig_of(cx, cluster)
+    })
+    .await;
     let (endpoint, token_expires) = kubeconfig
         .as_deref()
         .ok()

@@ -7,8 +7,8 @@ use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::Value;
 
-use crate::frame::Own;
 use crate::{Context, Result};
+use farshore_runtime::frame::Own;
 
 /// Whether a person has said that its deletion waits for nothing.
 pub(crate) fn is_forced(object: &ObjectMeta) -> bool {

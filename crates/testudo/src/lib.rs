@@ -1,15 +1,15 @@
 //! Process `testudo-operator`: pilot-light disaster recovery over Velero [S3]. It runs on the hub, serves the objects of
 //! its own namespace, and calls the workload clusters and the object store.
 //!
-//! Each kind has a module with a function `reconcile`; `frame` is what they share.
+//! Each kind has a module with a function `reconcile`; `context` is what they share.
 
 mod app_backup;
 mod app_restore;
 mod application;
 mod cluster;
 mod config;
+mod context;
 mod drill;
-mod frame;
 mod group;
 mod in_use;
 mod instance;
@@ -25,36 +25,45 @@ mod sync;
 
 use farshore_api::testudo::{DataSync, ResourceSync};
 use farshore_runtime::controller::{ReconcileError, Requeue};
+use farshore_runtime::frame::{self, Controller, Remote};
 use farshore_runtime::metrics::{self, Figures, Metrics};
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
 
-use frame::{Context, Controller, Remote};
+use context::{Context, Velero};
 
 /// Lease of the process in its own namespace.
 const LEASE: &str = "testudo-operator";
 
 type Result<T, E = ReconcileError> = std::result::Result<T, E>;
 
-fn controllers() -> Vec<Controller> {
+fn controllers(cx: &Context) -> Vec<Controller> {
     vec![
         // What everything else stands on.
-        Controller::new(|cx, object| Box::pin(runtime_config::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(cluster::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(storage::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(config::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(policy::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| {
+            Box::pin(runtime_config::reconcile(cx, object))
+        }),
+        Controller::new(cx, |cx, object| Box::pin(cluster::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(storage::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(config::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(policy::reconcile(cx, object))),
         // What copies resources and data.
-        Controller::new(|cx, object| Box::pin(app_backup::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(app_restore::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(sync::reconcile::<DataSync>(cx, object))),
-        Controller::new(|cx, object| Box::pin(sync::reconcile::<ResourceSync>(cx, object))),
-        Controller::new(|cx, object| Box::pin(statistics::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(app_backup::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| {
+            Box::pin(app_restore::reconcile(cx, object))
+        }),
+        Controller::new(cx, |cx, object| {
+            Box::pin(sync::reconcile::<DataSync>(cx, object))
+        }),
+        Controller::new(cx, |cx, object| {
+            Box::pin(sync::reconcile::<ResourceSync>(cx, object))
+        }),
+        Controller::new(cx, |cx, object| Box::pin(statistics::reconcile(cx, object))),
         // What people protect and operate.
-        Controller::new(|cx, object| Box::pin(instance::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(operation::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(drill::reconcile(cx, object))),
-        Controller::new(|cx, object| Box::pin(group::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(instance::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(operation::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(drill::reconcile(cx, object))),
+        Controller::new(cx, |cx, object| Box::pin(group::reconcile(cx, object))),
     ]
 }
 
@@ -68,7 +77,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let told = metrics::serve(&process, Metrics::new(move || figures(asked.clone())));
         let led = Box::pin(leader::lead(&process, LEASE, async {
             runtime_config::load(&cx).await;
-            frame::run(&cx, watches, controllers()).await;
+            frame::run(&cx, watches, controllers(&cx)).await;
             Ok(())
         }));
         beside(told, led).await

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::store::Access;
-use crate::{Context, ReconcileError, Remote, Result};
+use crate::{Context, ReconcileError, Remote, Result, Velero};
 
 impl Context {
     /// Makes the BackupStorageLocation on cluster `on` for the backups of `source`, with the credential of the day.

@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
-use crate::{Context, ReconcileError, Remote, Requeue, Result, in_use, probe};
+use crate::{Context, ReconcileError, Remote, Requeue, Result, Velero, in_use, probe};
 
 /// Time between two counts of what a bucket holds.
 const COUNT_EVERY: Duration = Duration::from_mins(10);
@@ -40,11 +40,11 @@ pub(crate) async fn reconcile(cx: &Context, mut repository: StorageRepository) -
 
 async fn observe(cx: &Context, repository: &StorageRepository) -> Result<Observed, String> {
     let store = cx.store(repository).await?;
-    if !store.exists().await? {
+    if !store.bucket.exists().await? {
         if !may_create(repository) {
             return Err("it no longer exists, and its backups are lost; create it again".into());
         }
-        store.create().await.map_err(|why| {
+        store.bucket.create().await.map_err(|why| {
             format!("it does not exist, and when asked to create it, {why}; create it yourself")
         })?;
     }

@@ -11,9 +11,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
-use super::app_restore::object::{has_finished, is_deleted, items, matches, path, text};
 use super::app_restore::skeleton;
 use super::kinds::{self, Kind};
+use crate::object::{has_finished, is_deleted, items, matches, path, text};
 
 /// The node label that a held DaemonSet asks for.
 const STANDBY: &str = "testudo.softcdata.com/standby";

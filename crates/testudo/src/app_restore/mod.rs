@@ -13,7 +13,7 @@ use farshore_core::testudo::kinds;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::{Context, Requeue, Result};
+use crate::{Context, Requeue, Result, Velero};
 
 /// How long a deletion waits for a cluster that does not answer.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);

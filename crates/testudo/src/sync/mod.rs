@@ -16,8 +16,8 @@ use kube::ResourceExt;
 use kube::core::object::HasStatus;
 use serde_json::json;
 
-use crate::frame::Own;
 use crate::{Context, Requeue, Result};
+use farshore_runtime::frame::Own;
 
 pub(crate) async fn reconcile<K>(cx: &Context, mut object: K) -> Result<Requeue>
 where

@@ -7,7 +7,7 @@ use farshore_core::testudo::sync::Subject;
 use farshore_core::testudo::sync::retention::surplus;
 use serde_json::{Value, json};
 
-use crate::{Context, Result};
+use crate::{Context, Result, Velero};
 
 pub(super) async fn prune(cx: &Context, sync: &Subject) -> Result<()> {
     let Some(run) = sync.status.history.last() else {

@@ -7,9 +7,9 @@ use farshore_api::testudo::sync::condition::{
 use farshore_api::testudo::velero;
 use serde_json::Value;
 
-use super::object::{find, has_finished, is_deleted, items, label, name, namespace, path, text};
 use super::plan::mapped;
 use super::{Pass, Plan, Step, Target};
+use crate::object::{find, has_finished, is_deleted, items, label, name, namespace, path, text};
 use crate::testudo::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::{quantity, words};
 

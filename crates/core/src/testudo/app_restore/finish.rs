@@ -7,8 +7,8 @@ use farshore_api::testudo::app_restore::{RestorePhase, reason};
 use farshore_api::testudo::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
-use super::object::{is_deleted, name, path, phase};
 use super::{Pass, Step, Target, is_active, is_queued};
+use crate::object::{is_deleted, name, path, phase};
 use crate::{Note, words};
 
 /// How long the clean-up may delay the end. It goes on afterwards.

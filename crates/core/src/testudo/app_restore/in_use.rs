@@ -5,9 +5,9 @@ use farshore_api::testudo::meta::labels;
 use farshore_api::testudo::{names, velero};
 use serde_json::Value;
 
-use super::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
 use super::plan::mapped;
 use super::{Pass, Plan, Target, skeleton};
+use crate::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
 use crate::testudo::kinds::{self, Kind};
 use crate::testudo::readiness::Fault;
 use crate::words;

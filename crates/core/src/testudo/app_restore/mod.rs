@@ -7,7 +7,6 @@
 mod differences;
 mod finish;
 mod in_use;
-pub(super) mod object;
 mod plan;
 mod prepare;
 pub mod prune;
@@ -33,6 +32,7 @@ use super::kinds::Kind;
 use super::readiness::Fault;
 use super::schedule;
 use super::settings::Settings;
+use crate::object;
 use crate::words::{self, Wait};
 use crate::{Note, Seen};
 

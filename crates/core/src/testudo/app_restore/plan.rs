@@ -7,10 +7,10 @@ use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, Volume, VolumeSta
 use farshore_api::testudo::velero::{COMPLETED, RestoreSpec};
 use serde_json::Value;
 
-use super::object::{
+use super::skeleton::{self, WORKLOADS};
+use crate::object::{
     self, has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
 };
-use super::skeleton::{self, WORKLOADS};
 use crate::testudo::kinds::{self, Kind, group_resource};
 
 /// The parts of a stored backup that matter here.

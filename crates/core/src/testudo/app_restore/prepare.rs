@@ -9,9 +9,9 @@ use farshore_api::testudo::{names, velero};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::object::{is_deleted, is_owned_by, label, name, namespace};
 use super::plan::{mapped, takes};
 use super::{Pass, Plan, SOON, Step, Target, prune, skeleton};
+use crate::object::{is_deleted, is_owned_by, label, name, namespace};
 use crate::testudo::kinds;
 use crate::testudo::modifiers::system::{patch, rule};
 use crate::testudo::modifiers::{BackedUpPod, Refusal, for_velero, images};

@@ -4,7 +4,7 @@
 use farshore_api::testudo::app_restore::Volume;
 use serde_json::{Value, json};
 
-use super::object::{items, text};
+use crate::object::{items, text};
 
 const NAME: &str = "testudo-prune";
 

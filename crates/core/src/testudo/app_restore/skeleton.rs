@@ -4,7 +4,7 @@ use farshore_api::testudo::meta::annotations::ORIGINAL_REPLICAS;
 use farshore_api::testudo::restore_policy::{FieldMatch, ResourceModifierRule};
 use serde_json::Value;
 
-use super::object::{is_owned_by, items, name, text, volumes_of};
+use crate::object::{is_owned_by, items, name, text, volumes_of};
 use crate::testudo::kinds::{self, Kind};
 use crate::testudo::modifiers::system::{patch, rule};
 

@@ -3,10 +3,10 @@
 use farshore_api::testudo::app_restore::{Volume, VolumeState, reason};
 use farshore_api::testudo::velero::{COMPLETED, has_ended};
 
-use super::object::{find, is_deleted, items, name, path, phase, text};
 use super::plan::is_about;
 use super::prune::{self, Report};
 use super::{Pass, Target};
+use crate::object::{find, is_deleted, items, name, path, phase, text};
 use crate::testudo::readiness::Fault;
 
 /// Why a volume is not verified.

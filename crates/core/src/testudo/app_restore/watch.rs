@@ -6,8 +6,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::object::{name, phase};
 use super::{Pass, SOON, Target, is_overdue, is_queued, prune, skeleton, verdict};
+use crate::object::{name, phase};
 use crate::testudo::readiness::Fault;
 use crate::{Seen, words};
 

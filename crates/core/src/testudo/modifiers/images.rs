@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::system::{patch, rule};
 use super::{Direction, REJECTED, Refusal, refuse};
-use crate::testudo::app_restore::object::{items, path, text};
+use crate::object::{items, path, text};
 use crate::testudo::kinds::{self, Kind};
 
 /// The rewrites of one restore, each from the backup's prefix to the target's. Refused if any action is malformed.

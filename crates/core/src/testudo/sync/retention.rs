@@ -7,7 +7,7 @@ use farshore_api::testudo::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
 use super::Subject;
-use crate::testudo::app_restore::object::{name, phase};
+use crate::object::{name, phase};
 
 const DEFAULT_KEEP: usize = 7;
 

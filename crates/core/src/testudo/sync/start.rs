@@ -13,9 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::{Pass, templates};
-use crate::testudo::app_restore::object::{
-    find, label, matches, name, namespace, path, text, volumes_of,
-};
+use crate::object::{find, label, matches, name, namespace, path, text, volumes_of};
 use crate::testudo::app_restore::skeleton;
 use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
 use crate::testudo::readiness::Fault;

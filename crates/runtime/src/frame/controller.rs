@@ -4,20 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use farshore_runtime::controller::{self, Reconciler};
 use futures::StreamExt;
-use futures::channel::mpsc::{self, UnboundedReceiver};
+use futures::channel::mpsc::UnboundedReceiver;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher;
 
-use super::context::{Context, Own};
+use super::context::{Frame, Own};
 use super::head::{Collection, Head};
 use super::readers::{Reader, Source};
-use super::watches::{self, Queues};
-use crate::{Requeue, Result};
+use super::{Result, watches};
+use crate::controller::{self, Reconciler, Requeue};
 
 /// Reconciles of one kind at a time.
 const CONCURRENCY: u16 = 16;
@@ -25,35 +24,52 @@ const CONCURRENCY: u16 = 16;
 const RETRY_UNKNOWN: Duration = Duration::from_secs(15);
 
 type Reconciling<'a> = BoxFuture<'a, Result<Requeue>>;
-type ByName = dyn for<'a> Fn(&'a Context, &'a str) -> Reconciling<'a> + Send + Sync;
+type ByName = dyn Fn(Frame, Reader) -> Reconciling<'static> + Send + Sync;
 
 /// A kind with its reconciler.
-pub(crate) struct Controller {
+pub struct Controller {
     collection: fn(&str) -> Collection,
     name: &'static str,
+    pace: Duration,
     reconcile: Box<ByName>,
 }
 
 impl Controller {
-    /// `reconcile` is given the object as the API server has it now, never an older one from a cache.
-    pub fn new<K: Own>(reconcile: for<'a> fn(&'a Context, K) -> Reconciling<'a>) -> Self {
+    /// `reconcile` is given the object as the API server has it now, never an older one from a cache, and the process's
+    /// own context with the frame of this one reconcile in it.
+    pub fn new<C, K>(context: &C, reconcile: for<'a> fn(&'a C, K) -> Reconciling<'a>) -> Self
+    where
+        C: AsMut<Frame> + Clone + Send + Sync + 'static,
+        K: Own,
+    {
+        let context = context.clone();
         Self {
             collection: Collection::of::<K>,
             name: K::crd_name(),
-            reconcile: Box::new(move |cx, name| {
+            pace: Duration::ZERO,
+            reconcile: Box::new(move |frame, reader| {
+                let objects = frame.unwatched().own::<K>(&reader.namespace);
+                let mut context = context.clone();
+                *context.as_mut() = frame;
                 Box::pin(async move {
-                    match cx.unwatched().hub::<K>().get(name).await? {
-                        Some(object) => reconcile(cx, object).await,
+                    match objects.get(&reader.name).await? {
+                        Some(object) => reconcile(&context, object).await,
                         None => Ok(Requeue::Change),
                     }
                 })
             }),
         }
     }
+
+    /// Leaves so long between two looks at an object: for one that reads many others.
+    #[must_use]
+    pub fn paced(self, pace: Duration) -> Self {
+        Self { pace, ..self }
+    }
 }
 
 struct Running {
-    cx: Context,
+    cx: Frame,
     kind: String,
     controller: Controller,
 }
@@ -63,13 +79,18 @@ impl Reconciler<Head> for Running {
         self.controller.name
     }
 
+    fn pace(&self, _: &Head) -> Duration {
+        self.controller.pace
+    }
+
     async fn reconcile(&self, object: Arc<Head>) -> Result<Requeue> {
-        let name = object.name_any();
-        let cx = self.cx.for_reader(Reader {
+        let reader = Reader {
             kind: self.kind.clone(),
-            name: name.clone(),
-        });
-        let requeue = (self.controller.reconcile)(&cx, &name).await?;
+            namespace: object.namespace().unwrap_or_default(),
+            name: object.name_any(),
+        };
+        let cx = self.cx.for_reader(reader.clone());
+        let requeue = (self.controller.reconcile)(cx.clone(), reader).await?;
         Ok(match requeue {
             _ if !cx.missed.load(Ordering::Relaxed) => requeue,
             Requeue::After(pause) => Requeue::After(pause.min(RETRY_UNKNOWN)),
@@ -79,27 +100,36 @@ impl Reconciler<Head> for Running {
 }
 
 /// The watches that reconciles ask for.
-pub(crate) struct Watches(pub(super) UnboundedReceiver<Source>);
+pub struct Watches(pub(super) UnboundedReceiver<Source>);
 
 /// Runs the controllers until the process shuts down.
-pub(crate) async fn run(cx: &Context, watches: Watches, controllers: Vec<Controller>) {
+pub fn run(cx: &Frame, watches: Watches, controllers: Vec<Controller>) -> BoxFuture<'_, ()> {
+    Box::pin(run_all(cx, watches, controllers))
+}
+
+async fn run_all(cx: &Frame, watches: Watches, controllers: Vec<Controller>) {
     let process = cx.process();
-    let (mut queues, all) = (Queues::new(), FuturesUnordered::new());
+    let namespace = if cx.shared.engine.all_namespaces {
+        ""
+    } else {
+        &process.namespace
+    };
+    let all = FuturesUnordered::new();
     for controller in controllers {
-        let collection = (controller.collection)(&process.namespace);
+        let collection = (controller.collection)(namespace);
         let api = collection.api::<Head>(process.client.clone(), &collection);
         let kind = collection.kind.to_string();
-        let (queue, names) = mpsc::unbounded::<String>();
-        queues.insert(kind.clone(), queue);
         // Also where nobody reads the kind: the watch says which readers are gone.
         cx.watch(&Source {
             cluster: None,
-            collection: collection.clone(),
+            collection,
         });
-        let triggers = names.map(move |name| match collection.namespace() {
-            Some(namespace) => ObjectRef::new(&name).within(namespace),
-            None => ObjectRef::new(&name),
-        });
+        let triggers = cx
+            .queue(&kind)
+            .map(|reader| match reader.namespace.as_str() {
+                "" => ObjectRef::new(&reader.name),
+                namespace => ObjectRef::new(&reader.name).within(namespace),
+            });
         let running = Running {
             cx: cx.clone(),
             kind,
@@ -117,7 +147,7 @@ pub(crate) async fn run(cx: &Context, watches: Watches, controllers: Vec<Control
     }
     let watching = watches
         .0
-        .for_each_concurrent(None, |source| watches::watch(cx, source, &queues));
+        .for_each_concurrent(None, |source| watches::watch(cx, source));
     tokio::select! {
         biased;
         () = watching => {}

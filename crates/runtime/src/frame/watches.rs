@@ -1,15 +1,13 @@
 //! One watch for each kind and cluster that somebody reads, however many do. It keeps no objects.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
-use futures::channel::mpsc::UnboundedSender;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use kube::runtime::watcher::{self, Event};
 
-use super::context::{Context, lock};
+use super::context::{Frame, lock};
 use super::head::Head;
 use super::readers::{Reader, Source};
 
@@ -18,13 +16,10 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// Length of one request: so long does a cluster that went silent go unnoticed.
 const WATCH_SECONDS: u32 = 60;
 
-/// For each reconciled kind, where to say the names to reconcile.
-pub(super) type Queues = BTreeMap<String, UnboundedSender<String>>;
-
 /// Wakes the readers of a source. Ends when its cluster is away and nobody reads it.
-pub(super) async fn watch(cx: &Context, source: Source, queues: &Queues) {
+pub(super) async fn watch(cx: &Frame, source: Source) {
     loop {
-        session(cx, &source, queues).await;
+        session(cx, &source).await;
         tokio::time::sleep(PAUSE).await;
         if source.cluster.is_some() && lock(&cx.shared.readers).close_unread(&source) {
             return;
@@ -32,16 +27,16 @@ pub(super) async fn watch(cx: &Context, source: Source, queues: &Queues) {
     }
 }
 
-async fn session(cx: &Context, source: &Source, queues: &Queues) {
+async fn session(cx: &Frame, source: &Source) {
     let connection = match &source.cluster {
         Some(name) => cx.connection(name).await,
-        None => Ok(cx.shared.hub.clone()),
+        None => Ok(cx.shared.home.clone()),
     };
     let Ok(connection) = connection else { return };
     let wake = |changed: Option<&ObjectMeta>| {
-        for reader in lock(&cx.shared.readers).take(source, changed) {
-            // A queue is closed only at shutdown.
-            let _ = queues[&reader.kind].unbounded_send(reader.name);
+        let woken = lock(&cx.shared.readers).take(source, changed);
+        for reader in woken {
+            cx.enqueue(reader);
         }
     };
     let api = source
@@ -62,13 +57,12 @@ async fn session(cx: &Context, source: &Source, queues: &Queues) {
                 wake(Some(&object.metadata));
                 let gone = Reader {
                     kind: source.collection.kind.to_string(),
+                    namespace: object.namespace().unwrap_or_default(),
                     name: object.name_any(),
                 };
-                if let Some(queue) = queues.get(&gone.kind) {
-                    lock(&cx.shared.readers).forget(&gone);
-                    // An object that has taken the name meanwhile must say again what it reads.
-                    let _ = queue.unbounded_send(gone.name);
-                }
+                lock(&cx.shared.readers).forget(&gone);
+                // An object that has taken the name meanwhile must say again what it reads.
+                cx.enqueue(gone);
             }
             Err(error) => {
                 tracing::debug!(%error, ?source, "watch failed; it begins again in {} s", PAUSE.as_secs());

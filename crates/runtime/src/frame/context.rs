@@ -1,18 +1,15 @@
-//! What a reconcile is given: the hub, the clusters, the time, the settings.
+//! What a reconcile is given: its own cluster, the others, the time.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::testudo::meta::MANAGER;
-use farshore_api::testudo::{API_VERSION, GROUP, velero};
-use farshore_core::testudo::kinds::{self, Kind};
-use farshore_core::testudo::settings::Settings;
+use crate::Process;
+use crate::events::Recorder;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use farshore_core::kind::{Kind, SECRET};
 use farshore_core::{Note, status_differs};
-use farshore_runtime::Process;
-use farshore_runtime::events::Recorder;
-use futures::channel::mpsc::{self, UnboundedSender};
+use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use kube::core::object::HasStatus;
@@ -21,17 +18,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::Result;
 use super::connections::{Cached, Connection};
 use super::controller::Watches;
 use super::head::Collection;
 use super::objects::Objects;
 use super::readers::{Interest, Reader, Readers, Source};
 use super::requests::Requests;
-use crate::Result;
-use crate::store::Stores;
 
-/// One of Testudo's kinds.
-pub(crate) trait Own:
+/// One of the kinds that are reconciled.
+pub trait Own:
     Resource<DynamicType = (), Scope: 'static>
     + CustomResourceExt
     + Serialize
@@ -53,49 +49,69 @@ impl<K> Own for K where
 {
 }
 
+/// Finds the kubeconfig of another cluster, by its name. An error is a sentence.
+type Kubeconfig = fn(Frame, String) -> BoxFuture<'static, Result<Vec<u8>, String>>;
+
+/// What the frame must know of a process.
+pub struct Engine {
+    /// Field manager of its writes, and source of its events.
+    pub manager: &'static str,
+    /// API group of its kinds.
+    pub group: &'static str,
+    /// Whether it serves objects outside its own namespace.
+    pub all_namespaces: bool,
+    /// The watch that shows changes of these objects: of the same, or of more. Without one they must be polled.
+    pub watch: fn(&Collection) -> Option<Collection>,
+    /// How it reaches other clusters.
+    pub kubeconfig: Kubeconfig,
+}
+
 pub(super) struct Shared {
+    pub engine: Engine,
     process: Process,
     recorder: Recorder,
-    settings: Mutex<Settings>,
-    stores: Mutex<Stores>,
+    /// For each kind of reader, where to say who must look again.
+    queues: Mutex<BTreeMap<String, UnboundedSender<Reader>>>,
     due: Mutex<BTreeMap<Arc<Reader>, Timestamp>>,
     watches: UnboundedSender<Source>,
-    pub hub: Arc<Connection>,
+    pub home: Arc<Connection>,
     pub connections: Mutex<BTreeMap<String, Cached>>,
     pub readers: Mutex<Readers>,
 }
 
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// Locks a mutex, also after a panic elsewhere.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The world, for one reconcile. Every read is live. An object of Testudo or Velero that is read through it, or found
-/// missing, wakes the reconciled object when it changes; other kinds must be polled.
+/// The world, for one reconcile. Every read is live. An object that is read through it, or found missing, wakes the
+/// reconciled object when it changes, if [`Engine::watch`] has a watch for it.
 #[derive(Clone)]
-pub(crate) struct Context {
+pub struct Frame {
     pub(super) shared: Arc<Shared>,
     reader: Option<Arc<Reader>>,
     /// Whether a request has failed.
     pub(super) missed: Arc<AtomicBool>,
 }
 
-impl Context {
-    pub fn new(process: &Process) -> (Self, Watches) {
+impl Frame {
+    /// The frame of a process, and what [`super::run`] needs to keep its watches.
+    pub fn new(process: &Process, engine: Engine) -> (Self, Watches) {
         let (watches, asked) = mpsc::unbounded();
         let shared = Arc::new(Shared {
             process: process.clone(),
             recorder: Recorder::new(
                 process.client.clone(),
-                MANAGER,
+                engine.manager,
                 &process.identity,
                 process.clock.clone(),
             )
-            .of_group(GROUP),
-            settings: Mutex::default(),
-            stores: Mutex::default(),
+            .of_group(engine.group),
+            engine,
+            queues: Mutex::default(),
             due: Mutex::default(),
             watches,
-            hub: Connection::new(process.client.clone()),
+            home: Connection::new(process.client.clone()),
             connections: Mutex::default(),
             readers: Mutex::default(),
         });
@@ -133,19 +149,65 @@ impl Context {
         }
     }
 
-    pub(super) fn depend(&self, source: &Source, interest: Interest) {
+    pub(super) fn depend(&self, read: &Source, interest: Interest) {
         if let Some(reader) = &self.reader
-            && [API_VERSION, velero::API_VERSION].contains(&&*source.collection.api_version)
+            && let Some(collection) = (self.shared.engine.watch)(&read.collection)
         {
-            self.watch(source);
-            lock(&self.shared.readers).add(reader, source, interest);
+            let source = Source {
+                cluster: read.cluster.clone(),
+                collection,
+            };
+            self.watch(&source);
+            let namespace = read.collection.namespace.clone();
+            lock(&self.shared.readers).add(reader, &source, (namespace, interest));
         }
     }
 
+    pub(super) fn queue(&self, kind: &str) -> UnboundedReceiver<Reader> {
+        let (queue, woken) = mpsc::unbounded();
+        lock(&self.shared.queues).insert(kind.into(), queue);
+        woken
+    }
+
+    pub(super) fn enqueue(&self, reader: Reader) {
+        let mut queues = lock(&self.shared.queues);
+        let kind = reader.kind.clone();
+        if queues
+            .get(&kind)
+            .is_some_and(|queue| queue.unbounded_send(reader).is_err())
+        {
+            queues.remove(&kind);
+        }
+    }
+
+    /// Has an object reconciled again.
+    pub fn wake(&self, kind: &str, namespace: &str, name: &str) {
+        self.enqueue(Reader {
+            kind: kind.into(),
+            namespace: namespace.into(),
+            name: name.into(),
+        });
+    }
+
+    /// For a task that reconciles no object: the same world, and a future that ends when something changes that was
+    /// read through it. `task` must be the name of no kind and of no other task.
+    pub fn following(&self, task: &str) -> (Self, BoxFuture<'static, ()>) {
+        let mut woken = self.queue(task);
+        let reader = Reader {
+            kind: task.into(),
+            namespace: String::new(),
+            name: String::new(),
+        };
+        let changed = async move { drop(futures::StreamExt::next(&mut woken).await) };
+        (self.for_reader(reader), Box::pin(changed))
+    }
+
+    /// The process.
     pub fn process(&self) -> &Process {
         &self.shared.process
     }
 
+    /// The time.
     pub fn now(&self) -> Timestamp {
         self.process().clock.now()
     }
@@ -160,22 +222,10 @@ impl Context {
         !due.contains_key(reader) && due.insert(reader.clone(), now + interval).is_none()
     }
 
-    pub fn settings(&self) -> Settings {
-        *lock(&self.shared.settings)
-    }
-
-    pub fn set_settings(&self, settings: Settings) {
-        *lock(&self.shared.settings) = settings;
-    }
-
-    pub fn stores(&self) -> MutexGuard<'_, Stores> {
-        lock(&self.shared.stores)
-    }
-
-    fn on_hub(&self, collection: Collection) -> Requests {
+    fn at_home(&self, collection: Collection) -> Requests {
         Requests {
             cx: self.clone(),
-            connection: Ok(self.shared.hub.clone()),
+            connection: Ok(self.shared.home.clone()),
             source: Source {
                 cluster: None,
                 collection,
@@ -183,19 +233,18 @@ impl Context {
         }
     }
 
-    fn own<K: Own>(&self) -> Requests {
-        self.on_hub(Collection::of::<K>(&self.process().namespace))
+    /// Objects of one of our kinds on the process's own cluster. The namespace "" stands for all.
+    pub fn own<K: Own>(&self, namespace: &str) -> Objects<K> {
+        self.at_home(Collection::of::<K>(namespace)).into()
     }
 
-    /// Objects of one of our kinds.
-    pub fn hub<K: Own>(&self) -> Objects<K> {
-        self.own::<K>().into()
+    fn beside<K: Own>(&self, object: &K) -> Requests {
+        self.at_home(Collection::of::<K>(&object.namespace().unwrap_or_default()))
     }
 
-    /// Objects of another kind in the operator's namespace.
-    pub fn hub_json(&self, kind: Kind) -> Objects<Value> {
-        self.on_hub(Collection::new(kind, &self.process().namespace))
-            .into()
+    /// Objects of any kind on the process's own cluster, read as `T`.
+    pub fn local<T>(&self, kind: Kind, namespace: &str) -> Objects<T> {
+        self.at_home(Collection::new(kind, namespace)).into()
     }
 
     /// A registered cluster, whatever its status says. Where there is no client, every request to it says why.
@@ -226,7 +275,7 @@ impl Context {
         keys: [&str; N],
     ) -> Result<[Vec<u8>; N], String> {
         let secret = self
-            .hub_json(kinds::SECRET)
+            .local::<Value>(SECRET, &self.process().namespace)
             .require(name)
             .await
             .map_err(|e| e.to_string())?;
@@ -250,7 +299,7 @@ impl Context {
             let mut whole = json!(object);
             whole["status"] = json!(status);
             *object.meta_mut() = self
-                .own::<K>()
+                .beside(object)
                 .replace_status(&object.name_any(), whole)
                 .await?;
             *object.status_mut() = Some(status.clone());
@@ -260,14 +309,14 @@ impl Context {
 
     /// Adds a finalizer unless it is there or the object is being deleted.
     pub async fn add_finalizer<K: Own>(&self, object: &mut K, finalizer: &str) -> Result<()> {
-        self.own::<K>()
+        self.beside(object)
             .set_finalizer(object.meta_mut(), finalizer, true)
             .await
     }
 
     /// Removes a finalizer if it is there.
     pub async fn remove_finalizer<K: Own>(&self, object: &mut K, finalizer: &str) -> Result<()> {
-        self.own::<K>()
+        self.beside(object)
             .set_finalizer(object.meta_mut(), finalizer, false)
             .await
     }
@@ -282,10 +331,10 @@ impl Context {
 
 /// A workload cluster.
 #[derive(Clone)]
-pub(crate) struct Remote {
+pub struct Remote {
     /// Name of its Cluster.
     pub name: String,
-    cx: Context,
+    cx: Frame,
     connection: Result<Arc<Connection>, String>,
 }
 
@@ -302,7 +351,7 @@ impl Remote {
         }
     }
 
-    /// See [`Context::unwatched`].
+    /// See [`Frame::unwatched`].
     pub fn unwatched(&self) -> Self {
         Self {
             cx: self.cx.unwatched(),
@@ -318,11 +367,6 @@ impl Remote {
     /// Objects of a kind, read as JSON.
     pub fn json(&self, kind: Kind, namespace: &str) -> Objects<Value> {
         self.view(kind, namespace)
-    }
-
-    /// Objects in Velero's namespace.
-    pub fn velero<T>(&self, kind: Kind) -> Objects<T> {
-        self.view(kind, velero::NAMESPACE)
     }
 
     /// What the API server has at a path, such as `/version`.

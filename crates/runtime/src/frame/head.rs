@@ -11,15 +11,19 @@ use serde::Deserialize;
 
 /// The objects of one kind in one namespace; without a namespace, in the whole cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Collection {
+pub struct Collection {
+    /// `apiVersion` of the kind.
     pub api_version: Cow<'static, str>,
+    /// Its name.
     pub kind: Cow<'static, str>,
+    /// Its name in paths.
     pub plural: Cow<'static, str>,
+    /// Empty for the whole cluster.
     pub namespace: String,
 }
 
 impl Collection {
-    pub fn new(kind: Kind, namespace: &str) -> Self {
+    pub(super) fn new(kind: Kind, namespace: &str) -> Self {
         Self {
             api_version: kind.api_version.into(),
             kind: kind.kind.into(),
@@ -29,7 +33,7 @@ impl Collection {
     }
 
     /// The namespace counts only where the kind has one.
-    pub fn of<K: Resource<DynamicType = (), Scope: 'static>>(namespace: &str) -> Self {
+    pub(super) fn of<K: Resource<DynamicType = (), Scope: 'static>>(namespace: &str) -> Self {
         let namespaced = TypeId::of::<K::Scope>() == TypeId::of::<NamespaceResourceScope>();
         Self {
             api_version: K::api_version(&()),
@@ -43,19 +47,19 @@ impl Collection {
         }
     }
 
-    pub fn namespace(&self) -> Option<&str> {
+    pub(super) fn namespace(&self) -> Option<&str> {
         Some(self.namespace.as_str()).filter(|namespace| !namespace.is_empty())
     }
 
-    pub fn path(&self) -> String {
+    pub(super) fn path(&self) -> String {
         Head::url_path(self, self.namespace())
     }
 
-    pub fn resource(&self) -> ApiResource {
+    pub(super) fn resource(&self) -> ApiResource {
         ApiResource::erase::<Head>(self)
     }
 
-    pub fn api<K: Resource<Scope = DynamicResourceScope>>(
+    pub(super) fn api<K: Resource<Scope = DynamicResourceScope>>(
         &self,
         client: Client,
         kind: &K::DynamicType,

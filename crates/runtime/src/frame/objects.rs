@@ -6,11 +6,12 @@ use std::ops::Deref;
 use farshore_core::Seen;
 use serde::de::DeserializeOwned;
 
-use super::requests::{Requests, decode};
-use crate::{ReconcileError, Result};
+use super::Result;
+use super::requests::{Requests, UNSERVED, decode};
+use crate::controller::ReconcileError;
 
 /// The objects of one kind in one place, read as `T`. The writes are those of [`Requests`].
-pub(crate) struct Objects<T>(Requests, PhantomData<fn() -> T>);
+pub struct Objects<T>(Requests, PhantomData<fn() -> T>);
 
 impl<T> From<Requests> for Objects<T> {
     fn from(requests: Requests) -> Self {
@@ -48,6 +49,14 @@ impl<T: DeserializeOwned + Send> Objects<T> {
         let mut all = Vec::new();
         let mut keep = |object| decode(object).map(|object| all.push(object));
         self.0.each(selector, &mut keep).await?;
+        Ok(all)
+    }
+
+    /// As [`Self::list`], of a kind that is optional: a server that does not serve it has none.
+    pub async fn list_if_served(&self, selector: &str) -> Result<Vec<T>> {
+        let mut all = Vec::new();
+        let mut keep = |object| decode(object).map(|object| all.push(object));
+        self.0.pages(selector, &[UNSERVED], &mut keep).await?;
         Ok(all)
     }
 

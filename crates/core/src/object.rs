@@ -3,18 +3,22 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
+/// A string; empty for anything else.
 pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
+/// The items of a list; none for anything else.
 pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
+/// `metadata.name`.
 pub fn name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
+/// `metadata.namespace`.
 pub fn namespace(object: &Value) -> &str {
     text(&object["metadata"]["namespace"])
 }
@@ -24,22 +28,37 @@ pub fn path(object: &Value) -> String {
     format!("{}/{}", namespace(object), name(object))
 }
 
+/// A label; empty if it is absent.
 pub fn label<'a>(object: &'a Value, key: &str) -> &'a str {
     text(&object["metadata"]["labels"][key])
 }
 
+/// An annotation; empty if it is absent.
+pub fn annotation<'a>(object: &'a Value, key: &str) -> &'a str {
+    text(&object["metadata"]["annotations"][key])
+}
+
+/// Whether it has this finalizer.
+pub fn has_finalizer(object: &Value, finalizer: &str) -> bool {
+    items(&object["metadata"]["finalizers"]).any(|f| f == finalizer)
+}
+
+/// `status.phase`.
 pub fn phase(object: &Value) -> &str {
     text(&object["status"]["phase"])
 }
 
+/// Whether it is being deleted.
 pub fn is_deleted(object: &Value) -> bool {
     object["metadata"]["deletionTimestamp"].is_string()
 }
 
+/// Whether an object of this kind owns it.
 pub fn is_owned_by(object: &Value, kind: &str) -> bool {
     items(&object["metadata"]["ownerReferences"]).any(|owner| owner["kind"] == kind)
 }
 
+/// The object of this name.
 pub fn find<'a>(objects: &'a [Value], in_namespace: &str, named: &str) -> Option<&'a Value> {
     objects
         .iter()
@@ -58,6 +77,7 @@ pub fn volumes_of<'a>(pod: &'a Value, claim: &'a str) -> impl Iterator<Item = &'
         .map(|volume| text(&volume["name"]))
 }
 
+/// Whether a selector selects it.
 pub fn matches(selector: &LabelSelector, object: &Value) -> bool {
     let value = |key: &str| object["metadata"]["labels"][key].as_str();
     selector

@@ -3,15 +3,13 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::testudo::Cluster;
-use farshore_runtime::CancellationToken;
+use crate::CancellationToken;
 use futures::future::BoxFuture;
-use kube::{Client, ResourceExt};
+use kube::Client;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::context::{Context, lock};
+use super::context::{Frame, lock};
 
 /// How long a client is used before its credential is read again.
 const TRUSTED_FOR: Duration = Duration::from_secs(10);
@@ -21,8 +19,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// cluster, with the failover queued behind them.
 const SPARED_FOR: Duration = Duration::from_secs(1);
 
-/// The way to one API server.
-pub(super) struct Connection {
+/// The way to one server.
+pub(crate) struct Connection {
     pub client: Client,
     /// Cancelled when the cluster has got another credential.
     pub replaced: CancellationToken,
@@ -86,7 +84,7 @@ pub(super) struct Cached {
 }
 
 /// A kubeconfig of one server and one user.
-pub(crate) fn kubeconfig(cluster: &Value, user: &Value) -> Vec<u8> {
+pub fn kubeconfig(cluster: &Value, user: &Value) -> Vec<u8> {
     let file = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "it",
         "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
@@ -96,43 +94,14 @@ pub(crate) fn kubeconfig(cluster: &Value, user: &Value) -> Vec<u8> {
     file.to_string().into_bytes()
 }
 
-impl Context {
-    /// The kubeconfig of a cluster, from wherever its spec has it. An error is a sentence.
-    pub async fn kubeconfig_of(&self, cluster: &Cluster) -> Result<Vec<u8>, String> {
-        let spec = &cluster.spec;
-        if let Some(secret) = &spec.kube_config_secret_ref {
-            let [file] = self
-                .secret(
-                    &secret.name,
-                    [secret.key.as_deref().unwrap_or("kubeconfig")],
-                )
-                .await?;
-            return Ok(file);
-        }
-        match spec.kube_config.as_deref().map(str::trim) {
-            None | Some("") => Ok(kubeconfig(
-                &json!({"server": spec.endpoint}),
-                &json!({"token": spec.token}),
-            )),
-            Some(text) => BASE64_STANDARD.decode(text.replace('\n', "")).map_err(|_| {
-                format!(
-                    "spec.kubeConfig of Cluster {} is not base64; use kubeConfigSecretRef",
-                    cluster.name_any()
-                )
-            }),
-        }
-    }
-
+impl Frame {
     pub(super) async fn connection(&self, name: &str) -> Result<Arc<Connection>, String> {
         if let Some(cached) = lock(&self.shared.connections).get(name)
             && cached.read.elapsed() < TRUSTED_FOR
         {
             return Ok(cached.connection.clone());
         }
-        let cluster = self.unwatched().hub::<Cluster>().require(name).await;
-        let kubeconfig = self
-            .kubeconfig_of(&cluster.map_err(|e| e.to_string())?)
-            .await?;
+        let kubeconfig = (self.shared.engine.kubeconfig)(self.unwatched(), name.into()).await?;
         self.connect(name, kubeconfig).await
     }
 
@@ -185,14 +154,18 @@ mod tests {
     use std::future::{pending, ready};
 
     use futures::FutureExt;
+    use kube::client::Body;
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn one_request_at_a_time_waits_for_a_silent_server() {
-        let connection = Connection::new(
-            farshore_velero_sim::S3::new(Arc::new(jiff::Timestamp::default)).client(),
-        );
+        let connection = Connection::new(Client::new(
+            tower::service_fn(|_: http::Request<Body>| {
+                pending::<Result<http::Response<Body>, tower::BoxError>>()
+            }),
+            "default",
+        ));
         let unanswered = || connection.ask::<()>(pending().boxed()).boxed();
         assert!(unanswered().await.is_err());
         tokio::time::sleep(SPARED_FOR).await;

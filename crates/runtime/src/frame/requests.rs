@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use farshore_api::testudo::meta::MANAGER;
-use farshore_runtime::apply;
-use farshore_runtime::controller::During;
+use crate::apply;
+use crate::controller::During;
 use futures::future::BoxFuture;
 use kube::api::{
     DeleteParams, GetParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions,
@@ -15,19 +14,22 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::Result;
 use super::connections::Connection;
-use super::context::Context;
+use super::context::Frame;
 use super::readers::{Interest, Source};
-use crate::{ReconcileError, Result};
+use crate::controller::ReconcileError;
 
 /// Objects in one answer of an API server.
 const PAGE: u32 = 100;
+/// Stands for the answer about a kind that is not served: a 404 that need not be a Status, and so has no reason.
+pub(super) const UNSERVED: &str = "404";
 
 type Built = Result<http::Request<Vec<u8>>, request::Error>;
 
 /// The objects of one kind in one place.
-pub(crate) struct Requests {
-    pub(super) cx: Context,
+pub struct Requests {
+    pub(super) cx: Frame,
     pub(super) connection: Result<Arc<Connection>, String>,
     pub(super) source: Source,
 }
@@ -53,14 +55,11 @@ fn slim(mut object: Value) -> Value {
     object
 }
 
-fn post() -> PostParams {
-    PostParams {
-        field_manager: Some(MANAGER.into()),
-        ..PostParams::default()
-    }
-}
-
 impl Requests {
+    fn manager(&self) -> &'static str {
+        self.cx.shared.engine.manager
+    }
+
     fn request(&self) -> Request {
         Request::new(self.source.collection.path())
     }
@@ -108,7 +107,10 @@ impl Requests {
                 .await
             {
                 Ok(answer) => Ok(Some(slim(answer))),
-                Err(kube::Error::Api(status)) if expected.contains(&status.reason.as_str()) => {
+                Err(kube::Error::Api(status))
+                    if expected.contains(&status.reason.as_str())
+                        || (status.code == 404 && expected.contains(&UNSERVED)) =>
+                {
                     Ok(None)
                 }
                 Err(error) => Err(failed(error.into())),
@@ -139,12 +141,21 @@ impl Requests {
         selector: &'a str,
         keep: &'a mut (dyn FnMut(Value) -> Result<()> + Send),
     ) -> BoxFuture<'a, Result<()>> {
+        self.pages(selector, &[], keep)
+    }
+
+    pub(super) fn pages<'a>(
+        &'a self,
+        selector: &'a str,
+        expected: &'a [&str],
+        keep: &'a mut (dyn FnMut(Value) -> Result<()> + Send),
+    ) -> BoxFuture<'a, Result<()>> {
         self.cx.depend(&self.source, Interest::selected(selector));
         Box::pin(async move {
             let mut params = ListParams::default().labels(selector).limit(PAGE);
             loop {
                 let page = self
-                    .send("listing", "*", self.request().list(&params), &[])
+                    .send("listing", "*", self.request().list(&params), expected)
                     .await?;
                 let mut page = page.unwrap_or_default();
                 for item in page["items"].as_array_mut().into_iter().flatten() {
@@ -170,8 +181,9 @@ impl Requests {
         Box::pin(async move {
             // Else a misspelled hook would be dropped, and the backup taken without it.
             let url = format!(
-                "{}?fieldManager={MANAGER}&fieldValidation=Strict",
-                self.source.collection.path()
+                "{}?fieldManager={}&fieldValidation=Strict",
+                self.source.collection.path(),
+                self.manager()
             );
             let request =
                 http::Request::post(url).header(http::header::CONTENT_TYPE, "application/json");
@@ -184,13 +196,27 @@ impl Requests {
     }
 
     fn merging(&self, name: &str, patch: &Value) -> Built {
-        self.request()
-            .patch(name, &PatchParams::apply(MANAGER), &Patch::Merge(patch))
+        self.request().patch(
+            name,
+            &PatchParams::apply(self.manager()),
+            &Patch::Merge(patch),
+        )
     }
 
     /// Sends a JSON merge patch. With `metadata.resourceVersion` in it, a conflict if somebody wrote since.
     pub async fn merge(&self, name: &str, patch: &Value) -> Result<()> {
         self.send("changing", name, self.merging(name, patch), &[])
+            .await
+            .map(drop)
+    }
+
+    /// Sends a JSON merge patch to the status.
+    pub async fn merge_status(&self, name: &str, patch: &Value) -> Result<()> {
+        let params = PatchParams::apply(self.manager());
+        let request =
+            self.request()
+                .patch_subresource("status", name, &params, &Patch::Merge(patch));
+        self.send("changing the status of", name, request, &[])
             .await
             .map(drop)
     }
@@ -205,7 +231,7 @@ impl Requests {
         let of = &self.source.collection;
         let api = of.api(connection.client.clone(), &of.resource());
         let applied = connection
-            .ask(apply::ensure_value(&api, MANAGER, manifest))
+            .ask(apply::ensure_value(&api, self.manager(), manifest))
             .await;
         applied.map(drop).map_err(|error| failed(error.into()))
     }
@@ -242,7 +268,10 @@ impl Requests {
         let request = self.request().replace_subresource(
             "status",
             name,
-            &post(),
+            &PostParams {
+                field_manager: Some(self.manager().into()),
+                ..PostParams::default()
+            },
             object.to_string().into_bytes(),
         );
         let written = self
@@ -251,7 +280,8 @@ impl Requests {
         decode(written.unwrap_or_default()["metadata"].take()).during(self.describe(name))
     }
 
-    pub(super) async fn set_finalizer(
+    /// Adds or removes a finalizer, and puts the new metadata into `of`. None is added to what is being deleted.
+    pub async fn set_finalizer(
         &self,
         of: &mut ObjectMeta,
         finalizer: &str,

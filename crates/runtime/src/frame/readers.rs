@@ -11,6 +11,8 @@ use super::head::Collection;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Reader {
     pub kind: String,
+    /// Empty for a kind without one.
+    pub namespace: String,
     pub name: String,
 }
 
@@ -51,10 +53,13 @@ impl Interest {
     }
 }
 
+/// An interest in one namespace; with an empty one, in all that the watch shows.
+type Scoped = (String, Interest);
+
 #[derive(Default)]
 pub(super) struct Readers {
-    of: BTreeMap<Source, BTreeMap<Interest, BTreeSet<Reader>>>,
-    read: BTreeMap<Reader, Vec<(Source, Interest)>>,
+    of: BTreeMap<Source, BTreeMap<Scoped, BTreeSet<Reader>>>,
+    read: BTreeMap<Reader, Vec<(Source, Scoped)>>,
 }
 
 impl Readers {
@@ -69,7 +74,7 @@ impl Readers {
     }
 
     /// To be called before the request, so that no change falls between the answer and this.
-    pub fn add(&mut self, reader: &Reader, source: &Source, interest: Interest) {
+    pub fn add(&mut self, reader: &Reader, source: &Source, interest: Scoped) {
         let interests = self.of.entry(source.clone()).or_default();
         if interests
             .entry(interest.clone())
@@ -99,6 +104,12 @@ impl Readers {
     pub fn take(&mut self, source: &Source, changed: Option<&ObjectMeta>) -> BTreeSet<Reader> {
         let woken: BTreeSet<Reader> = match (self.of.get(source), changed) {
             (Some(of), Some(object)) => Interest::met_by(object)
+                .flat_map(|i| {
+                    [
+                        (object.namespace.clone().unwrap_or_default(), i.clone()),
+                        (String::new(), i),
+                    ]
+                })
                 .filter_map(|i| of.get(&i))
                 .flatten()
                 .cloned()
