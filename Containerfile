@@ -26,7 +26,7 @@ FROM base AS operator
 # Huge pages and freed memory that is kept would count against the pod's limit.
 ENV MIMALLOC_ALLOW_THP=0 MIMALLOC_PURGE_DELAY=0
 COPY --from=programs /farshore-operator /usr/bin/farshore-operator
-RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator; do ln -s /usr/bin/farshore-operator "/$name"; done
+RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator ramen-hub ramen-dr-cluster; do ln -s /usr/bin/farshore-operator "/$name"; done
 
 # Users are numbers, so that a kubelet can check runAsNonRoot. Any other user works too, as OpenShift needs.
 FROM operator AS protectionzone
@@ -44,6 +44,14 @@ ENTRYPOINT ["/workload-manager"]
 FROM operator AS testudo-operator
 USER 65532:65532
 ENTRYPOINT ["/testudo-operator"]
+
+FROM operator AS ramen-hub
+USER 65532:65532
+ENTRYPOINT ["/ramen-hub"]
+
+FROM operator AS ramen-dr-cluster
+USER 65532:65532
+ENTRYPOINT ["/ramen-dr-cluster"]
 
 # The tools only: the kernel module is the node's.
 FROM operator AS drbd-node-agent

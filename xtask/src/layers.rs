@@ -24,6 +24,7 @@ const LAYERS: [&[&str]; 7] = [
         "farshore-agent",
         "farshore-cli",
         "farshore-testudo",
+        "farshore-ramen",
     ],
     &["farshore-lab", "farshore-operator", "farshore-e2e-drbd"],
     &["farshore-sim"],

@@ -11,7 +11,13 @@ use serde_json::{Value, json};
 use crate::crd_docs::root;
 
 /// The folders that hold generated files and nothing else.
-pub const FOLDERS: [&str; 3] = [CRDS, TESTUDO_CRDS, "deploy"];
+pub const FOLDERS: [&str; 5] = [
+    CRDS,
+    TESTUDO_CRDS,
+    RAMEN_HUB_CRDS,
+    RAMEN_CLUSTER_CRDS,
+    "deploy",
+];
 /// Stands for the user's registry. The domain is reserved, so nothing is ever pulled from a stranger.
 pub const REGISTRY: &str = "registry.example/farshore";
 /// The targets of the Containerfile that run in a cluster.
@@ -26,6 +32,8 @@ pub const IMAGES: [&str; 6] = [
 
 const CRDS: &str = "charts/site-recovery-protectionzone-controller/crds";
 const TESTUDO_CRDS: &str = "charts/testudo-operator/crds";
+const RAMEN_HUB_CRDS: &str = "charts/ramen-hub/crds";
+const RAMEN_CLUSTER_CRDS: &str = "charts/ramen-dr-cluster/crds";
 const NAMESPACE: &str = "site-recovery-system";
 const PACKAGE: &str = "farshore-site-recovery";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -55,11 +63,14 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
     for crd in &crds {
         files.insert(format!("{CRDS}/{}.yaml", name(crd)), yaml([crd])?);
     }
-    for crd in farshore_api::testudo::crds::all()
-        .iter()
-        .map(|crd| json!(crd))
-    {
-        files.insert(format!("{TESTUDO_CRDS}/{}.yaml", name(&crd)), yaml([&crd])?);
+    for (folder, crds) in [
+        (TESTUDO_CRDS, farshore_api::testudo::crds::all()),
+        (RAMEN_HUB_CRDS, farshore_api::ramen::crds::hub()),
+        (RAMEN_CLUSTER_CRDS, farshore_api::ramen::crds::cluster()),
+    ] {
+        for crd in crds.iter().map(|crd| json!(crd)) {
+            files.insert(format!("{folder}/{}.yaml", name(&crd)), yaml([&crd])?);
+        }
     }
     let namespace =
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});

@@ -23,6 +23,7 @@ pub mod meta;
 pub mod names;
 pub mod protection_group;
 pub mod protection_request;
+pub mod ramen;
 pub mod replication_group_status;
 pub mod replication_policy;
 pub mod rpo_event;

@@ -18,6 +18,7 @@ pub mod placement;
 pub mod pod;
 pub mod protection;
 pub mod quantity;
+pub mod ramen;
 pub mod replication;
 pub mod seen;
 pub mod status;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use farshore_api::meta::images;
-use farshore_api::testudo;
+use farshore_api::{ramen, testudo};
 use farshore_runtime::{CancellationToken, Clock, Connector, Process, ProcessError};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::util::SubscriberInitExt;
@@ -17,12 +17,14 @@ use tracing_subscriber::util::SubscriberInitExt;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The images whose process is in here.
-const IMAGES: [&str; 5] = [
+const IMAGES: [&str; 7] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
     images::DRBD_NODE_AGENT,
     testudo::meta::IMAGE,
+    ramen::meta::HUB_IMAGE,
+    ramen::meta::CLUSTER_IMAGE,
 ];
 
 fn main() -> ExitCode {
@@ -94,6 +96,8 @@ async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
         images::TSR_MANAGER => farshore_manager::run(process).await,
         images::DRBD_NODE_AGENT => farshore_agent::run_on_host(process).await,
         testudo::meta::IMAGE => farshore_testudo::run(process).await,
+        ramen::meta::HUB_IMAGE => farshore_ramen::hub(process).await,
+        ramen::meta::CLUSTER_IMAGE => farshore_ramen::dr_cluster(process).await,
         _ => farshore_workload::run(process).await,
     }
 }

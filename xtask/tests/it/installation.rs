@@ -51,7 +51,7 @@ fn each_container_of_the_charts_has_an_image_that_starts_its_process_as_the_righ
     };
     let values = json!({"zone": {"name": "z"}, "cluster": {"name": "c"}});
     let mut rest = BTreeSet::from(IMAGES);
-    rest.insert("testudo-operator");
+    rest.extend(["testudo-operator", "ramen-hub", "ramen-dr-cluster"]);
     for chart in Chart::names() {
         let objects = Chart::embedded(&chart)
             .unwrap()

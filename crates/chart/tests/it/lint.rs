@@ -17,6 +17,8 @@ fn the_program_contains_the_documented_charts() {
     assert_eq!(
         Chart::names(),
         [
+            "ramen-dr-cluster",
+            "ramen-hub",
             farshore_chart::MANAGER_CONTROL_PLANE,
             farshore_chart::PROTECTIONZONE_CONTROLLER,
             farshore_chart::WORKLOAD_CONTROL_PLANE,

@@ -1,0 +1,102 @@
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ramen-dr-cluster
+  labels:
+    {{- include "ramen-dr-cluster.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["volumereplicationgroups"]
+    verbs: ["get", "list", "watch", "patch"]
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drclusterconfigs", "protectedvolumereplicationgrouplists"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["volumereplicationgroups/status", "drclusterconfigs/status", "protectedvolumereplicationgrouplists/status"]
+    verbs: ["update"]
+  # Neither is ever deleted.
+  - apiGroups: [""]
+    resources: ["persistentvolumeclaims"]
+    verbs: ["list", "watch", "create", "patch"]
+  - apiGroups: [""]
+    resources: ["persistentvolumes"]
+    verbs: ["get", "list", "watch", "create", "patch"]
+  - apiGroups: [""]
+    resources: ["pods"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["storage.k8s.io"]
+    resources: ["volumeattachments"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: ["replication.storage.openshift.io"]
+    resources: ["volumereplications"]
+    verbs: ["list", "watch", "create", "patch", "delete"]
+  - apiGroups: ["replication.storage.openshift.io"]
+    resources: ["volumegroupreplications"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
+  - apiGroups: ["replication.storage.openshift.io"]
+    resources: ["volumegroupreplicationcontents"]
+    verbs: ["get", "list", "watch", "create"]
+  - apiGroups: ["storage.k8s.io"]
+    resources: ["storageclasses"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["replication.storage.openshift.io"]
+    resources: ["volumereplicationclasses", "volumegroupreplicationclasses"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["snapshot.storage.k8s.io"]
+    resources: ["volumesnapshotclasses"]
+    verbs: ["list", "watch"]
+  - apiGroups: ["groupsnapshot.storage.k8s.io"]
+    resources: ["volumegroupsnapshotclasses"]
+    verbs: ["list", "watch"]
+  - apiGroups: [""]
+    resources: ["events"]
+    verbs: ["create", "patch"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: ramen-dr-cluster
+  labels:
+    {{- include "ramen-dr-cluster.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: ramen-dr-cluster
+subjects:
+  - kind: ServiceAccount
+    name: ramen-dr-cluster
+    namespace: {{ .Release.Namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: ramen-dr-cluster
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "ramen-dr-cluster.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get"]
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    verbs: ["get", "create", "update"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: ramen-dr-cluster
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "ramen-dr-cluster.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: ramen-dr-cluster
+subjects:
+  - kind: ServiceAccount
+    name: ramen-dr-cluster
+    namespace: {{ .Release.Namespace }}

@@ -1,0 +1,101 @@
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: ramen-hub
+  labels:
+    {{- include "ramen-hub.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drpolicies", "drclusters"]
+    verbs: ["get", "list", "watch", "patch"]
+  # A DRPC is deleted with its placement.
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drplacementcontrols"]
+    verbs: ["get", "list", "watch", "patch", "delete"]
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drglobalgroups"]
+    verbs: ["get", "list", "watch", "create", "delete"]
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drpolicies/status", "drclusters/status", "drplacementcontrols/status", "drglobalgroups/status"]
+    verbs: ["update"]
+  - apiGroups: ["cluster.open-cluster-management.io"]
+    resources: ["placements"]
+    verbs: ["get", "list", "watch", "patch"]
+  - apiGroups: ["cluster.open-cluster-management.io"]
+    resources: ["placementdecisions"]
+    verbs: ["list", "watch", "create"]
+  - apiGroups: ["cluster.open-cluster-management.io"]
+    resources: ["placementdecisions/status"]
+    verbs: ["patch"]
+  - apiGroups: ["apps.open-cluster-management.io"]
+    resources: ["placementrules"]
+    verbs: ["get", "list", "watch", "patch"]
+  - apiGroups: ["apps.open-cluster-management.io"]
+    resources: ["placementrules/status"]
+    verbs: ["patch"]
+  - apiGroups: ["argoproj.io"]
+    resources: ["applicationsets"]
+    verbs: ["list"]
+  - apiGroups: [""]
+    resources: ["events"]
+    verbs: ["create", "patch"]
+  {{- if eq .Values.transport "ocm" }}
+  - apiGroups: ["cluster.open-cluster-management.io"]
+    resources: ["managedclusters"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: ["work.open-cluster-management.io"]
+    resources: ["manifestworks"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
+  - apiGroups: ["view.open-cluster-management.io"]
+    resources: ["managedclusterviews"]
+    verbs: ["get", "list", "watch", "create", "delete"]
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: ramen-hub
+  labels:
+    {{- include "ramen-hub.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: ramen-hub
+subjects:
+  - kind: ServiceAccount
+    name: ramen-hub
+    namespace: {{ .Release.Namespace }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: ramen-hub
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "ramen-hub.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    verbs: ["get", "list", "watch"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get"]
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    verbs: ["get", "create", "update"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: ramen-hub
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "ramen-hub.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: ramen-hub
+subjects:
+  - kind: ServiceAccount
+    name: ramen-hub
+    namespace: {{ .Release.Namespace }}

@@ -1,0 +1,192 @@
+//! A workload cluster: DRCluster on the hub, DRClusterConfig and MaintenanceMode on the cluster itself.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Registers a workload cluster. It is named after its ManagedCluster, or after the Secret with its kubeconfig.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "ramendr.openshift.io",
+    version = "v1alpha1",
+    kind = "DRCluster",
+    plural = "drclusters",
+    status = "DRClusterStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(
+        name = "Validated",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Validated\")].status"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DRClusterSpec {
+    /// The networks of its nodes. Only their form is checked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cidrs: Vec<String>,
+    /// ManuallyFenced says that a person has cut the cluster off from the shared storage, ManuallyUnfenced that this is
+    /// undone. Fenced and Unfenced are not supported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_fence: Option<Fence>,
+    /// For people.
+    #[x_kube(validation = ("self == oldSelf", "region is immutable"))]
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub region: String,
+    /// The S3 profile of this site, or NoS3.
+    #[x_kube(validation = ("self == oldSelf", "s3ProfileName is immutable"))]
+    pub s3_profile_name: String,
+}
+
+string_enum! {
+    /// Whether a cluster is cut off from shared storage, and by whom.
+    pub enum Fence { Unfenced = "Unfenced", Fenced = "Fenced", ManuallyFenced = "ManuallyFenced", ManuallyUnfenced = "ManuallyUnfenced" }
+}
+
+/// Whether the cluster can be used.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DRClusterStatus {
+    /// Starting, Available, Fenced or Unfenced.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub phase: String,
+    /// The identity that the cluster showed first. Nothing is sent to one that shows another.
+    #[serde(
+        rename = "clusterID",
+        default,
+        skip_serializing_if = "String::is_empty"
+    )]
+    pub cluster_id: String,
+    /// `Validated`, `Fenced`, `Clean` and `CIDRsValidated`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// The maintenance modes that failovers to this cluster need.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub maintenance_modes: Vec<ClusterMaintenanceMode>,
+}
+
+/// A MaintenanceMode of the cluster, as the hub sees it.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterMaintenanceMode {
+    /// The CSI driver.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub storage_provisioner: String,
+    /// The replication ID.
+    #[serde(rename = "targetID", default, skip_serializing_if = "String::is_empty")]
+    pub target_id: String,
+    /// As the vendor reports it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub state: String,
+    /// `FailoverActivated`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}
+
+/// What the hub and a workload cluster tell each other about the cluster as a whole. The hub makes it.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "ramendr.openshift.io",
+    version = "v1alpha1",
+    kind = "DRClusterConfig",
+    plural = "drclusterconfigs",
+    status = "DRClusterConfigStatus",
+    derive = "PartialEq",
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DRClusterConfigSpec {
+    /// The intervals of all policies that name this cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replication_schedules: Vec<String>,
+    /// The cluster's identity.
+    #[serde(rename = "clusterID")]
+    #[x_kube(validation = ("self == oldSelf", "ClusterID is immutable"))]
+    pub cluster_id: String,
+    /// VRGs, as namespace/name, whose DRPC leaves its global group. A ManifestWork that is being deleted carries no more
+    /// annotations to its VRG.
+    #[serde(rename = "leavingVRGs", default, skip_serializing_if = "Vec::is_empty")]
+    pub leaving_vrgs: Vec<String>,
+}
+
+/// The classes that are labelled for disaster recovery, by name.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DRClusterConfigStatus {
+    /// `Processed`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// Those with the label `storageid`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub storage_classes: Vec<String>,
+    /// Those with the label `storageid`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volume_snapshot_classes: Vec<String>,
+    /// Those with the label `storageid`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volume_group_snapshot_classes: Vec<String>,
+    /// Those with the label `replicationid`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volume_replication_classes: Vec<String>,
+    /// Those with the label `groupreplicationid`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volume_group_replication_classes: Vec<String>,
+}
+
+/// Asks the storage vendor to prepare for a failover. The hub makes it.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "ramendr.openshift.io",
+    version = "v1alpha1",
+    kind = "MaintenanceMode",
+    plural = "maintenancemodes",
+    status = "MaintenanceModeStatus",
+    derive = "PartialEq",
+    printcolumn(name = "State", type_ = "string", json_path = ".status.state"),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct MaintenanceModeSpec {
+    /// The CSI driver.
+    pub storage_provisioner: String,
+    /// The replication ID.
+    #[serde(rename = "targetID", default, skip_serializing_if = "String::is_empty")]
+    pub target_id: String,
+    /// What to prepare for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub modes: Vec<Mode>,
+}
+
+string_enum! {
+    /// What storage can be prepared for.
+    pub enum Mode { Failover = "Failover" }
+}
+
+/// The vendor's answer.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MaintenanceModeStatus {
+    /// Unknown, Error, Progressing or Completed.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub state: String,
+    /// The generation that it answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// `FailoverActivated`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+}

@@ -1,0 +1,52 @@
+//! Types of conditions.
+
+/// DRPolicy, DRCluster: it can be used.
+pub const VALIDATED: &str = "Validated";
+/// DRCluster: the cluster is cut off from the shared storage.
+pub const FENCED: &str = "Fenced";
+/// DRCluster: nothing of a fence is left.
+pub const CLEAN: &str = "Clean";
+/// DRCluster: `spec.cidrs` are well formed.
+pub const CIDRS_VALIDATED: &str = "CIDRsValidated";
+/// DRClusterConfig: its status names the cluster's classes.
+pub const PROCESSED: &str = "Processed";
+/// MaintenanceMode: the storage is prepared for a failover.
+pub const FAILOVER_ACTIVATED: &str = "FailoverActivated";
+
+/// DRPC: the application is placed on a cluster whose volumes are primary.
+pub const AVAILABLE: &str = "Available";
+/// DRPC: the other cluster is a secondary.
+pub const PEER_READY: &str = "PeerReady";
+/// DRPC: volumes are replicated, and what restores them is stored.
+pub const PROTECTED: &str = "Protected";
+/// DRPC: all DRPCs of the global group ask for the same [S4 5.1].
+pub const GLOBAL_ACTION: &str = "GlobalAction";
+/// DRPC of a global group: nothing of its own keeps it from the action that it asks for.
+pub const READY_TO_MOVE: &str = "ReadyToMove";
+/// DRPC: an action is past its deadline. It goes on.
+pub const STALLED: &str = "Stalled";
+/// DRPC, VRG: fields are set that have no effect.
+pub const UNSUPPORTED: &str = "Unsupported";
+
+/// VRG and its PVCs: the volumes are in the desired state.
+pub const DATA_READY: &str = "DataReady";
+/// VRG and its PVCs: the other side has all data.
+pub const DATA_PROTECTED: &str = "DataProtected";
+/// VRG: PVs and PVCs are restored.
+pub const CLUSTER_DATA_READY: &str = "ClusterDataReady";
+/// VRG: PVs and PVCs are in every store.
+pub const CLUSTER_DATA_PROTECTED: &str = "ClusterDataProtected";
+/// VRG: other objects are restored. Always Unused.
+pub const KUBE_OBJECTS_READY: &str = "KubeObjectsReady";
+/// VRG: no PVC is left on a secondary.
+pub const NO_CLUSTER_DATA_CONFLICT: &str = "NoClusterDataConflict";
+/// VRG: workloads are removed by Ramen. Always Unused.
+pub const AUTO_CLEANUP: &str = "AutoCleanup";
+/// VRG: a recipe's hooks have run. Always Unused.
+pub const HOOKS_READY: &str = "HooksReady";
+/// VRG: all VRGs of the global group on this cluster want the same state [S4 4.1].
+pub const GLOBAL_STATE: &str = "GlobalState";
+/// VRG: its PVCs let the shared VolumeGroupReplication become secondary [S4 4.4].
+pub const GLOBAL_SECONDARY: &str = "GlobalSecondary";
+/// VRG that is being deleted: all VRGs of the global group on this cluster are [S4 4.3].
+pub const GLOBAL_DELETION: &str = "GlobalDeletion";

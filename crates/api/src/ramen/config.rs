@@ -1,0 +1,40 @@
+//! RamenConfig: YAML in a ConfigMap of the operator's namespace. Keys that have no effect here are passed over.
+
+use serde::Deserialize;
+
+/// The hub's ConfigMap.
+pub const HUB: &str = "ramen-hub-operator-config";
+/// A workload cluster's ConfigMap.
+pub const CLUSTER: &str = "ramen-dr-cluster-operator-config";
+/// The key in either.
+pub const KEY: &str = "ramen_manager_config.yaml";
+
+/// Settings of one operator.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RamenConfig {
+    /// The object stores.
+    pub s3_store_profiles: Vec<S3Profile>,
+    /// Whether a PVC that is deleted or no longer selected leaves protection while its VRG stays.
+    pub volume_unprotection_enabled: bool,
+    /// The only namespace whose DRPCs and VRGs may protect other namespaces. Empty: there is none.
+    pub ramen_ops_namespace: String,
+}
+
+/// One bucket.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct S3Profile {
+    /// What DRClusters and VRGs call it.
+    pub s3_profile_name: String,
+    /// Name of the bucket.
+    pub s3_bucket: String,
+    /// URL of the store.
+    pub s3_compatible_endpoint: String,
+    /// Region that requests are signed for.
+    pub s3_region: String,
+    /// Secret in the operator's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    pub s3_secret_ref: crate::LocalRef,
+    /// PEM of the store's certificate authority, in base64.
+    pub ca_certificates: Option<String>,
+}

@@ -1,0 +1,129 @@
+//! Labels, annotations, finalizers and names.
+
+/// Namespace of both operators, by convention.
+pub const NAMESPACE: &str = "ramen-system";
+/// Image of the hub's operator.
+pub const HUB_IMAGE: &str = "farshore/ramen-hub";
+/// Image of a workload cluster's operator.
+pub const CLUSTER_IMAGE: &str = "farshore/ramen-dr-cluster";
+/// The S3 profile that stands for no store.
+pub const NO_S3: &str = "NoS3";
+/// The scheduling interval that leaves the timing to the storage system [S4 4.7].
+pub const UNSCHEDULED: &str = "0m";
+
+/// Labels.
+pub mod labels {
+    /// On classes: the storage system. Equal on both clusters means that they share it.
+    pub const STORAGE_ID: &str = "ramendr.openshift.io/storageid";
+    /// On a StorageClass, with any value: the vendor's controller replicates it, not csi-addons.
+    pub const OFFLOADED: &str = "ramendr.openshift.io/offloaded";
+    /// On classes: the pair of storage systems that replicate single volumes.
+    pub const REPLICATION_ID: &str = "ramendr.openshift.io/replicationid";
+    /// On classes: the replication group.
+    pub const GROUP_REPLICATION_ID: &str = "ramendr.openshift.io/groupreplicationid";
+    /// "true" on the VolumeGroupReplicationClass of both clusters: all applications share one group [S4 2].
+    pub const GLOBAL: &str = "ramendr.openshift.io/global";
+    /// On a replication class: the maintenance modes that its storage needs, with commas between them.
+    pub const MAINTENANCE_MODES: &str = "ramendr.openshift.io/maintenancemodes";
+    /// On a PVC: its replication group.
+    pub const CONSISTENCY_GROUP: &str = "ramendr.openshift.io/consistency-group";
+    /// On a VRG and a DRPC: the name of the shared VolumeGroupReplication [S4 3].
+    pub const GLOBAL_VGR: &str = "ramendr.openshift.io/global-vgr";
+    /// Namespace of the VRG that protects or made the object.
+    pub const OWNER_NAMESPACE: &str = "ramendr.openshift.io/owner-namespace-name";
+    /// Name of that VRG.
+    pub const OWNER_NAME: &str = "ramendr.openshift.io/owner-name";
+    /// "true" on what Ramen made.
+    pub const CREATED_BY_RAMEN: &str = "ramendr.openshift.io/created-by-ramen";
+    /// On a PVC: its VolumeGroupReplication. It is never removed.
+    pub const VGR_OWNER: &str = "volumegroupreplication-owner";
+    /// "true" on a Secret of the hub that holds the kubeconfig of the cluster that it is named after.
+    pub const CLUSTER_ACCESS: &str = "ramendr.openshift.io/cluster-access";
+    /// "ramen" on what a backup of the hub must hold.
+    pub const BACKUP: &str = "cluster.open-cluster-management.io/backup";
+    /// On a PlacementDecision: its Placement.
+    pub const PLACEMENT: &str = "cluster.open-cluster-management.io/placement";
+}
+
+/// Annotations.
+pub mod annotations {
+    /// Name of the DRPC that an object belongs to.
+    pub const DRPC_NAME: &str = "drplacementcontrol.ramendr.openshift.io/drpc-name";
+    /// Its namespace.
+    pub const DRPC_NAMESPACE: &str = "drplacementcontrol.ramendr.openshift.io/drpc-namespace";
+    /// On a VRG: UID of the DRPC that manages it.
+    pub const DRPC_UID: &str = "drplacementcontrol.ramendr.openshift.io/drpc-uid";
+    /// On a VRG: the cluster that it was made for.
+    pub const DESTINATION: &str = "drplacementcontrol.ramendr.openshift.io/destination-cluster";
+    /// On a DRPC: where the application was placed last.
+    pub const LAST_CLUSTER: &str =
+        "drplacementcontrol.ramendr.openshift.io/last-app-deployment-cluster";
+    /// On a DRPC: the action that placed it there.
+    pub const LAST_ACTION: &str = "drplacementcontrol.ramendr.openshift.io/last-action";
+    /// On a DRPC: the namespace of its VRGs.
+    pub const APP_NAMESPACE: &str = "drplacementcontrol.ramendr.openshift.io/app-namespace";
+    /// On a DRPC: asks for something that the storage classes now decide.
+    pub const IS_CG_ENABLED: &str = "drplacementcontrol.ramendr.openshift.io/is-cg-enabled";
+    /// On a DRPC, naming a cluster: fail over to it although its copy is old or lacks PVCs. Removed once it has been used.
+    pub const ACCEPT_DATA_LOSS: &str = "ramendr.openshift.io/accept-data-loss";
+    /// On a VRG: a number that rises with each promotion of one of the application's VRGs.
+    pub const EPOCH: &str = "ramendr.openshift.io/epoch";
+    /// On a VRG: the cluster that was promoted in that epoch.
+    pub const PRIMARY_CLUSTER: &str = "ramendr.openshift.io/primary-cluster";
+    /// "true" on a VRG or DRPC: when deleted, it does not wait for the rest of its global group.
+    pub const LEAVE_GLOBAL_GROUP: &str = "ramendr.openshift.io/leave-global-group";
+    /// On the stored copy of a VRG: checksum of everything that is stored with it.
+    pub const DIGEST: &str = "ramendr.openshift.io/digest";
+    /// On the stored copy of a PV: its volume's handle on the other cluster.
+    pub const DESTINATION_HANDLE: &str = "ramendr.openshift.io/destination-volume-handle";
+    /// "protected" on a PVC.
+    pub const PROTECTED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-protected";
+    /// "retained" on a PV whose reclaim policy was Delete.
+    pub const RETAINED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-retained";
+    /// "True" on a PV or PVC that came from the store.
+    pub const RESTORED: &str = "volumereplicationgroups.ramendr.openshift.io/ramen-restore";
+    /// "true" on the replication class to take where several fit.
+    pub const DEFAULT_CLASS: &str = "replication.storage.openshift.io/is-default-class";
+    /// "true" on a Placement that leaves its decision to Ramen.
+    pub const SCHEDULING_DISABLED: &str =
+        "cluster.open-cluster-management.io/experimental-scheduling-disable";
+}
+
+/// Finalizers.
+pub mod finalizers {
+    pub const POLICY: &str = "drpolicies.ramendr.openshift.io/ramen";
+    pub const CLUSTER: &str = "drclusters.ramendr.openshift.io/ramen";
+    /// On a DRPC and its placement.
+    pub const DRPC: &str = "drpc.ramendr.openshift.io/finalizer";
+    pub const VRG: &str = "volumereplicationgroups.ramendr.openshift.io/vrg-protection";
+    pub const PVC: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
+}
+
+/// Name of the VolumeGroupReplication that all applications of a replication group share [S4 4.2].
+pub fn global_vgr(group_replication_id: &str) -> String {
+    fitted(&format!("global-{group_replication_id}"))
+}
+
+/// Name of a VRG's own VolumeGroupReplication.
+pub fn own_vgr(group_replication_id: &str, vrg: &str) -> String {
+    fitted(&format!("vgr-{group_replication_id}-{vrg}"))
+}
+
+/// Ramen's rule, to the letter: two clusters must arrive at the same name.
+fn fitted(name: &str) -> String {
+    let cut: String = name.to_lowercase().chars().take(63).collect();
+    cut.trim_end_matches(['-', '.']).into()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_name_of_a_group_is_lower_case_and_fits_a_label() {
+        assert_eq!(super::global_vgr("RG-01"), "global-rg-01");
+        let long = format!("{}.-x", "a".repeat(54));
+        assert_eq!(
+            super::global_vgr(&long),
+            format!("global-{}", "a".repeat(54))
+        );
+    }
+}

@@ -1,0 +1,46 @@
+//! The kinds of Ramen: regional disaster recovery over a storage system's own replication. `[S4]` is the "Global
+//! VolumeGroupReplication Design Document".
+
+pub mod cluster;
+pub mod conditions;
+pub mod config;
+pub mod crds;
+pub mod drpc;
+pub mod global_group;
+pub mod meta;
+pub mod policy;
+pub mod volsync;
+pub mod vrg;
+
+pub use cluster::{DRCluster, DRClusterConfig, MaintenanceMode};
+pub use drpc::DRPlacementControl;
+pub use global_group::DRGlobalGroup;
+pub use policy::DRPolicy;
+pub use vrg::{ProtectedVolumeReplicationGroupList, VolumeReplicationGroup};
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+
+/// API group of every kind.
+pub const GROUP: &str = "ramendr.openshift.io";
+/// Their `apiVersion`.
+pub const API_VERSION: &str = "ramendr.openshift.io/v1alpha1";
+
+string_enum! {
+    /// How an application is moved.
+    pub enum Action { Failover = "Failover", Relocate = "Relocate" }
+}
+
+/// An object that is kept as it was written, and not looked into.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Opaque(pub serde_json::Map<String, serde_json::Value>);
+
+impl JsonSchema for Opaque {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Opaque".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
+    }
+}

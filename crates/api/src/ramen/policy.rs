@@ -1,0 +1,134 @@
+//! DRPolicy: two clusters that stand in for each other, and the storage classes by which they can.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::LocalRef;
+
+/// Pairs two DRClusters and says how often volumes are replicated between them.
+#[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[kube(
+    group = "ramendr.openshift.io",
+    version = "v1alpha1",
+    kind = "DRPolicy",
+    plural = "drpolicies",
+    status = "DRPolicyStatus",
+    derive = "PartialEq",
+    printcolumn(name = "Type", type_ = "string", json_path = ".status.drType"),
+    printcolumn(
+        name = "Interval",
+        type_ = "string",
+        json_path = ".spec.schedulingInterval"
+    ),
+    printcolumn(
+        name = "Validated",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Validated\")].status"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct DRPolicySpec {
+    /// Time between two syncs, such as 5m. It must equal the parameter of a replication class. `0m` leaves the timing to
+    /// the storage system; empty is for storage that both clusters share.
+    #[schemars(regex(pattern = r"^(|\d+[mhd])$"))]
+    #[x_kube(validation = ("self == oldSelf", "schedulingInterval is immutable"))]
+    pub scheduling_interval: String,
+    /// Narrows the replication classes to choose from, by matchLabels.
+    #[x_kube(validation = ("self == oldSelf", "replicationClassSelector is immutable"))]
+    #[serde(default)]
+    pub replication_class_selector: LabelSelector,
+    /// Has no effect: VolSync is not supported.
+    #[x_kube(validation = ("self == oldSelf", "volumeSnapshotClassSelector is immutable"))]
+    #[serde(default)]
+    pub volume_snapshot_class_selector: LabelSelector,
+    /// Has no effect: VolSync is not supported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_group_snapshot_class_selector: Option<LabelSelector>,
+    /// Names of the two DRClusters.
+    #[x_kube(validation = ("size(self) == 2", "drClusters requires a list of 2 clusters"))]
+    #[x_kube(validation = ("self == oldSelf", "drClusters is immutable"))]
+    pub dr_clusters: Vec<String>,
+    /// Has no effect: addresses are not translated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_mapping_ref: Option<LocalRef>,
+}
+
+string_enum! {
+    /// Whether two clusters share their storage (Metro) or replicate it (Regional).
+    pub enum DrType { Metro = "Metro", Regional = "Regional" }
+}
+
+/// The storage classes that both clusters have.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DRPolicyStatus {
+    /// `Validated`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// What the peer classes show. Absent while there are none: it is never guessed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dr_type: Option<DrType>,
+    /// Classes that are replicated.
+    #[serde(rename = "async", default, skip_serializing_if = "Option::is_none")]
+    pub async_: Option<PeerClasses>,
+    /// Classes that are shared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sync: Option<PeerClasses>,
+    /// The same as async.peerClasses [S4 2].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peer_classes: Vec<PeerClass>,
+}
+
+/// Peer classes of one sort.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PeerClasses {
+    /// One for each StorageClass.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peer_classes: Vec<PeerClass>,
+}
+
+/// A StorageClass that both clusters have, and how its volumes get across.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PeerClass {
+    /// Label `replicationid` of the VolumeReplicationClasses.
+    #[serde(
+        rename = "replicationID",
+        default,
+        skip_serializing_if = "String::is_empty"
+    )]
+    pub replication_id: String,
+    /// Label `groupreplicationid` of the VolumeGroupReplicationClasses.
+    #[serde(
+        rename = "groupreplicationID",
+        default,
+        skip_serializing_if = "String::is_empty"
+    )]
+    pub group_replication_id: String,
+    /// Label `storageid` on each cluster; one if they share it.
+    #[serde(rename = "storageID", default, skip_serializing_if = "Vec::is_empty")]
+    pub storage_id: Vec<String>,
+    /// Name of the StorageClass.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub storage_class_name: String,
+    /// The identities of both clusters.
+    #[serde(rename = "clusterIDs", default, skip_serializing_if = "Vec::is_empty")]
+    pub cluster_ids: Vec<String>,
+    /// Whether volumes are replicated as a group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub grouping: bool,
+    /// Whether the vendor's controller replicates them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub offloaded: bool,
+    /// Whether all applications share one group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub global: bool,
+}

@@ -1,0 +1,232 @@
+//! The first deployment, and joining a global group.
+
+use farshore_api::ramen::conditions::VALIDATED;
+use farshore_api::ramen::meta::{annotations, global_vgr, labels};
+use farshore_api::ramen::vrg::State;
+use farshore_api::ramen::{Action, DRPlacementControl};
+use serde_json::json;
+
+use super::{Observed, Outcome, Pass, Site, Step, delete, refused, wait};
+use crate::conditions;
+use crate::ramen::{annotation, label, path, place};
+use crate::words::{list, list_by};
+
+/// The group that a VRG has found its PVCs to be in.
+fn reported(o: &Observed) -> Option<(&Site, &str)> {
+    o.sites.iter().find_map(|site| {
+        Some((
+            site,
+            label(&site.view.present()?.metadata, labels::GLOBAL_VGR),
+        ))
+        .filter(|(_, group)| !group.is_empty())
+    })
+}
+
+/// The group that a DRPC without the label is about to join, as far as anybody can tell.
+pub(super) fn prospect(o: &Observed) -> Option<String> {
+    let refused = o
+        .status()
+        .map(|status| status.refused_by_group.as_str())
+        .filter(|group| !group.is_empty());
+    if let Some(group) = refused.or(reported(o).map(|(_, group)| group)) {
+        return Some(group.into());
+    }
+    // Before there is a VRG it is known only where the policy leaves no choice.
+    let classes = &o.policy.as_ref()?.status.as_ref()?.peer_classes;
+    let id = &classes
+        .first()
+        .filter(|_| o.primary().is_none())?
+        .group_replication_id;
+    classes
+        .iter()
+        .all(|class| class.global && class.group_replication_id == *id)
+        .then(|| global_vgr(id))
+}
+
+/// Fails if the group is primary on another cluster. Its volumes cannot be written here, and a primary VRG would block
+/// the group's next move.
+fn is_with_group(o: &Observed, cluster: &str) -> Outcome {
+    let elsewhere: Vec<_> = o
+        .peers
+        .iter()
+        .filter(|peer| {
+            !peer.deleted
+                && peer
+                    .primary
+                    .as_ref()
+                    .is_some_and(|primary| primary != cluster)
+        })
+        .collect();
+    let (Some(first), Some(group)) = (elsewhere.first(), prospect(o)) else {
+        return Ok(());
+    };
+    let by = format!(
+        "its storage belongs to the group {group}, which is primary on {} (DRPC {})",
+        first.primary.as_deref().unwrap_or_default(),
+        list_by(&elsewhere, |peer| peer.path.clone())
+    );
+    let next = "It joins when the group is moved here; or deploy it there, and set spec.preferredCluster to that cluster";
+    refused(
+        "WrongCluster",
+        wait(
+            format!("The application cannot be protected on {cluster}"),
+            by,
+            next,
+            format!("kubectl describe drglobalgroup {group}"),
+        ),
+    )
+}
+
+/// Copies the group's label from the VRG [S4 3].
+pub(super) fn join(pass: &mut Pass) -> Outcome {
+    let o = pass.o;
+    let (None, Some((site, group)), Some(primary)) = (o.group(), reported(o), &pass.status.primary)
+    else {
+        return Ok(());
+    };
+    // One whose volumes were primary is a member, wherever the others have gone meanwhile.
+    let was_member = primary.action.is_some()
+        || site
+            .status()
+            .is_some_and(|status| status.state == Some(State::Primary));
+    if let (false, Err(refusal)) = (was_member, is_with_group(o, &primary.cluster)) {
+        pass.status.refused_by_group = group.into();
+        pass.status.primary = None;
+        return Err(refusal);
+    }
+    pass.steps
+        .push(Step::Mark(json!({"labels": {labels::GLOBAL_VGR: group}})));
+    // Without the label an action would pass the gate unasked.
+    match o.moves_from(primary) {
+        true => refused(
+            "Initiating",
+            wait(
+                "The action has not begun",
+                format!("the DRPC is joining the group {group}"),
+                "That takes a moment",
+                "",
+            ),
+        ),
+        false => Ok(()),
+    }
+}
+
+pub(super) fn run(pass: &mut Pass) -> Outcome {
+    let o = pass.o;
+    let target = o.drpc.spec.target();
+    let was_refused = !pass.status.refused_by_group.is_empty();
+    let withdrawn = if was_refused {
+        delete::withdraw(pass)
+    } else {
+        Ok(())
+    };
+    if let Some((by, command)) = obstacle(o, target) {
+        return refused(
+            "Error",
+            wait(
+                "The application is not protected",
+                by,
+                "It is deployed when that is corrected",
+                command,
+            ),
+        );
+    }
+    is_with_group(o, target)?;
+    withdrawn?;
+    pass.status.refused_by_group.clear();
+    pass.promote(target, o.drpc.spec.action);
+    Ok(())
+}
+
+/// What is in the way, and a command.
+fn obstacle(o: &Observed, target: &str) -> Option<(String, String)> {
+    let (spec, policy) = (&o.drpc.spec, o.policy.as_ref()?);
+    let name = place(&policy.metadata).1;
+    let validated = policy
+        .status
+        .as_ref()
+        .and_then(|status| conditions::get(&status.conditions, VALIDATED));
+    let (own, of_policy) = (
+        o.kubectl("get", "-o yaml"),
+        format!("kubectl describe drpolicy {name}"),
+    );
+    let elsewhere: Vec<String> = o
+        .placement
+        .active()
+        .into_iter()
+        .filter(|cluster| cluster != target)
+        .collect();
+    let from_store =
+        spec.action == Some(Action::Failover) && o.accepts_loss_on(target) && !spec.dry_run;
+    Some(if spec.action == Some(Action::Failover) && !from_store {
+        (
+            "no cluster has a VRG to fail over; for a first deployment remove spec.action".into(),
+            o.accept_loss_on(target),
+        )
+    } else if spec.action == Some(Action::Relocate) {
+        (
+            "no VRGs exists. Can't relocate; for a first deployment remove spec.action".into(),
+            own,
+        )
+    } else if target.is_empty() {
+        ("PreferredCluster not set".into(), own)
+    } else if o.site(target).is_none_or(Site::is_retired) {
+        (
+            format!("spec.preferredCluster is {target}, which is not in use by DRPolicy {name}"),
+            of_policy,
+        )
+    } else if policy.metadata.deletion_timestamp.is_some() {
+        (
+            format!("drPolicy '{name}' referred by the DRPC is deleted"),
+            of_policy,
+        )
+    } else if validated.is_none_or(|validated| validated.status != "True") {
+        (format!("DRPolicy {name} is not Validated"), of_policy)
+    } else if !elsewhere.is_empty() && !from_store {
+        (
+            format!(
+                "the application is placed on {}, and would leave its data behind on the way to spec.preferredCluster {target}",
+                list(&elsewhere)
+            ),
+            own,
+        )
+    } else {
+        let (other, _) = o.neighbours.iter().find(|(other, clusters)| {
+            competes(o, other) && clusters.iter().any(|cluster| o.site(cluster).is_some())
+        })?;
+        (
+            format!(
+                "drpc: {} and drpc: {} protect common resources from the same namespace",
+                path(&o.drpc.metadata),
+                path(&other.metadata)
+            ),
+            "kubectl get drpc -A".into(),
+        )
+    })
+}
+
+/// Whether another DRPC protects one of the same namespaces, and came first.
+fn competes(o: &Observed, other: &DRPlacementControl) -> bool {
+    fn protected(drpc: &DRPlacementControl) -> Vec<&str> {
+        match &drpc.spec.protected_namespaces[..] {
+            [] => vec![annotation(&drpc.metadata, annotations::APP_NAMESPACE)],
+            named => named.iter().map(String::as_str).collect(),
+        }
+    }
+    let age = |drpc: &DRPlacementControl| {
+        (
+            drpc.metadata.creation_timestamp.clone(),
+            path(&drpc.metadata),
+        )
+    };
+    let first = other
+        .status
+        .as_ref()
+        .is_some_and(|status| status.primary.is_some())
+        || age(other) < age(&o.drpc);
+    first
+        && other.metadata.uid != o.drpc.metadata.uid
+        && protected(other)
+            .iter()
+            .any(|namespace| protected(&o.drpc).contains(namespace))
+}

@@ -1,0 +1,163 @@
+//! The applications of a global group move together or not at all [S4 5.1].
+//!
+//! All must ask for the same, and then all must be able to: one that went ahead alone would be stopped until the last one
+//! follows. A DRPC that is being deleted has no vote, since it stays until the whole group is deleted.
+
+use farshore_api::ramen::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
+use farshore_api::ramen::drpc::{Phase, Progression, Stage};
+use farshore_api::ramen::{Action, DRPlacementControl};
+
+use super::{Blocked, Outcome, Pass, wait, wish_in_words};
+use crate::ramen::path;
+use crate::ramen::report::{current, holds};
+use crate::words::list_by;
+
+/// What one DRPC of a group needs to know of another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Peer {
+    /// `namespace/name`.
+    pub path: String,
+    /// Its action; a dry run is none.
+    pub action: Option<Action>,
+    /// The cluster that it asks for.
+    pub target: String,
+    /// Whether it is being deleted.
+    pub deleted: bool,
+    /// Whether it has said that it can do what it asks for.
+    pub ready: bool,
+    /// The cluster that it has promoted last.
+    pub primary: Option<String>,
+}
+
+impl From<&DRPlacementControl> for Peer {
+    fn from(drpc: &DRPlacementControl) -> Self {
+        let status = drpc.status.as_ref();
+        Self {
+            path: path(&drpc.metadata),
+            action: drpc.spec.action.filter(|_| !drpc.spec.dry_run),
+            target: drpc.spec.target().into(),
+            deleted: drpc.metadata.deletion_timestamp.is_some(),
+            ready: status.is_some_and(|status| {
+                holds(&status.conditions, READY_TO_MOVE, drpc.metadata.generation)
+            }),
+            primary: status.and_then(|status| Some(status.primary.as_ref()?.cluster.clone())),
+        }
+    }
+}
+
+/// What was said of another spec is no longer so, and must not keep an alert firing.
+pub(super) fn forget_old(pass: &mut Pass) {
+    for type_ in [GLOBAL_ACTION, READY_TO_MOVE] {
+        if current(&pass.report.conditions, type_, pass.report.generation).is_none() {
+            pass.report.drop(type_);
+        }
+    }
+}
+
+/// A DRPC that is where it wants to be holds up nobody.
+pub(super) fn arrived(pass: &mut Pass) {
+    if pass.o.group().is_some() && pass.o.drpc.spec.action.is_some() {
+        pass.report.say(
+            READY_TO_MOVE,
+            true,
+            "Ready",
+            "Nothing of this application holds up its group",
+        );
+    }
+}
+
+/// Lets an action through that `own`, this application's checks, allow.
+pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
+    let o = pass.o;
+    let Some(group) = o.group() else { return own };
+    let (me, target) = (path(&o.drpc.metadata), o.drpc.spec.target());
+    let others = || {
+        o.peers
+            .iter()
+            .filter(|peer| peer.path != me && !peer.deleted)
+    };
+    let pending: Vec<&Peer> = others()
+        .filter(|peer| peer.action != Some(action) || peer.target != target)
+        .collect();
+    match list_by(&pending, |peer| peer.path.clone()) {
+        _ if pending.is_empty() => pass.report.say(
+            GLOBAL_ACTION,
+            true,
+            "ConsensusReached",
+            format!("Consensus reached for action {action}"),
+        ),
+        names => pass.report.say(
+            GLOBAL_ACTION,
+            false,
+            "ConsensusNotReached",
+            format!("Expected {action} to {target}, pending: {names}"),
+        ),
+    }
+    match &own {
+        Ok(()) => arrived(pass),
+        Err(_) => pass.report.say(
+            READY_TO_MOVE,
+            false,
+            "NotReady",
+            "See the condition Available",
+        ),
+    }
+    let begun = pass
+        .status
+        .primary
+        .as_ref()
+        .is_some_and(|primary| primary.stage == Stage::Vacating);
+    let next = if begun {
+        "This application is stopped or stopping, and stays so until then"
+    } else {
+        "Until then this application is left as it is"
+    };
+    let held = |what: &str, by: String| {
+        let wait = wait(
+            what,
+            by,
+            next,
+            format!("kubectl describe drglobalgroup {group}"),
+        );
+        let phase = if begun {
+            Phase::Relocating
+        } else {
+            Phase::Initiating
+        };
+        Err(Box::new(Blocked {
+            phase,
+            progression: Some(Progression::WaitOnGlobalAction),
+            reason: "Waiting",
+            wait,
+        }))
+    };
+    if !pending.is_empty() {
+        let wish = |peer: &&Peer| {
+            format!(
+                "DRPC {} wants {}",
+                peer.path,
+                wish_in_words(peer.action, &peer.target)
+            )
+        };
+        return held(
+            "Waiting for global action consensus",
+            format!(
+                "{} instead of {action} to {target}",
+                list_by(&pending, wish)
+            ),
+        );
+    }
+    own?;
+    let unready: Vec<&Peer> = others().filter(|peer| !peer.ready).collect();
+    // Once it is stopped, going on is the shorter way.
+    if unready.is_empty() || (begun && action == Action::Relocate && pass.last_placed() != target) {
+        return Ok(());
+    }
+    held(
+        "Waiting for the group",
+        format!(
+            "DRPC {} cannot move yet",
+            list_by(&unready, |peer| peer.path.clone())
+        ),
+    )
+}

@@ -1,0 +1,148 @@
+//! Where GitOps is told to deploy the application.
+
+use farshore_api::ramen::meta::{annotations, labels};
+use serde_json::{Value, json};
+
+use crate::object::{annotation, items, name, namespace, text};
+use crate::ramen::Write;
+use crate::ramen::kinds::{Kind, PLACEMENT, PLACEMENT_DECISION, PLACEMENT_RULE};
+
+/// Reason of a decision that keeps the application on a cluster that was failed over from. Were it removed before that
+/// cluster's VRG is secondary, its PVCs would be deleted from under a primary.
+const RETAINED: &str = "RetainedForFailover";
+
+/// What `spec.placementRef` names.
+#[derive(Clone, Debug)]
+pub enum Placement {
+    /// Nothing: a person deploys the application.
+    Manual,
+    /// Something that does not exist.
+    Missing,
+    /// A Placement and its PlacementDecisions.
+    Decided(Value, Vec<Value>),
+    /// A PlacementRule.
+    Rule(Value),
+}
+
+/// One cluster in a decision.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Entry {
+    pub cluster: String,
+    pub retained: bool,
+}
+
+impl Placement {
+    pub(super) fn object(&self) -> Option<(Kind, &Value)> {
+        match self {
+            Self::Decided(placement, _) => Some((PLACEMENT, placement)),
+            Self::Rule(rule) => Some((PLACEMENT_RULE, rule)),
+            Self::Manual | Self::Missing => None,
+        }
+    }
+
+    pub(super) fn entries(&self) -> Vec<Entry> {
+        let holders = match self {
+            Self::Decided(_, decisions) => &decisions[..],
+            Self::Rule(rule) => std::slice::from_ref(rule),
+            Self::Manual | Self::Missing => &[],
+        };
+        let all = holders
+            .iter()
+            .flat_map(|holder| items(&holder["status"]["decisions"]));
+        all.map(|one| Entry {
+            cluster: text(&one["clusterName"]).into(),
+            retained: one["reason"] == RETAINED,
+        })
+        .collect()
+    }
+
+    /// The clusters that the application is meant to run on.
+    pub(super) fn active(&self) -> Vec<String> {
+        self.entries()
+            .into_iter()
+            .filter(|entry| !entry.retained)
+            .map(|entry| entry.cluster)
+            .collect()
+    }
+
+    /// Why Ramen cannot be its scheduler.
+    pub(super) fn fault(&self) -> Option<String> {
+        match self {
+            Self::Decided(placement, _)
+                if annotation(placement, annotations::SCHEDULING_DISABLED) != "true" =>
+            {
+                Some(format!(
+                    "placement {} must be disabled in order for Ramen to be the scheduler; it lacks the annotation {}=true",
+                    name(placement),
+                    annotations::SCHEDULING_DISABLED
+                ))
+            }
+            Self::Decided(placement, decisions) if decisions.len() > 1 => Some(format!(
+                "placement {} has {} PlacementDecisions instead of one",
+                name(placement),
+                decisions.len()
+            )),
+            Self::Rule(rule) if rule["spec"]["schedulerName"] != "ramen" => Some(format!(
+                "spec.schedulerName of PlacementRule {} is not ramen",
+                name(rule)
+            )),
+            _ => None,
+        }
+    }
+
+    /// The next write towards these entries; None when it has them.
+    pub(super) fn towards(&self, wanted: &[Entry]) -> Option<Write> {
+        match self {
+            Self::Manual | Self::Missing => None,
+            _ if self.entries() == wanted => None,
+            Self::Decided(placement, decisions) => Some(match decisions.first() {
+                None => Write::create(PLACEMENT_DECISION, decision_of(placement)),
+                Some(decision) => {
+                    let one = |entry: &Entry| json!({"clusterName": entry.cluster, "reason": if entry.retained { RETAINED } else { &entry.cluster }});
+                    Write::status(
+                        PLACEMENT_DECISION,
+                        decision,
+                        json!({"decisions": Vec::from_iter(wanted.iter().map(one))}),
+                    )
+                }
+            }),
+            // A rule knows no retained entry: the old cluster stays in it until the new one takes its place.
+            Self::Rule(rule) => {
+                let active: Vec<Entry> = wanted
+                    .iter()
+                    .filter(|entry| !entry.retained)
+                    .cloned()
+                    .collect();
+                let decisions: Vec<Value> = active.iter().map(|entry| json!({"clusterName": entry.cluster, "clusterNamespace": entry.cluster})).collect();
+                let differs = active != self.entries() && (wanted.is_empty() || !active.is_empty());
+                differs
+                    .then(|| Write::status(PLACEMENT_RULE, rule, json!({"decisions": decisions})))
+            }
+        }
+    }
+}
+
+fn decision_of(placement: &Value) -> Value {
+    json!({"metadata": {
+        "namespace": namespace(placement),
+        "name": format!("{}-decision-1", name(placement)),
+        "labels": {labels::PLACEMENT: name(placement), labels::CREATED_BY_RAMEN: "true", "velero.io/exclude-from-backup": "true"},
+        "ownerReferences": [owner(PLACEMENT, placement)],
+    }})
+}
+
+pub(super) fn owner(kind: Kind, object: &Value) -> Value {
+    json!({"apiVersion": kind.api_version, "kind": kind.kind, "name": name(object), "uid": object["metadata"]["uid"]})
+}
+
+/// The namespace that an ApplicationSet deploys to by this Placement.
+pub(super) fn destination<'a>(placement: &Value, application_sets: &'a [Value]) -> Option<&'a str> {
+    let names_it = |generator: &Value| {
+        generator["clusterDecisionResource"]["labelSelector"]["matchLabels"][labels::PLACEMENT]
+            == name(placement)
+    };
+    let set = application_sets.iter().find(|set| {
+        namespace(set) == namespace(placement) && items(&set["spec"]["generators"]).any(names_it)
+    })?;
+    set["spec"]["template"]["spec"]["destination"]["namespace"].as_str()
+}

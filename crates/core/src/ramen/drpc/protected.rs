@@ -1,0 +1,209 @@
+//! The condition Protected, and what else the DRPC repeats of its primary VRG.
+
+use std::collections::BTreeSet;
+
+use farshore_api::ramen::VolumeReplicationGroup;
+use farshore_api::ramen::conditions::{
+    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
+    NO_CLUSTER_DATA_CONFLICT, PROTECTED,
+};
+use farshore_api::ramen::drpc::{Phase, RequiredMode, ResourceConditions, Stage};
+use farshore_api::ramen::meta::UNSCHEDULED;
+use farshore_api::ramen::vrg::{Role, State};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::{Pass, Site};
+use crate::conditions::Truth;
+use crate::ramen::report::current;
+use crate::ramen::{path, place};
+
+/// The conditions of a primary that must hold, and what each is about.
+const NEEDED: [(&str, &str); 5] = [
+    (CLUSTER_DATA_READY, "restoring workload resources"),
+    (DATA_READY, "readying workload data"),
+    (DATA_PROTECTED, "protecting workload data"),
+    (NO_CLUSTER_DATA_CONFLICT, "checking for conflicts"),
+    (CLUSTER_DATA_PROTECTED, "protecting workload resources"),
+];
+
+pub(super) fn tell(pass: &mut Pass) {
+    let o = pass.o;
+    let primary = pass.status.primary.clone().filter(|_| {
+        !matches!(
+            pass.status.phase,
+            Some(Phase::Deleting | Phase::WaitForUser)
+        )
+    });
+    let Some((primary, (home, peer))) =
+        primary.and_then(|primary| o.pair(&primary.cluster).map(|pair| (primary, pair)))
+    else {
+        return pass.report.say(
+            PROTECTED,
+            false,
+            "Unknown",
+            "The application is not protected; see the condition Available",
+        );
+    };
+    let (namespace, name) = (o.namespace().unwrap_or_default(), place(&o.drpc.metadata).1);
+    let repeated = pass.status.resource_conditions.get_or_insert_default();
+    let meta = &mut repeated.resource_meta;
+    (meta.kind, meta.namespace, meta.name) = (
+        "VolumeReplicationGroup".into(),
+        namespace.into(),
+        name.into(),
+    );
+    meta.generation = home.view.present().and_then(|vrg| vrg.metadata.generation);
+    repeated.conditions = home
+        .view
+        .present()
+        .and_then(|vrg| Some(vrg.status.as_ref()?.conditions.clone()))
+        .unwrap_or_default();
+    // While the application is on its way, what was last known of it is what counts.
+    if let Some(vrg) = home
+        .view
+        .present()
+        .filter(|_| primary.stage != Stage::Promoting)
+    {
+        remember(pass, vrg);
+    }
+    let (truth, reason, message) = match verdict(home, peer) {
+        (Truth::True, ..) if primary.stage != Stage::Placed => (
+            Truth::False,
+            "Progressing",
+            "The application is being placed; see the condition Available".into(),
+        ),
+        verdict => verdict,
+    };
+    pass.report.say(PROTECTED, truth, reason, message);
+}
+
+/// Keeps what a failover needs to know of a running primary, which may be gone by then.
+pub(super) fn remember(pass: &mut Pass, vrg: &VolumeReplicationGroup) {
+    let Some(status) = vrg
+        .status
+        .as_ref()
+        .filter(|status| status.state == Some(State::Primary))
+    else {
+        return;
+    };
+    let meta = &mut pass
+        .status
+        .resource_conditions
+        .get_or_insert_with(ResourceConditions::default)
+        .resource_meta;
+    meta.namespace = place(&vrg.metadata).0.into();
+    meta.protectedpvcs = status
+        .protected_pvcs
+        .iter()
+        .map(|pvc| pvc.name.clone())
+        .collect();
+    meta.pvcgroups.clone_from(&status.pvcgroups);
+    let modes = status.protected_pvcs.iter().filter_map(|pvc| {
+        let id = pvc
+            .replication_id
+            .as_ref()
+            .filter(|id| id.modes.iter().any(|mode| mode == "Failover"))?;
+        Some(RequiredMode {
+            storage_provisioner: pvc.csi_provisioner.clone(),
+            target_id: id.id.clone(),
+        })
+    });
+    pass.status.required_maintenance_modes = BTreeSet::from_iter(modes).into_iter().collect();
+    pass.status
+        .last_group_sync_time
+        .clone_from(&status.last_group_sync_time);
+    pass.status
+        .last_group_sync_duration
+        .clone_from(&status.last_group_sync_duration);
+    pass.status.last_group_sync_bytes = status.last_group_sync_bytes;
+}
+
+type Verdict = (Truth, &'static str, String);
+
+fn verdict(home: &Site, peer: &Site) -> Verdict {
+    let (Some(vrg), Some(status)) = (home.view.present(), home.status()) else {
+        return (
+            Truth::Unknown,
+            "Unknown",
+            format!(
+                "Missing VolumeReplicationGroup status from cluster {}: {}",
+                home.name,
+                home.unready()
+            ),
+        );
+    };
+    let subject = |site: &Site| {
+        format!(
+            "VolumeReplicationGroup ({}) on cluster {}",
+            path(&vrg.metadata),
+            site.name
+        )
+    };
+    let own = subject(home);
+    for (type_, about) in NEEDED {
+        match current(&status.conditions, type_, status.observed_generation) {
+            Some(said)
+                if said.status == "True"
+                    || (type_ == DATA_PROTECTED && said.reason == "Replicating") => {}
+            Some(said) if said.status == "False" => return unmet(&own, said, about),
+            _ => {
+                return (
+                    Truth::Unknown,
+                    "Unknown",
+                    format!(
+                        "{own} is not reporting any status about {about}, retrying till {type_} condition is met"
+                    ),
+                );
+            }
+        }
+    }
+    if vrg.spec.role() != Some(Role::Primary) || status.state != Some(State::Primary) {
+        return (Truth::False, "Progressing", format!("{own} is not primary"));
+    }
+    // Storage that keeps its own time tells none [S4 4.7], and neither does an application without PVCs.
+    let scheduled = vrg
+        .spec
+        .async_
+        .as_ref()
+        .is_some_and(|spec| spec.scheduling_interval != UNSCHEDULED);
+    if scheduled && status.last_group_sync_time.is_none() && !status.protected_pvcs.is_empty() {
+        return (
+            Truth::False,
+            "Progressing",
+            format!(
+                "{own} is not reporting any lastGroupSyncTime as primary, retrying till status is met"
+            ),
+        );
+    }
+    let conflict = peer.status().and_then(|status| {
+        current(
+            &status.conditions,
+            NO_CLUSTER_DATA_CONFLICT,
+            status.observed_generation,
+        )
+    });
+    match conflict.filter(|said| said.reason == "ClusterDataConflictSecondary") {
+        Some(said) => unmet(&subject(peer), said, "checking for conflicts"),
+        None => (
+            Truth::True,
+            "Protected",
+            format!("{own} is protecting required resources and data"),
+        ),
+    }
+}
+
+/// The VRG's own message comes last: it names the PVC, and ends in a command.
+fn unmet(subject: &str, said: &Condition, about: &str) -> Verdict {
+    match said.reason.as_str() {
+        "Progressing" | "Uploading" => (
+            Truth::False,
+            "Progressing",
+            format!("{subject} is progressing on {about}. {}", said.message),
+        ),
+        _ => (
+            Truth::False,
+            "Error",
+            format!("{subject} is reporting errors {about}. {}", said.message),
+        ),
+    }
+}

@@ -1,0 +1,260 @@
+//! Finds `status.primary` again, from the VRGs, for a DRPC that has none or an old one: a new hub, or one from a backup.
+//!
+//! The spec may be as old as the backup. So the hub goes on by itself only where spec and clusters tell the same story, and
+//! otherwise changes nothing until a person has set the action anew.
+
+use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
+use farshore_api::ramen::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
+use farshore_api::ramen::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
+use farshore_api::ramen::vrg::{Role, State};
+use farshore_api::ramen::{Action, VolumeReplicationGroup};
+
+use super::{Blocked, Observed, Outcome, Pass, Site, protected, refused, wait, wish_in_words};
+use crate::ramen::{annotation, epoch, stored};
+use crate::{Seen, conditions};
+
+/// Every VRG that a cluster or a store shows, with the cluster that it is of.
+fn vrgs(o: &Observed) -> impl Iterator<Item = (&str, &VolumeReplicationGroup)> {
+    let kept = stored::newest(&o.stores).and_then(|stored| stored.vrg.as_ref());
+    let kept = kept.map(|vrg| (annotation(&vrg.metadata, DESTINATION), vrg));
+    let shown = o.sites.iter().flat_map(|site| {
+        [&site.view, &site.wish]
+            .into_iter()
+            .filter_map(|seen| Some((site.name.as_str(), seen.present()?)))
+    });
+    kept.into_iter().chain(shown)
+}
+
+/// The highest epoch that anybody has heard of.
+pub(super) fn latest_epoch(o: &Observed) -> i64 {
+    let heard = |vrg: &VolumeReplicationGroup| {
+        vrg.status
+            .as_ref()
+            .and_then(|status| status.observed_epoch)
+            .unwrap_or(0)
+    };
+    vrgs(o)
+        .map(|(_, vrg)| epoch(&vrg.metadata).max(heard(vrg)))
+        .max()
+        .unwrap_or(0)
+}
+
+pub(super) fn is_needed(o: &Observed) -> bool {
+    match o.primary() {
+        Some(primary) => primary.epoch < latest_epoch(o),
+        None => o
+            .status()
+            .is_none_or(|status| status.refused_by_group.is_empty()),
+    }
+}
+
+/// The cluster that was promoted last, if the VRGs tell. Those of another implementation have no epoch, and tell only
+/// while just one is primary.
+fn last_primary(o: &Observed) -> Option<&Site> {
+    let latest = latest_epoch(o);
+    let mut named = vrgs(o)
+        .filter(|(_, vrg)| epoch(&vrg.metadata) == latest)
+        .filter_map(|(cluster, vrg)| match latest {
+            0 => (vrg.spec.role() == Some(Role::Primary)).then_some(cluster),
+            _ => Some(annotation(&vrg.metadata, PRIMARY_CLUSTER)),
+        });
+    let first = named.next()?;
+    named.all(|other| other == first).then(|| o.site(first))?
+}
+
+/// What a site's VRG is known to be, if only from a store.
+fn known<'a>(o: &'a Observed, site: &Site) -> Option<&'a VolumeReplicationGroup> {
+    vrgs(o)
+        .filter(|(cluster, _)| *cluster == site.name)
+        .map(|(_, vrg)| vrg)
+        .max_by_key(|vrg| epoch(&vrg.metadata))
+}
+
+enum Finding {
+    /// There is nothing to recover.
+    Fresh,
+    /// Spec and clusters agree.
+    Agreed,
+    /// They do not, or nobody can tell; a failover is a way on.
+    Ask(String),
+    /// Likewise, and a person must look first.
+    Stop(String),
+}
+
+fn find(o: &Observed) -> Finding {
+    let spec = &o.drpc.spec;
+    let silent: Vec<&Site> = o
+        .sites
+        .iter()
+        .filter(|site| site.view.unknown().is_some())
+        .collect();
+    let wanted = wish_in_words(spec.action, spec.target());
+    let reaches_target = silent.iter().all(|site| site.name != spec.target());
+    if silent.len() == o.sites.len() {
+        return Finding::Stop("neither cluster answers".into());
+    }
+    if vrgs(o).next().is_none() {
+        let unread = !o.stores.is_empty()
+            && o.stores
+                .iter()
+                .all(|(_, seen)| matches!(seen, Seen::Unknown(_)));
+        return match silent.first() {
+            Some(site) if unread || !reaches_target => {
+                Finding::Stop(format!("{}, and may have the application", site.unready()))
+            }
+            _ => Finding::Fresh,
+        };
+    }
+    if o.sites
+        .iter()
+        .all(|site| site.role() == Some(Role::Secondary))
+    {
+        return Finding::Stop("Both VRGs have the same secondary state".into());
+    }
+    let Some(site) = last_primary(o).or(silent.first().copied()) else {
+        return Finding::Ask("the VRGs do not tell which cluster was primary last".into());
+    };
+    let name = &site.name;
+    match known(o, site).filter(|vrg| vrg.spec.role() == Some(Role::Primary)) {
+        _ if site.view.unknown().is_some() => Finding::Ask(format!(
+            "Failover is allowed - Primary is assumed to be on the failed cluster {name}"
+        )),
+        Some(vrg) if name == spec.target() && vrg.spec.action == spec.action => Finding::Agreed,
+        Some(vrg) if name == spec.target() && !silent.is_empty() => Finding::Stop(format!(
+            "the spec says {wanted}, the VRG on {name} says {}",
+            wish_in_words(vrg.spec.action, name)
+        )),
+        _ => Finding::Ask(format!(
+            "the spec says {wanted} and names {:?}, but {name} was promoted last, by another action",
+            spec.target()
+        )),
+    }
+}
+
+pub(super) fn run(pass: &mut Pass) -> Outcome {
+    let o = pass.o;
+    if !is_needed(o) {
+        return Ok(());
+    }
+    if let Some(site) = o.sites.iter().find(|site| site.pending && !is_paused(o)) {
+        return refused(
+            "Initiating",
+            wait(
+                "Initialization",
+                format!("cluster {} has not shown its VRG yet", site.name),
+                "That takes a moment",
+                site.look(),
+            ),
+        );
+    }
+    let edited = o
+        .status()
+        .is_some_and(|status| status.observed_generation < o.drpc.metadata.generation);
+    let told = is_paused(o) && edited && o.drpc.spec.action.is_some();
+    let (stop, by) = match find(o) {
+        Finding::Fresh => return Ok(()),
+        Finding::Agreed => return adopt(pass),
+        _ if told && vrgs(o).next().is_some() => return adopt(pass),
+        Finding::Ask(by) => (false, by),
+        Finding::Stop(by) => (true, by),
+    };
+    let answering = o.sites.iter().filter(|site| site.view.unknown().is_none());
+    let best = last_primary(o)
+        .filter(|site| site.view.unknown().is_none())
+        .into_iter()
+        .chain(answering)
+        .next();
+    let command = best.map_or("kubectl describe drcluster".into(), |site| {
+        format!(
+            "Run it on {} with: {}",
+            site.name,
+            o.set_action(Action::Failover, &site.name)
+        )
+    });
+    let next = "Nothing is changed until you set spec.action anew (remove it first if it is right already), or the clusters agree with the spec";
+    match stop {
+        true => pass
+            .report
+            .say(PEER_READY, false, "Paused", "User Intervention Required"),
+        false => pass
+            .report
+            .say(PEER_READY, true, "Success", "Failover allowed"),
+    }
+    let wait = wait(
+        "Operation Paused - User Intervention Required",
+        by,
+        next,
+        command,
+    );
+    Err(Box::new(Blocked {
+        phase: Phase::WaitForUser,
+        progression: Some(Progression::Paused),
+        reason: "Paused",
+        wait,
+    }))
+}
+
+fn is_paused(o: &Observed) -> bool {
+    o.status()
+        .and_then(|status| conditions::get(&status.conditions, AVAILABLE))
+        .is_some_and(|available| available.reason == "Paused")
+}
+
+/// Writes down what the VRGs tell. The spec is then followed from there, with every check of a move.
+fn adopt(pass: &mut Pass) -> Outcome {
+    let o = pass.o;
+    let target = o.pair(o.drpc.spec.target());
+    // Of two primaries the person has chosen one; of none, the application was where it is to leave.
+    let fallback = target.map(|(target, other)| {
+        if target.role() == Some(Role::Primary) {
+            target
+        } else {
+            other
+        }
+    });
+    let Some(site) = last_primary(o).or(fallback) else {
+        return refused(
+            "Paused",
+            wait(
+                "Nothing is changed",
+                "the spec names no cluster of the DRPolicy",
+                "It goes on when that is corrected",
+                o.kubectl("get", "-o yaml"),
+            ),
+        );
+    };
+    let vrg = known(o, site);
+    let vacating = vrg.is_some_and(|vrg| {
+        vrg.spec.role() == Some(Role::Secondary) || vrg.spec.prepare_for_final_sync
+    });
+    let rising = site.view.present().is_some()
+        && site
+            .status()
+            .is_none_or(|status| status.state != Some(State::Primary))
+        && !o.placement.active().contains(&site.name);
+    let stage = if vacating {
+        Stage::Vacating
+    } else if rising {
+        Stage::Promoting
+    } else {
+        Stage::Placed
+    };
+    let epoch = Some(latest_epoch(o))
+        .filter(|epoch| *epoch > 0)
+        .unwrap_or(pass.report.now.as_second());
+    pass.status.primary = Some(Primary {
+        cluster: site.name.clone(),
+        epoch,
+        action: vrg.and_then(|vrg| vrg.spec.action),
+        stage,
+    });
+    pass.status.preferred_decision = Some(PreferredDecision {
+        cluster_name: site.name.clone(),
+        cluster_namespace: site.name.clone(),
+    });
+    let kept = stored::newest(&o.stores).and_then(|stored| stored.vrg.as_ref());
+    if let Some(vrg) = site.view.present().or(kept) {
+        protected::remember(pass, vrg);
+    }
+    Ok(())
+}

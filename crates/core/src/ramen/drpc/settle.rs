@@ -1,0 +1,319 @@
+//! Makes both VRGs and the placement follow `status.primary`, in the one safe order: the primary's volumes, then the
+//! application, then the other cluster's demotion, and last the application's removal from there.
+
+use farshore_api::ramen::Action;
+use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY};
+use farshore_api::ramen::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
+use farshore_api::ramen::meta::annotations;
+use farshore_api::ramen::vrg::{Role, State};
+use serde_json::json;
+
+use super::placement::Entry;
+use super::wish::{self, Want};
+use super::{Observed, Outcome, Pass, Placement, Site, Step, at, refused, wait};
+use crate::conditions::Truth;
+use crate::ramen::annotation;
+use crate::ramen::report::holds;
+use crate::words::list;
+
+pub(super) fn run(pass: &mut Pass) -> Outcome {
+    let o = pass.o;
+    let Some(mut primary) = pass.status.primary.clone() else {
+        return Ok(());
+    };
+    let Some((home, peer)) = o.pair(&primary.cluster) else {
+        let by = format!(
+            "its primary cluster {} is not one of its DRPolicy",
+            primary.cluster
+        );
+        return refused(
+            "Error",
+            wait(
+                "Nothing is changed",
+                by,
+                "It goes on when the policy has its clusters again",
+                "kubectl get drpolicy -o yaml",
+            ),
+        );
+    };
+    if primary.stage == Stage::Vacating {
+        pass.report.say(
+            PEER_READY,
+            false,
+            "NotStarted",
+            format!("Relocation in progress to cluster {:?}", peer.name),
+        );
+        return Ok(());
+    }
+    // An action that names the cluster where the application is has nothing to do but to be its last action.
+    if let Some(action) = o
+        .drpc
+        .spec
+        .action
+        .filter(|_| !o.moves_from(&primary) && primary.stage == Stage::Placed)
+    {
+        primary.action = Some(action);
+    }
+    let want = Want::new(&primary, Role::Primary, primary.action);
+    wish::send(pass, home, &want);
+    let promoted = if primary.stage == Stage::Promoting {
+        place(pass, &mut primary, home, &want)
+    } else {
+        Ok(())
+    };
+    let told = follow(pass, &primary, home, peer);
+    let entries = entries(o, &primary, told);
+    pass.steps
+        .extend(o.placement.towards(&entries).map(Step::Write));
+    pass.status.primary = Some(primary.clone());
+    let cleaned = tell_peer(pass, &primary, peer);
+    promoted?;
+    record(pass, &primary);
+    if !matches!(o.placement, Placement::Manual) && o.placement.active() != [home.name.clone()] {
+        let wait = wait(
+            "The application is not started",
+            format!("the placement does not name {} yet", home.name),
+            "It is being written",
+            "",
+        );
+        return at(phases(primary.action).0, Progression::UpdatingPlRule, wait);
+    }
+    if !o.moves_from(&primary) {
+        tell_running(pass, &primary, home, cleaned);
+    }
+    Ok(())
+}
+
+/// The phase while the action runs, and after it.
+fn phases(action: Option<Action>) -> (Phase, Phase) {
+    match action {
+        None => (Phase::Deploying, Phase::Deployed),
+        Some(Action::Failover) => (Phase::FailingOver, Phase::FailedOver),
+        Some(Action::Relocate) => (Phase::Relocating, Phase::Relocated),
+    }
+}
+
+/// Whether a person has to remove the application from a cluster.
+pub(super) fn is_by_hand(o: &Observed) -> bool {
+    matches!(o.placement, Placement::Manual) || !o.drpc.spec.protected_namespaces.is_empty()
+}
+
+/// Gives the application to the cluster once its volumes are primary, and all there.
+fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &Want) -> Outcome {
+    let (o, phase, name) = (pass.o, phases(primary.action).0, &home.name);
+    let what = format!("The application is not started on {name}");
+    let Some(status) = home
+        .answer(want)
+        .filter(|status| status.state == Some(State::Primary))
+    else {
+        let progression = match (home.answer(want), primary.action) {
+            (Some(_), _) if home.says(CLUSTER_DATA_READY) => Progression::WaitForReadiness,
+            (_, None) => Progression::CreatingMw,
+            (None, Some(Action::Failover)) => Progression::FailingOverToCluster,
+            _ => Progression::WaitingForResourceRestore,
+        };
+        return at(
+            phase,
+            progression,
+            wait(
+                what,
+                home.unready(),
+                "It is started when its volumes are primary there",
+                home.look(),
+            ),
+        );
+    };
+    let known = pass
+        .status
+        .resource_conditions
+        .iter()
+        .flat_map(|vrg| &vrg.resource_meta.protectedpvcs);
+    let missing: Vec<&String> = known
+        .filter(|name| !status.protected_pvcs.iter().any(|pvc| pvc.name == **name))
+        .collect();
+    if !missing.is_empty() && primary.action.is_some() && !o.accepts_loss_on(name) {
+        let by = format!(
+            "PVC {} was protected and is in no store, so it would be made anew and empty",
+            list(&missing)
+        );
+        let next = "It is started when you have made that PVC there by hand, bound to its volume";
+        return at(
+            phase,
+            Progression::WaitingForResourceRestore,
+            wait(what, by, next, o.accept_loss_on(name)),
+        );
+    }
+    primary.stage = Stage::Placed;
+    pass.status.preferred_decision = Some(PreferredDecision {
+        cluster_name: name.clone(),
+        cluster_namespace: name.clone(),
+    });
+    match primary.action {
+        Some(Action::Failover) => *pass.status.failovers.get_or_insert(0) += 1,
+        Some(Action::Relocate) => *pass.status.relocations.get_or_insert(0) += 1,
+        None => {}
+    }
+    Ok(())
+}
+
+/// What the other cluster is asked for. A primary there is a former one, and what it has written since is given up.
+fn secondary(primary: &Primary, peer: &Site) -> Want {
+    let given_up = peer.role() == Some(Role::Primary)
+        || (primary.stage == Stage::Placed && primary.action == Some(Action::Failover));
+    let action = if given_up {
+        Some(Action::Failover)
+    } else {
+        peer.vrg().and_then(|vrg| vrg.spec.action)
+    };
+    Want::new(primary, Role::Secondary, action)
+}
+
+/// Whether the other cluster has become the secondary of this primary.
+pub(super) fn is_secondary(primary: &Primary, peer: &Site) -> bool {
+    peer.answer(&secondary(primary, peer))
+        .is_some_and(|status| status.state == Some(State::Secondary))
+}
+
+/// Makes the other cluster the secondary. Returns whether its VRG has taken that in.
+fn follow(pass: &mut Pass, primary: &Primary, home: &Site, peer: &Site) -> bool {
+    let want = secondary(primary, peer);
+    // A former primary is all there is until the new one runs, and again when that is lost.
+    if peer.role() != Some(Role::Primary)
+        || (primary.stage == Stage::Placed && home.view.present().is_some())
+    {
+        wish::send(pass, peer, &want);
+    }
+    peer.is_retired() || peer.answer(&want).is_some()
+}
+
+/// What the placement shall say.
+fn entries(o: &Observed, primary: &Primary, peer_told: bool) -> Vec<Entry> {
+    let (home, others): (Vec<_>, Vec<_>) = o
+        .placement
+        .entries()
+        .into_iter()
+        .partition(|entry| entry.cluster == primary.cluster);
+    let retained = others.into_iter().map(|entry| Entry {
+        retained: true,
+        ..entry
+    });
+    match primary.stage {
+        Stage::Placed => [Entry {
+            cluster: primary.cluster.clone(),
+            retained: false,
+        }]
+        .into_iter()
+        .chain(retained.filter(|_| !peer_told))
+        .collect(),
+        Stage::Promoting | Stage::Vacating => home.into_iter().chain(retained).collect(),
+    }
+}
+
+/// Sets PeerReady, and returns it.
+fn tell_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
+    let ready = primary.stage == Stage::Placed && is_secondary(primary, peer);
+    match (primary.stage, primary.action) {
+        _ if ready => pass.report.say(PEER_READY, true, "Success", "Ready"),
+        (Stage::Promoting, Some(Action::Failover)) => pass.report.say(
+            PEER_READY,
+            false,
+            "NotStarted",
+            format!("Started failover to cluster {:?}", primary.cluster),
+        ),
+        (Stage::Promoting, Some(Action::Relocate)) => pass.report.say(
+            PEER_READY,
+            false,
+            "NotStarted",
+            format!("Relocation in progress to cluster {:?}", primary.cluster),
+        ),
+        _ => {
+            let (what, next) = match peer.role() {
+                _ if peer.is_retired() => (
+                    format!("Cluster {} was given up", peer.name),
+                    "To be protected again the application needs a new DRPC, with another policy",
+                ),
+                Some(Role::Secondary) if peer.view.present().is_some() && is_by_hand(pass.o) => (
+                    format!("Cluster {} is not a secondary", peer.name),
+                    "It becomes one when you have removed the application there",
+                ),
+                _ if primary.action == Some(Action::Failover) => (
+                    format!(
+                        "Cluster {} is not a secondary, and may still run the application",
+                        peer.name
+                    ),
+                    "It is cleaned up as soon as it can be",
+                ),
+                _ => (
+                    format!("Cluster {} is not a secondary", peer.name),
+                    "It is set up as soon as it can be",
+                ),
+            };
+            let truth = if peer.view.unknown().is_some() && !peer.pending {
+                Truth::Unknown
+            } else {
+                Truth::False
+            };
+            pass.report.wait(
+                PEER_READY,
+                truth,
+                "Progressing",
+                wait(what, peer.unready(), next, peer.look()),
+                pass.o.trouble.as_deref(),
+            );
+        }
+    }
+    ready
+}
+
+/// Leaves in the DRPC's annotations, which a backup of the hub keeps, where the application was placed.
+fn record(pass: &mut Pass, primary: &Primary) {
+    let o = pass.o;
+    let action = primary.action.map_or("", Action::as_str);
+    let noted = [annotations::LAST_CLUSTER, annotations::LAST_ACTION]
+        .map(|key| annotation(&o.drpc.metadata, key));
+    let mut marks =
+        json!({annotations::LAST_CLUSTER: primary.cluster, annotations::LAST_ACTION: action});
+    // A person's consent holds for one move.
+    let used = o.accepts_loss_on(&primary.cluster);
+    if used {
+        marks[annotations::ACCEPT_DATA_LOSS] = json!(null);
+    }
+    if used || noted != [&primary.cluster, action] {
+        pass.steps.push(Step::Mark(json!({"annotations": marks})));
+    }
+}
+
+fn tell_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool) {
+    let (o, phase) = (pass.o, phases(primary.action).1);
+    pass.status.phase = Some(phase);
+    pass.status.progression = Some(match cleaned || !pass.status.action_duration.is_empty() {
+        true => Progression::Completed,
+        false if primary.action.is_none() => Progression::CreatingMw,
+        false if is_by_hand(o) => Progression::WaitOnUserToCleanUp,
+        false => Progression::CleaningUp,
+    });
+    if home.view.unknown().is_none() {
+        let message = if primary.action.is_none() {
+            "Initial deployment completed"
+        } else {
+            "Completed"
+        };
+        return pass.report.say(AVAILABLE, true, phase.as_str(), message);
+    }
+    let other = o.pair(&home.name).map_or("", |(_, other)| &other.name);
+    let command = match holds(&pass.report.conditions, PEER_READY, pass.report.generation) {
+        true => format!(
+            "If it is lost, fail over with: {}",
+            o.set_action(Action::Failover, other)
+        ),
+        false => home.look(),
+    };
+    let wait = wait(
+        "Whether the application runs is not known",
+        home.unready(),
+        "Nothing is moved unless you ask",
+        command,
+    );
+    pass.report
+        .wait(AVAILABLE, Truth::Unknown, "Unknown", wait, None);
+}

@@ -1,0 +1,227 @@
+//! The VRG that the hub asks a cluster for.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::ramen::drpc::Primary;
+use farshore_api::ramen::meta::{annotations, labels};
+use farshore_api::ramen::policy::{DrType, PeerClass, PeerClasses};
+use farshore_api::ramen::vrg::{AsyncSpec, Role, VolumeReplicationGroupSpec};
+use farshore_api::ramen::{Action, Opaque, VolumeReplicationGroup};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+use super::{Observed, Pass, Site, Step};
+use crate::Seen;
+use crate::ramen::{annotation, label, place};
+
+/// What differs from one wish to the next.
+#[derive(Clone, Debug)]
+pub(super) struct Want {
+    pub role: Role,
+    pub action: Option<Action>,
+    pub prepare_for_final_sync: bool,
+    pub run_final_sync: bool,
+    pub epoch: i64,
+    /// The cluster that was promoted in that epoch.
+    pub primary: String,
+}
+
+impl Want {
+    pub fn new(primary: &Primary, role: Role, action: Option<Action>) -> Self {
+        Self {
+            role,
+            action,
+            prepare_for_final_sync: false,
+            run_final_sync: false,
+            epoch: primary.epoch,
+            primary: primary.cluster.clone(),
+        }
+    }
+
+    pub fn is_spec_of(&self, vrg: &VolumeReplicationGroup) -> bool {
+        let spec = &vrg.spec;
+        (
+            spec.role(),
+            spec.action,
+            spec.prepare_for_final_sync,
+            spec.run_final_sync,
+        ) == (
+            Some(self.role),
+            self.action,
+            self.prepare_for_final_sync,
+            self.run_final_sync,
+        )
+    }
+}
+
+/// Asks a cluster for this, unless it has been asked. Nothing is sent over a VRG that nobody has seen.
+pub(super) fn send(pass: &mut Pass, site: &Site, want: &Want) {
+    let o = pass.o;
+    let vrg = manifest(o, site, want);
+    match &site.wish {
+        _ if site.is_retired() => return,
+        Seen::Unknown(_) => return,
+        Seen::Present(sent) if sent.metadata.deletion_timestamp.is_some() || covers(sent, &vrg) => {
+            return;
+        }
+        Seen::Present(_) => {}
+        Seen::Absent if site.view.unknown().is_some() => return,
+        Seen::Absent => {
+            let make = |name: &str| Step::Namespace {
+                cluster: site.name.clone(),
+                name: name.into(),
+            };
+            pass.steps.extend(o.namespaces().into_iter().map(make));
+        }
+    }
+    pass.steps
+        .push(Step::Send(site.name.clone(), Box::new(vrg)));
+}
+
+fn covers(sent: &VolumeReplicationGroup, wanted: &VolumeReplicationGroup) -> bool {
+    let meta = &wanted.metadata;
+    sent.spec == wanted.spec
+        && meta
+            .labels
+            .iter()
+            .flatten()
+            .all(|(key, value)| label(&sent.metadata, key) == value)
+        && meta
+            .annotations
+            .iter()
+            .flatten()
+            .all(|(key, value)| annotation(&sent.metadata, key) == value)
+}
+
+fn manifest(o: &Observed, site: &Site, want: &Want) -> VolumeReplicationGroup {
+    let (namespace, name) = place(&o.drpc.metadata);
+    let marks = [
+        (annotations::DRPC_NAME, name),
+        (annotations::DRPC_NAMESPACE, namespace),
+        (
+            annotations::DRPC_UID,
+            o.drpc.metadata.uid.as_deref().unwrap_or_default(),
+        ),
+        (annotations::DESTINATION, &site.name),
+        (annotations::EPOCH, &want.epoch.to_string()),
+        (annotations::PRIMARY_CLUSTER, &want.primary),
+    ];
+    // The secondary has no PVC to learn its group from [S4 3].
+    let own = [(labels::CREATED_BY_RAMEN, "true")]
+        .into_iter()
+        .chain(o.group().map(|group| (labels::GLOBAL_VGR, group)));
+    let owned = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+    let metadata = ObjectMeta {
+        name: Some(name.into()),
+        namespace: o.namespace().map(Into::into),
+        labels: Some(own.map(owned).collect::<BTreeMap<_, _>>()),
+        annotations: Some(marks.map(owned).into()),
+        ..ObjectMeta::default()
+    };
+    let (sync, async_) = mode(o, &want.primary);
+    let spec = VolumeReplicationGroupSpec {
+        pvc_selector: o.drpc.spec.pvc_selector.clone(),
+        replication_state: want.role.as_str().into(),
+        s3_profiles: o.s3_profiles(),
+        vol_sync: Some(Opaque(
+            [("disabled".into(), true.into())].into_iter().collect(),
+        )),
+        prepare_for_final_sync: want.prepare_for_final_sync,
+        run_final_sync: want.run_final_sync,
+        action: want.action,
+        protected_namespaces: o.drpc.spec.protected_namespaces.clone(),
+        sync,
+        async_,
+        ..VolumeReplicationGroupSpec::default()
+    };
+    VolumeReplicationGroup {
+        metadata,
+        spec,
+        status: None,
+    }
+}
+
+impl Observed {
+    /// The S3 profiles of its clusters, but for those that were given up.
+    pub fn s3_profiles(&self) -> Vec<String> {
+        let of = |site: &Site| match &site.cluster {
+            Some(cluster) => vec![cluster.spec.s3_profile_name.clone()],
+            None => site
+                .vrg()
+                .map(|vrg| vrg.spec.s3_profiles.clone())
+                .unwrap_or_default(),
+        };
+        let all: BTreeSet<String> = self
+            .sites
+            .iter()
+            .filter(|site| !site.is_retired())
+            .flat_map(of)
+            .collect();
+        all.into_iter().collect()
+    }
+}
+
+/// Whether the clusters share the application's storage. Its VRGs know; the policy is asked only before there are any.
+pub(super) fn is_metro(o: &Observed) -> bool {
+    match o.sites.iter().find_map(Site::vrg) {
+        Some(vrg) => vrg.spec.sync.is_some(),
+        None => {
+            o.policy
+                .as_ref()
+                .and_then(|policy| policy.status.as_ref()?.dr_type)
+                == Some(DrType::Metro)
+        }
+    }
+}
+
+fn mode(o: &Observed, primary: &str) -> (Option<PeerClasses>, Option<AsyncSpec>) {
+    let old = o
+        .site(primary)
+        .into_iter()
+        .chain(&o.sites)
+        .find_map(Site::vrg)
+        .map(|vrg| &vrg.spec);
+    let Some(policy) = &o.policy else {
+        return (None, None);
+    };
+    let status = policy.status.clone().unwrap_or_default();
+    if is_metro(o) {
+        let old = old.and_then(|spec| spec.sync.clone()).unwrap_or_default();
+        return (
+            Some(PeerClasses {
+                peer_classes: merged(old.peer_classes, status.sync),
+            }),
+            None,
+        );
+    }
+    let old = old.and_then(|spec| spec.async_.clone()).unwrap_or_default();
+    let spec = AsyncSpec {
+        replication_class_selector: policy.spec.replication_class_selector.clone(),
+        scheduling_interval: policy.spec.scheduling_interval.clone(),
+        peer_classes: merged(old.peer_classes, status.async_),
+        ..AsyncSpec::default()
+    };
+    (None, Some(spec))
+}
+
+/// New classes are added. How a class is replicated never changes under a running application.
+fn merged(mut known: Vec<PeerClass>, offered: Option<PeerClasses>) -> Vec<PeerClass> {
+    let scheme = |class: &PeerClass| {
+        (
+            class.offloaded,
+            class.global,
+            class.grouping,
+            class.replication_id.is_empty(),
+        )
+    };
+    for new in offered.unwrap_or_default().peer_classes {
+        match known
+            .iter_mut()
+            .find(|old| old.storage_class_name == new.storage_class_name)
+        {
+            Some(old) if scheme(old) == scheme(&new) => *old = new,
+            Some(_) => {}
+            None => known.push(new),
+        }
+    }
+    known
+}

@@ -1,0 +1,71 @@
+//! A global group at a glance.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED};
+use farshore_api::ramen::global_group::{DRGlobalGroupStatus, GroupMember};
+
+use super::drpc::wish_in_words;
+use super::place;
+use crate::conditions;
+
+/// Members that are told with what they wait for. An object must stay below etcd's limit.
+const TOLD: usize = 100;
+
+/// The view of these DRPCs.
+pub fn view(drpcs: &[DRPlacementControl]) -> DRGlobalGroupStatus {
+    let mut members: Vec<GroupMember> = drpcs.iter().map(member).collect();
+    members.sort_by_key(|member| member.waits_for.is_empty());
+    let waiting = members
+        .iter()
+        .filter(|member| !member.waits_for.is_empty())
+        .count();
+    members
+        .iter_mut()
+        .skip(TOLD)
+        .for_each(|member| member.waits_for.clear());
+    let mut wishes = BTreeMap::<String, usize>::new();
+    for drpc in drpcs {
+        let wish = match drpc.metadata.deletion_timestamp {
+            Some(_) => "to leave".into(),
+            None => wish_in_words(drpc.spec.action, drpc.spec.target()),
+        };
+        *wishes.entry(wish).or_default() += 1;
+    }
+    let clusters: BTreeSet<&str> = drpcs
+        .iter()
+        .filter_map(|drpc| Some(drpc.status.as_ref()?.primary.as_ref()?.cluster.as_str()))
+        .collect();
+    let wishes: Vec<String> = wishes
+        .iter()
+        .map(|(wish, n)| format!("{n} {} {wish}", if *n == 1 { "wants" } else { "want" }))
+        .collect();
+    DRGlobalGroupStatus {
+        size: members.len() as i64,
+        waiting: waiting as i64,
+        cluster: Vec::from_iter(clusters).join(","),
+        summary: wishes.join(", "),
+        members,
+    }
+}
+
+fn member(drpc: &DRPlacementControl) -> GroupMember {
+    let (namespace, name) = place(&drpc.metadata);
+    let status = drpc.status.as_ref();
+    let unmet = [AVAILABLE, PEER_READY, PROTECTED]
+        .into_iter()
+        .filter_map(|type_| conditions::get(&status?.conditions, type_))
+        .find(|condition| condition.status != "True");
+    GroupMember {
+        namespace: namespace.into(),
+        name: name.into(),
+        action: drpc.spec.action,
+        target: drpc.spec.target().into(),
+        phase: status.and_then(|status| status.phase),
+        progression: status.and_then(|status| status.progression),
+        waits_for: unmet
+            .map(|condition| condition.message.clone())
+            .unwrap_or_default(),
+    }
+}

@@ -1,0 +1,23 @@
+//! The kinds that Ramen's operators handle as JSON.
+
+pub use crate::kind::*;
+
+kinds! {
+    VRG = "ramendr.openshift.io/v1alpha1" "VolumeReplicationGroup" "volumereplicationgroups";
+    DR_CLUSTER_CONFIG = "ramendr.openshift.io/v1alpha1" "DRClusterConfig" "drclusterconfigs";
+    MAINTENANCE_MODE = "ramendr.openshift.io/v1alpha1" "MaintenanceMode" "maintenancemodes";
+    VR = "replication.storage.openshift.io/v1alpha1" "VolumeReplication" "volumereplications";
+    VR_CLASS = "replication.storage.openshift.io/v1alpha1" "VolumeReplicationClass" "volumereplicationclasses";
+    VGR = "replication.storage.openshift.io/v1alpha1" "VolumeGroupReplication" "volumegroupreplications";
+    VGR_CLASS = "replication.storage.openshift.io/v1alpha1" "VolumeGroupReplicationClass" "volumegroupreplicationclasses";
+    VGR_CONTENT = "replication.storage.openshift.io/v1alpha1" "VolumeGroupReplicationContent" "volumegroupreplicationcontents";
+    SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
+    GROUP_SNAPSHOT_CLASS = "groupsnapshot.storage.k8s.io/v1beta1" "VolumeGroupSnapshotClass" "volumegroupsnapshotclasses";
+    MANAGED_CLUSTER = "cluster.open-cluster-management.io/v1" "ManagedCluster" "managedclusters";
+    MANIFEST_WORK = "work.open-cluster-management.io/v1" "ManifestWork" "manifestworks";
+    VIEW = "view.open-cluster-management.io/v1beta1" "ManagedClusterView" "managedclusterviews";
+    PLACEMENT = "cluster.open-cluster-management.io/v1beta1" "Placement" "placements";
+    PLACEMENT_DECISION = "cluster.open-cluster-management.io/v1beta1" "PlacementDecision" "placementdecisions";
+    PLACEMENT_RULE = "apps.open-cluster-management.io/v1" "PlacementRule" "placementrules";
+    APPLICATION_SET = "argoproj.io/v1alpha1" "ApplicationSet" "applicationsets";
+}

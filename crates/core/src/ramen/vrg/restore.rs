@@ -1,0 +1,296 @@
+//! Makes PVs and PVCs from the store before a cluster becomes primary, so that the application finds its volumes and is
+//! not given empty ones.
+
+use farshore_api::ramen::conditions::CLUSTER_DATA_READY;
+use farshore_api::ramen::meta::{annotations, finalizers};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde_json::{Value, json};
+
+use super::marks::{self, Volume};
+use super::replication::Unit;
+use super::{Observed, POLL, Pass};
+use crate::conditions::{self, whole_second};
+use crate::object::{find, is_deleted, name, namespace, path, text};
+use crate::ramen::Write;
+use crate::ramen::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
+use crate::ramen::stored::{self, Stored};
+use crate::words::{Wait, list};
+
+/// A PVC that is deleted within this time after a move is restored again: GitOps may be late in removing an application
+/// whose relocation was called off.
+const LATE_REMOVAL: SignedDuration = SignedDuration::from_mins(2);
+/// A PV's references to Secrets, and what a StorageClass calls each.
+const SECRETS: [(&str, &str); 5] = [
+    ("nodeStageSecretRef", "node-stage"),
+    ("nodePublishSecretRef", "node-publish"),
+    ("nodeExpandSecretRef", "node-expand"),
+    ("controllerPublishSecretRef", "controller-publish"),
+    ("controllerExpandSecretRef", "controller-expand"),
+];
+
+/// The last restore, unless the application has been taken away since.
+fn last(o: &Observed) -> Option<&Condition> {
+    let status = o.vrg.status.as_ref()?;
+    let called_off = status.prepare_for_final_sync_complete && !o.is_vacated();
+    conditions::get(&status.conditions, CLUSTER_DATA_READY)
+        .filter(|last| last.reason == "Restored" && !called_off)
+}
+
+pub(super) fn is_needed(o: &Observed) -> bool {
+    let Some(last) = last(o) else { return true };
+    let is_late = |claim: &Value| {
+        let deleted = text(&claim["metadata"]["deletionTimestamp"]).parse::<Timestamp>();
+        o.holds(claim)
+            && deleted.is_ok_and(|at| at.duration_since(last.last_transition_time.0) < LATE_REMOVAL)
+    };
+    o.vrg.spec.action.is_some() && !o.is_vacated() && o.claims.iter().any(is_late)
+}
+
+/// Why a PVC is not there yet.
+enum Lack {
+    Coming(String),
+    Conflict(String),
+}
+
+/// Sets ClusterDataReady, and returns it.
+pub(super) fn run(pass: &mut Pass) -> bool {
+    let o = pass.o;
+    if let Some(last) = last(o).filter(|_| !is_needed(o)) {
+        pass.report
+            .say(CLUSTER_DATA_READY, true, "Restored", &last.message);
+        return true;
+    }
+    let silent = stored::silent(&o.stores);
+    let nothing = Stored::default();
+    let stored = match stored::newest(&o.stores) {
+        _ if o.vrg.spec.s3_profiles.is_empty() => {
+            return fail(
+                pass,
+                "no S3Profiles configured".into(),
+                "Name one in spec.s3Profiles, or NoS3",
+            );
+        }
+        // Half an upload will do only where no other store may have the whole.
+        Some(stored) if stored.vrg.is_some() || silent.is_empty() => stored,
+        _ if silent.is_empty() => &nothing,
+        _ => {
+            pass.again = POLL;
+            let next = "It is tried again every 15 s. The profile of a site that is lost for good is left out once its DRCluster is deleted";
+            return fail(
+                pass,
+                format!(
+                    "{} cannot be read, and no other has this VRG",
+                    list(&silent)
+                ),
+                next,
+            );
+        }
+    };
+    let claims: Vec<&Value> = stored.of(PERSISTENT_VOLUME_CLAIM).collect();
+    let (mut coming, mut conflicts) = (Vec::new(), Vec::new());
+    for claim in &claims {
+        match one(pass, stored, claim) {
+            Ok(()) => {}
+            Err(Lack::Coming(why)) => coming.push(why),
+            Err(Lack::Conflict(why)) => conflicts.push(why),
+        }
+    }
+    if !conflicts.is_empty() {
+        return fail(
+            pass,
+            list(&conflicts),
+            "Nothing is overwritten; it goes on when what is in the way is deleted",
+        );
+    }
+    if !coming.is_empty() {
+        let next = "The volumes are promoted when all PVCs are there";
+        pass.wait(
+            CLUSTER_DATA_READY,
+            "Progressing",
+            Wait {
+                what: "Restoring PVs/PVCs".into(),
+                by: list(&coming),
+                since: None,
+                next,
+                command: o.describe(),
+            },
+        );
+        return false;
+    }
+    if last(o).is_none() && groups(pass, stored) {
+        pass.report.say(
+            CLUSTER_DATA_READY,
+            false,
+            "Progressing",
+            "Restoring VolumeGroupReplications",
+        );
+        return false;
+    }
+    let message = match claims.len() {
+        0 => "Nothing to restore".into(),
+        n => format!("Restored 0 volsync PVs/PVCs and {} volrep PVs/PVCs", 2 * n),
+    };
+    pass.report
+        .say(CLUSTER_DATA_READY, true, "Restored", message);
+    if last(o).is_none() {
+        let now = Time(whole_second(pass.report.now));
+        pass.report
+            .conditions
+            .iter_mut()
+            .filter(|c| c.type_ == CLUSTER_DATA_READY)
+            .for_each(|c| c.last_transition_time = now.clone());
+    }
+    true
+}
+
+fn fail(pass: &mut Pass, by: String, next: &str) -> bool {
+    let wait = Wait {
+        what: "Failed to restore PVs/PVCs".into(),
+        by,
+        since: None,
+        next,
+        command: pass.o.describe(),
+    };
+    pass.wait(CLUSTER_DATA_READY, "Error", wait);
+    false
+}
+
+fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), Lack> {
+    let o = pass.o;
+    let (pvc, pv) = (path(claim), marks::volume_name(claim));
+    // Whoever can write the store must not get PVCs made wherever they like.
+    if !o.namespaces().contains(&namespace(claim)) {
+        return Ok(());
+    }
+    let live = find(&o.claims, namespace(claim), name(claim));
+    if let Some(other) = live.filter(|live| marks::volume_name(live) != pv) {
+        return match o.vrg.spec.action {
+            // No move has brought it here: the store tells of an earlier life.
+            None => Ok(()),
+            Some(_) => Err(Lack::Conflict(format!(
+                "PVC {pvc} exists with volume {:?} instead of {pv}",
+                marks::volume_name(other)
+            ))),
+        };
+    }
+    let wanted = stored
+        .of(PERSISTENT_VOLUME)
+        .find(|volume| name(volume) == pv);
+    let wanted =
+        wanted.ok_or_else(|| Lack::Conflict(format!("the store lacks PV {pv} of PVC {pvc}")))?;
+    match o.volume(claim) {
+        None => pass.write([Write::create(PERSISTENT_VOLUME, localised(o, wanted))]),
+        Some(volume) => {
+            let bound = &volume["spec"]["claimRef"];
+            if (text(&bound["namespace"]), text(&bound["name"])) != (namespace(claim), name(claim))
+                || volume["spec"]["csi"]["driver"] != wanted["spec"]["csi"]["driver"]
+            {
+                return Err(Lack::Conflict(format!(
+                    "PV {pv} exists, and is not that of PVC {pvc}"
+                )));
+            }
+            let orphaned = bound["uid"].is_string()
+                && live.is_none_or(|live| live["metadata"]["uid"] != bound["uid"]);
+            if (is_deleted(volume) && live.is_none_or(is_deleted))
+                || (orphaned && marks::is_reclaimed(volume))
+            {
+                return Err(Lack::Coming(format!(
+                    "the old PV {pv} is still being deleted"
+                )));
+            }
+            if orphaned {
+                pass.write([Write::patch(
+                    PERSISTENT_VOLUME,
+                    volume,
+                    json!({"spec": {"claimRef": {"uid": null, "resourceVersion": null}}}),
+                )]);
+            } else if live.is_some_and(is_deleted) {
+                pass.write(marks::retain(volume));
+            }
+        }
+    }
+    match live {
+        Some(live) if is_deleted(live) => {
+            if o.holds(live) {
+                pass.write(marks::release(o, live, Volume::Kept));
+            }
+            Err(Lack::Coming(format!(
+                "the old PVC {pvc} is still being deleted"
+            )))
+        }
+        Some(_) if o.volume(claim).is_some() => Ok(()),
+        Some(_) => Err(Lack::Coming(format!("PV {pv} is being created"))),
+        None => {
+            let mut claim = claim.clone();
+            claim["metadata"]["annotations"][annotations::RESTORED] = json!("True");
+            claim["metadata"]["finalizers"] = json!([finalizers::PVC]);
+            pass.write([Write::create(PERSISTENT_VOLUME_CLAIM, claim)]);
+            Err(Lack::Coming(format!("PVC {pvc} is being created")))
+        }
+    }
+}
+
+/// A stored PV as this cluster reaches its volume.
+fn localised(o: &Observed, stored: &Value) -> Value {
+    let mut volume = stored.clone();
+    volume["metadata"]["annotations"][annotations::RESTORED] = json!("True");
+    let there = volume["metadata"]["annotations"]
+        .as_object_mut()
+        .and_then(|all| all.remove(annotations::DESTINATION_HANDLE));
+    let bound = &stored["spec"]["claimRef"];
+    volume["spec"]["claimRef"] = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": bound["namespace"], "name": bound["name"]});
+    let class = find(
+        &o.classes.storage,
+        "",
+        text(&stored["spec"]["storageClassName"]),
+    );
+    let parameters = class.map_or(&Value::Null, |class| &class["parameters"]);
+    let Some(csi) = volume["spec"].get_mut("csi") else {
+        return volume;
+    };
+    if let Some(there) = there {
+        csi["volumeHandle"] = there;
+    }
+    if let Some(id) = parameters.get("clusterID") {
+        csi["volumeAttributes"]["clusterID"] = id.clone();
+    }
+    for (field, purpose) in SECRETS {
+        let [name, namespace] = ["name", "namespace"]
+            .map(|part| text(&parameters[format!("csi.storage.k8s.io/{purpose}-secret-{part}")]));
+        // A template was filled in for this volume already.
+        if [name, namespace]
+            .iter()
+            .all(|part| !part.is_empty() && !part.contains('$'))
+        {
+            csi[field] = json!({"name": name, "namespace": namespace});
+        }
+    }
+    volume
+}
+
+/// Makes the groups that csi-addons knows by a handle. Returns whether one was missing.
+fn groups(pass: &mut Pass, stored: &Stored) -> bool {
+    let (o, before) = (pass.o, pass.steps.len());
+    for vgr in stored
+        .of(VGR)
+        .filter(|vgr| o.global().is_none() && o.namespaces().contains(&namespace(vgr)))
+    {
+        let unit = Unit {
+            kind: VGR,
+            namespace: namespace(vgr).into(),
+            name: name(vgr).into(),
+        };
+        if unit.find(o).is_none() {
+            let contents = stored.of(VGR_CONTENT).filter(|content| {
+                vgr["spec"]["volumeGroupReplicationContentName"] == name(content)
+            });
+            pass.write(contents.map(|content| Write::create(VGR_CONTENT, content.clone())));
+            pass.write([Write::create(
+                VGR,
+                json!({"metadata": unit.metadata(o), "spec": vgr["spec"]}),
+            )]);
+        }
+    }
+    pass.steps.len() > before
+}

@@ -1,0 +1,217 @@
+//! A VRG that is to be secondary: its volumes are demoted once nothing uses them, and its PVCs are let go once the other
+//! side has their data.
+
+use std::collections::BTreeMap;
+
+use farshore_api::ramen::Action;
+use farshore_api::ramen::conditions::{
+    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, GLOBAL_SECONDARY,
+    KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT,
+};
+use farshore_api::ramen::vrg::Role;
+use serde_json::Value;
+
+use super::marks::{self, Volume};
+use super::replication::{self, Unit, Verdict, wants};
+use super::summary::{self, Line};
+use super::{Observed, Pass, Step, global};
+use crate::object::{is_deleted, items, name, namespace, path};
+use crate::ramen::Write;
+use crate::words::{Wait, list_by};
+
+pub(super) fn run(pass: &mut Pass) {
+    let o = pass.o;
+    pass.report.say(
+        CLUSTER_DATA_READY,
+        true,
+        "Unused",
+        "PV and PVC restore skipped as Secondary",
+    );
+    pass.report.say(
+        KUBE_OBJECTS_READY,
+        true,
+        "Unused",
+        "k8s resource restore skipped as Secondary",
+    );
+    pass.report.say(
+        CLUSTER_DATA_PROTECTED,
+        true,
+        "Unused",
+        "Cluster data is not protected as Secondary",
+    );
+    pass.status.prepare_for_final_sync_complete = false;
+    pass.status.final_sync_complete = false;
+    pass.status.last_group_sync_bytes = None;
+    pass.status.pvcgroups.clear();
+
+    let (held, left): (Vec<&Value>, Vec<&Value>) = o.members().partition(|claim| o.holds(claim));
+    let mut units = BTreeMap::<Unit, Vec<&Value>>::new();
+    for claim in held {
+        units
+            .entry(Unit::of_held(o, claim))
+            .or_default()
+            .push(claim);
+    }
+    let shared = Unit::shared(o).map(|unit| demote_shared(pass, &unit));
+    let mut lines = Vec::new();
+    for (unit, claims) in &units {
+        let verdict = shared.clone().unwrap_or_else(|| demote(pass, unit, claims));
+        // A VRG's own replication is deleted first: the PVC is what finds it again.
+        let done = verdict.is_protected() && (shared.is_some() || unit.find(o).is_none());
+        for claim in claims {
+            let verdict = match busy(o, claim) {
+                Some(why) => Verdict::Waiting(why),
+                None if done => {
+                    // Storage that both clusters share has no second copy.
+                    pass.write(marks::release(
+                        o,
+                        claim,
+                        if o.vrg.spec.sync.is_some() {
+                            Volume::Kept
+                        } else {
+                            Volume::AsBefore
+                        },
+                    ));
+                    verdict.clone()
+                }
+                None => verdict.clone(),
+            };
+            lines.push(Line::held(pass, claim, verdict));
+        }
+    }
+    let idle = lines.is_empty();
+    pass.write(replication::prune(o, &Vec::from_iter(units.into_keys())).0);
+    let used = left
+        .iter()
+        .filter_map(|claim| Some(format!("PVC {}: {}", path(claim), busy(o, claim)?)));
+    let ready = summary::tell(pass, lines, used.collect());
+    if let Some(unit) =
+        Unit::shared(o).filter(|unit| idle && ready && unit.find(o).is_some_and(is_resyncing))
+    {
+        pass.report.say(
+            DATA_PROTECTED,
+            false,
+            "Replicating",
+            format!("{unit} is resyncing"),
+        );
+    }
+    name_leftovers(
+        pass,
+        left.into_iter()
+            .filter(|claim| !is_deleted(claim))
+            .collect(),
+    );
+}
+
+/// Why a PVC keeps its volume from being demoted [S4 4.4].
+fn busy(o: &Observed, claim: &Value) -> Option<String> {
+    global::user(claim, &o.pods, &o.attachments).or_else(|| {
+        // While it is there, a new pod could use it. After a failover what that writes is lost anyway.
+        let must_go = o.holds(claim) && o.vrg.spec.action != Some(Action::Failover);
+        (must_go && !is_deleted(claim))
+            .then(|| "unable to transition to Secondary as PVC is not deleted".into())
+    })
+}
+
+fn is_resyncing(replication: &Value) -> bool {
+    items(&replication["status"]["conditions"])
+        .any(|condition| condition["type"] == "Resyncing" && condition["status"] == "True")
+}
+
+/// Demotes a replication of the VRG's own, and deletes it when it is in sync.
+fn demote(pass: &mut Pass, unit: &Unit, claims: &[&Value]) -> Verdict {
+    let o = pass.o;
+    let Some(found) = unit
+        .find(o)
+        .filter(|found| !(is_deleted(found) && wants(found, Role::Secondary)))
+    else {
+        return Verdict::Synced;
+    };
+    if let Some(claim) = claims.iter().find(|claim| busy(o, claim).is_some()) {
+        return Verdict::Waiting(format!(
+            "PVC {} of the same {} is still in use",
+            path(claim),
+            unit.kind.kind
+        ));
+    }
+    let verdict = unit.verdict(o, found, Role::Secondary);
+    match verdict.is_protected() {
+        true => pass.write([Write::delete(unit.kind, found)]),
+        false => pass.write(unit.turn(
+            found,
+            Role::Secondary,
+            o.vrg.spec.action == Some(Action::Failover),
+        )),
+    }
+    verdict
+}
+
+/// Says whether the VRG's PVCs are in use, and demotes the shared VGR when no VRG's are. It is never made or deleted here
+/// [S4 4.3].
+fn demote_shared(pass: &mut Pass, unit: &Unit) -> Verdict {
+    let o = pass.o;
+    let agreed = global::agree(pass, Role::Secondary);
+    let own = match o.members().find(|claim| busy(o, claim).is_some()) {
+        None => Ok(()),
+        Some(claim) => Err(format!("PVC {} is still in use", path(claim))),
+    };
+    match own {
+        Ok(()) => pass.report.say(
+            GLOBAL_SECONDARY,
+            true,
+            "PVCsNotInUse",
+            "PVCs are not in use",
+        ),
+        Err(_) => pass.report.say(
+            GLOBAL_SECONDARY,
+            false,
+            "PVCsInUse",
+            "PVCs are still in use",
+        ),
+    }
+    let Some(found) = unit.find(o) else {
+        return Verdict::Synced;
+    };
+    match agreed.and(own).and_then(|()| global::unused(o)) {
+        Ok(()) => pass.steps.extend(
+            unit.turn(found, Role::Secondary, global::resyncs(o))
+                .map(Step::WriteShared),
+        ),
+        Err(why) if !wants(found, Role::Secondary) => {
+            return Verdict::Waiting(format!("{unit} stays primary because {why}"));
+        }
+        Err(_) => {}
+    }
+    unit.verdict(o, found, Role::Secondary)
+}
+
+/// Such a PVC does no harm to a failover, which finds it bound to the right volume. A pod on it would.
+fn name_leftovers(pass: &mut Pass, left: Vec<&Value>) {
+    let Some(first) = left.first() else {
+        return pass.report.say(
+            NO_CLUSTER_DATA_CONFLICT,
+            true,
+            "NoConflictDetected",
+            "No resource conflict",
+        );
+    };
+    let wait = Wait {
+        what: "No PVC on the secondary should match the label selector".into(),
+        by: format!("PVC {} is left over", list_by(&left, |claim| path(claim))),
+        since: None,
+        next: "It stays until you delete it; the application's data is on the primary",
+        command: format!(
+            "Delete it with: {}",
+            pass.o.kubectl(&format!(
+                "-n {} delete pvc {}",
+                namespace(first),
+                name(first)
+            ))
+        ),
+    };
+    pass.wait(
+        NO_CLUSTER_DATA_CONFLICT,
+        "ClusterDataConflictSecondary",
+        wait,
+    );
+}

@@ -1,0 +1,196 @@
+//! How each PVC is replicated, by its StorageClass and the VRG's peer classes.
+
+use farshore_api::ramen::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
+use farshore_api::ramen::meta::{annotations, global_vgr};
+use farshore_api::ramen::policy::PeerClass;
+use farshore_api::ramen::vrg::AsyncSpec;
+use serde_json::Value;
+
+use super::Observed;
+use crate::object::{annotation, find, label, name, path, text};
+use crate::ramen::kinds::{Kind, VGR_CLASS, VR_CLASS};
+use crate::ramen::peer_classes::{Wanted, is_offloaded, same_storage};
+
+/// A PVC and its classes.
+pub(super) struct Sorted<'a> {
+    pub claim: &'a Value,
+    pub storage: &'a Value,
+    /// Its VolumeReplicationClass; shared and offloaded storage have none.
+    pub class: Option<&'a Value>,
+    pub group: Option<Group<'a>>,
+}
+
+/// A replication group.
+#[derive(Clone, Copy)]
+pub(super) struct Group<'a> {
+    pub id: &'a str,
+    pub class: &'a Value,
+    pub offloaded: bool,
+    pub global: bool,
+}
+
+/// Sorts all PVCs or none: an application is protected whole. An error is a clause.
+pub(super) fn all<'a>(o: &'a Observed, claims: &[&'a Value]) -> Result<Vec<Sorted<'a>>, String> {
+    let all = claims
+        .iter()
+        .map(|claim| one(o, claim))
+        .collect::<Result<Vec<_>, _>>()?;
+    let offloaded = |one: &Sorted| one.group.is_some_and(|group| group.offloaded);
+    if all.iter().any(offloaded) && !all.iter().all(offloaded) {
+        return Err(
+            "invalid list of PVCs to protect, found a mix of offloaded and non-offloaded PVCs"
+                .into(),
+        );
+    }
+    let Some(group) = o.global().map(str::to_owned).or_else(|| global(&all)) else {
+        return Ok(all);
+    };
+    for one in &all {
+        match one.group.filter(|group| group.global) {
+            None => {
+                return Err(format!(
+                    "peerClass for StorageClass ({}) is not globally offloaded for PVC ({})",
+                    name(one.storage),
+                    path(one.claim)
+                ));
+            }
+            Some(own) if global_vgr(own.id) != group => {
+                return Err(format!(
+                    "not all PVCs share the same GroupReplicationID, cannot use global VGR: PVC {} is in {}, not in {group}",
+                    path(one.claim),
+                    own.id
+                ));
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(all)
+}
+
+/// The shared VGR that these PVCs belong to.
+pub(super) fn global(all: &[Sorted]) -> Option<String> {
+    all.iter()
+        .find_map(|one| one.group.filter(|group| group.global))
+        .map(|group| global_vgr(group.id))
+}
+
+fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<Sorted<'a>, String> {
+    let (pvc, class_name) = (path(claim), text(&claim["spec"]["storageClassName"]));
+    let storage = find(&o.classes.storage, "", class_name)
+        .ok_or_else(|| format!("StorageClass {class_name:?} of PVC {pvc} does not exist"))?;
+    let spec = &o.vrg.spec;
+    let peers: &[PeerClass] = match (&spec.async_, &spec.sync) {
+        (Some(replicated), _) => &replicated.peer_classes,
+        (_, Some(shared)) => &shared.peer_classes,
+        _ => &[],
+    };
+    let id = label(storage, STORAGE_ID);
+    let peer = peers.iter().find(|peer| {
+        peer.storage_class_name == class_name && peer.storage_id.iter().any(|own| own == id)
+    });
+    if peer.is_none() && !peers.is_empty() {
+        return Err(format!(
+            "no peerClass has StorageClass {class_name} with storageid {id:?}, which PVC {pvc} uses"
+        ));
+    }
+    let plain = Sorted {
+        claim,
+        storage,
+        class: None,
+        group: None,
+    };
+    let Some(replicated) = &spec.async_ else {
+        return Ok(plain);
+    };
+    let choose = |kind, classes, key| {
+        choose(kind, classes, storage, replicated, key)
+            .map_err(|why| format!("{why}, for PVC {pvc}"))
+    };
+    let Some(peer) = peer else {
+        return Ok(Sorted {
+            class: Some(choose(VR_CLASS, &o.classes.replication, None)?),
+            ..plain
+        });
+    };
+    if peer.offloaded != is_offloaded(storage) {
+        return Err(format!(
+            "mismatched peerClass offload support ({}) with current StorageClass ({class_name}) offload support ({}) for PVC ({pvc})",
+            peer.offloaded, !peer.offloaded
+        ));
+    }
+    if !peer.offloaded && peer.replication_id.is_empty() {
+        return Err(format!(
+            "failed to find matching peerClass for PVC and VolSync is disabled: the storage does not replicate StorageClass {class_name} of PVC {pvc}"
+        ));
+    }
+    let class = (!peer.offloaded)
+        .then(|| choose(VR_CLASS, &o.classes.replication, Some(REPLICATION_ID)))
+        .transpose()?;
+    let group = peer
+        .grouping
+        .then(|| {
+            choose(
+                VGR_CLASS,
+                &o.classes.group_replication,
+                Some(GROUP_REPLICATION_ID),
+            )
+        })
+        .transpose()?;
+    let group = group.map(|class| Group {
+        id: label(storage, GROUP_REPLICATION_ID),
+        class,
+        offloaded: peer.offloaded,
+        global: peer.global,
+    });
+    Ok(Sorted {
+        class,
+        group,
+        ..plain
+    })
+}
+
+/// The one class that fits. With `key`, it must share that label and its storage with the StorageClass.
+fn choose<'a>(
+    kind: Kind,
+    classes: &'a [Value],
+    storage: &Value,
+    spec: &AsyncSpec,
+    key: Option<&str>,
+) -> Result<&'a Value, String> {
+    if let Some(key) = key.filter(|key| label(storage, key).is_empty()) {
+        return Err(format!(
+            "StorageClass {} lacks the label {key}",
+            name(storage)
+        ));
+    }
+    let wanted = Wanted {
+        interval: &spec.scheduling_interval,
+        selector: &spec.replication_class_selector,
+    };
+    let related = |class: &Value| {
+        key.is_none_or(|key| {
+            same_storage(class, storage) && label(class, key) == label(storage, key)
+        })
+    };
+    let fitting: Vec<&Value> = classes
+        .iter()
+        .filter(|class| wanted.fits(class, storage) && related(class))
+        .collect();
+    let defaults: Vec<&Value> = fitting
+        .iter()
+        .copied()
+        .filter(|class| annotation(class, annotations::DEFAULT_CLASS) == "true")
+        .collect();
+    match (&fitting[..], &defaults[..]) {
+        ([one], _) | (_, [one]) => Ok(one),
+        ([], _) => Err(format!(
+            "no {} found to match provisioner and schedule",
+            kind.kind
+        )),
+        _ => Err(format!(
+            "multiple {}es found, and not exactly one has the annotation {}",
+            kind.kind,
+            annotations::DEFAULT_CLASS
+        )),
+    }
+}

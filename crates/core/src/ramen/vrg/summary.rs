@@ -1,0 +1,250 @@
+//! The status of each PVC, and of all of them together.
+
+use farshore_api::ramen::conditions::{DATA_PROTECTED, DATA_READY};
+use farshore_api::ramen::meta::labels::{
+    GROUP_REPLICATION_ID, MAINTENANCE_MODES, REPLICATION_ID, STORAGE_ID,
+};
+use farshore_api::ramen::vrg::{Identifier, ProtectedPvc};
+use jiff::SignedDuration;
+use serde_json::Value;
+
+use super::Pass;
+use super::replication::Verdict;
+use super::sort::Sorted;
+use crate::object::{items, label, name, namespace, text};
+use crate::ramen::report::Report;
+use crate::words::{Wait, list};
+
+// The texts of [S4 4.6].
+const READY: &str = "PVC in the VolumeReplicationGroup is ready for use";
+const VOUCHED: &str = "PVC in the VolumeReplicationGroup is data protected by storage provider";
+const NONE_AS_SECONDARY: &str = "No PVCs are protected using Volsync scheme. PVC protection as secondary is complete, or no PVCs needed protection using VolumeReplication scheme";
+
+/// One PVC and how far it is.
+pub(super) struct Line {
+    entry: ProtectedPvc,
+    verdict: Verdict,
+}
+
+/// What the status has said of a PVC.
+pub(super) fn entry<'a>(pass: &'a Pass, claim: &Value) -> Option<&'a ProtectedPvc> {
+    pass.status
+        .protected_pvcs
+        .iter()
+        .find(|entry| entry.namespace == namespace(claim) && entry.name == name(claim))
+}
+
+impl Line {
+    /// Of a PVC that is to be primary, with the counters of its replication.
+    pub fn new(pass: &Pass, pvc: &Sorted, verdict: Verdict, replication: Option<&Value>) -> Self {
+        let identifier = |class: &Value, key| {
+            let modes = label(class, MAINTENANCE_MODES)
+                .split(',')
+                .filter(|mode| !mode.is_empty())
+                .map(Into::into)
+                .collect();
+            Some(Identifier {
+                id: label(class, key).into(),
+                modes,
+            })
+            .filter(|identifier| !identifier.id.is_empty())
+        };
+        let spec = &pvc.claim["spec"];
+        let status = replication
+            .filter(|_| verdict.is_reached())
+            .map_or(&Value::Null, |found| &found["status"]);
+        let entry = ProtectedPvc {
+            storage_class_name: name(pvc.storage).into(),
+            csi_provisioner: text(&pvc.storage["provisioner"]).into(),
+            storage_id: identifier(pvc.storage, STORAGE_ID),
+            replication_id: match (pvc.class, pvc.group) {
+                (Some(class), _) => identifier(class, REPLICATION_ID),
+                (None, group) => {
+                    group.and_then(|group| identifier(group.class, GROUP_REPLICATION_ID))
+                }
+            },
+            access_modes: items(&spec["accessModes"])
+                .map(|mode| text(mode).into())
+                .collect(),
+            resources: serde_json::from_value(spec["resources"].clone()).ok(),
+            volume_mode: text(&spec["volumeMode"]).into(),
+            last_sync_time: serde_json::from_value(status["lastSyncTime"].clone()).ok(),
+            last_sync_duration: text(&status["lastSyncDuration"]).into(),
+            last_sync_bytes: status["lastSyncBytes"].as_i64(),
+            ..Self::held(pass, pvc.claim, verdict.clone()).entry
+        };
+        Self { entry, verdict }
+    }
+
+    /// Of a PVC that is no longer primary.
+    pub fn held(pass: &Pass, claim: &Value, verdict: Verdict) -> Self {
+        let entry = ProtectedPvc {
+            namespace: namespace(claim).into(),
+            name: name(claim).into(),
+            last_sync_time: None,
+            last_sync_duration: String::new(),
+            last_sync_bytes: None,
+            ..entry(pass, claim).cloned().unwrap_or_default()
+        };
+        Self { entry, verdict }
+    }
+
+    fn cause(&self) -> Option<String> {
+        let (Verdict::Waiting(why) | Verdict::Failed(why)) = &self.verdict else {
+            return None;
+        };
+        Some(format!(
+            "PVC {}/{}: {why}",
+            self.entry.namespace, self.entry.name
+        ))
+    }
+
+    fn into_entry(self, pass: &Pass) -> ProtectedPvc {
+        let mut report = Report::new(
+            &self.entry.conditions,
+            pass.report.generation,
+            pass.report.now,
+        );
+        let reached = if pass.o.is_primary() {
+            "Ready"
+        } else {
+            "Replicated"
+        };
+        let (ready, protected) = match &self.verdict {
+            Verdict::Waiting(why) => (("Progressing", &**why), ("Progressing", &**why)),
+            Verdict::Failed(why) => (("Error", &**why), ("Error", &**why)),
+            Verdict::Replicating if pass.o.is_primary() => {
+                ((reached, READY), ("Replicating", READY))
+            }
+            Verdict::Replicating => (
+                ("Replicating", "The volume is resyncing"),
+                ("Replicating", "The volume is resyncing"),
+            ),
+            Verdict::Synced if pass.o.is_primary() => (
+                (reached, READY),
+                ("DataProtected", "Both clusters share the volume"),
+            ),
+            Verdict::Synced => (
+                (reached, READY),
+                (
+                    "DataProtected",
+                    "VolumeReplication resource for the pvc as Secondary is in sync with Primary",
+                ),
+            ),
+            Verdict::Vouched => ((reached, READY), ("DataProtected", VOUCHED)),
+        };
+        report.say(DATA_READY, self.verdict.is_reached(), ready.0, ready.1);
+        report.say(
+            DATA_PROTECTED,
+            self.verdict.is_protected(),
+            protected.0,
+            protected.1,
+        );
+        ProtectedPvc {
+            conditions: report.conditions,
+            ..self.entry
+        }
+    }
+}
+
+/// Sets DataReady, DataProtected and the PVCs' entries. `others` are further causes to wait for. Returns DataReady.
+pub(super) fn tell(pass: &mut Pass, mut lines: Vec<Line>, others: Vec<String>) -> bool {
+    lines.sort_by(|a, b| {
+        (&a.entry.namespace, &a.entry.name).cmp(&(&b.entry.namespace, &b.entry.name))
+    });
+    let failed: Vec<String> = lines
+        .iter()
+        .filter(|line| matches!(line.verdict, Verdict::Failed(_)))
+        .filter_map(Line::cause)
+        .collect();
+    let waiting: Vec<String> = lines.iter().filter_map(Line::cause).chain(others).collect();
+    let all = |is: fn(&Verdict) -> bool| lines.iter().all(|line| is(&line.verdict));
+    let primary = pass.o.is_primary();
+    if !waiting.is_empty() {
+        let (reason, what, causes) = match failed.is_empty() {
+            true => (
+                "Progressing",
+                "VolumeReplicationGroup is progressing",
+                &waiting,
+            ),
+            false => (
+                "Error",
+                "All PVCs of the VolumeReplicationGroup are not ready",
+                &failed,
+            ),
+        };
+        let next = "It goes on as soon as that changes";
+        pass.wait(
+            DATA_READY,
+            reason,
+            Wait {
+                what: what.into(),
+                by: list(causes),
+                since: None,
+                next,
+                command: pass.o.describe(),
+            },
+        );
+        pass.report.say(DATA_PROTECTED, false, reason, what);
+    } else if lines.is_empty() {
+        for type_ in [DATA_READY, DATA_PROTECTED] {
+            let message = if primary {
+                "No PVCs are protected using VolumeReplication scheme"
+            } else {
+                NONE_AS_SECONDARY
+            };
+            pass.report.say(type_, true, "Unused", message);
+        }
+    } else {
+        let vouched = all(|verdict| *verdict == Verdict::Vouched);
+        match primary {
+            true if vouched => pass.report.say(DATA_READY, true, "Ready", READY),
+            true => pass.report.say(
+                DATA_READY,
+                true,
+                "Ready",
+                "PVCs in the VolumeReplicationGroup are ready for use",
+            ),
+            false => pass.report.say(
+                DATA_READY,
+                true,
+                "Replicating",
+                "PVCs in the VolumeReplicationGroup group are replicating",
+            ),
+        }
+        match all(Verdict::is_protected) {
+            true if vouched => pass
+                .report
+                .say(DATA_PROTECTED, true, "DataProtected", VOUCHED),
+            true => pass.report.say(
+                DATA_PROTECTED,
+                true,
+                "DataProtected",
+                "PVCs in the VolumeReplicationGroup are data protected ",
+            ),
+            false => pass.report.say(
+                DATA_PROTECTED,
+                false,
+                "Replicating",
+                "VolumeReplicationGroup is replicating",
+            ),
+        }
+    }
+    let entries: Vec<ProtectedPvc> = lines
+        .into_iter()
+        .map(|line| line.into_entry(pass))
+        .collect();
+    // None is the least: one PVC that was never synced leaves the group without a time.
+    pass.status.last_group_sync_time = entries
+        .iter()
+        .map(|entry| entry.last_sync_time.clone())
+        .min()
+        .flatten();
+    let durations = entries.iter().map(|entry| &entry.last_sync_duration);
+    pass.status.last_group_sync_duration = durations
+        .max_by_key(|text| text.parse::<SignedDuration>().ok())
+        .cloned()
+        .unwrap_or_default();
+    pass.status.protected_pvcs = entries;
+    waiting.is_empty()
+}

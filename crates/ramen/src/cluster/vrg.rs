@@ -1,0 +1,95 @@
+//! The reconciler of VolumeReplicationGroups.
+
+use std::time::Duration;
+
+use farshore_api::ramen::VolumeReplicationGroup;
+use farshore_api::ramen::meta::{finalizers, labels};
+use farshore_core::ramen::stored::Stored;
+use farshore_core::ramen::vrg::{Decision, Observed, Step, decide};
+use farshore_core::ramen::{path, place};
+use farshore_runtime::controller::Requeue;
+use serde_json::json;
+
+use super::{Context, observe};
+use crate::{ReconcileError, Result, shared};
+
+/// Pause before a VRG looks again whose step was held back by a pod that is not its own: no watch tells it of that.
+const HELD_BACK: Duration = Duration::from_secs(5);
+
+pub(super) async fn reconcile(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Requeue> {
+    let frame = &cx.frame;
+    let mut o = Box::pin(observe::vrg(cx, vrg)).await?;
+    let mut decision = decide(&o, frame.now());
+    let mut _turn = None;
+    if let Some(group) = o
+        .global()
+        .filter(|_| writes_shared(&decision))
+        .map(str::to_owned)
+    {
+        // One VRG at a time, and on what is true now. Mostly a sibling has done it meanwhile.
+        _turn = Some(cx.kept.turn.lock().await);
+        observe::shared(frame, &mut o).await?;
+        decision = decide(&o, frame.now());
+        if writes_shared(&decision) {
+            o.siblings = cx.kept.siblings.live(frame, &group).await?;
+            if !o.is_primary() && !o.is_deleted() {
+                o.group_users = observe::group_users(frame, &group).await?;
+            }
+            decision = decide(&o, frame.now());
+        }
+    }
+    frame.write_status(&mut o.vrg, &decision.status).await?;
+    frame.publish(&o.vrg, &decision.notes).await;
+    let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
+    cx.kept.troubles.note(path(&o.vrg.metadata), &done);
+    done.map(|()| {
+        Requeue::After(if o.group_users.is_empty() {
+            decision.again
+        } else {
+            HELD_BACK
+        })
+    })
+}
+
+fn writes_shared(decision: &Decision) -> bool {
+    decision
+        .steps
+        .iter()
+        .any(|step| matches!(step, Step::WriteShared(_)))
+}
+
+async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
+    let (frame, store, own) = (&cx.frame, cx.store(&o.config), path(&o.vrg.metadata));
+    let failed =
+        |profile: &str, why| ReconcileError::new(format!("writing to S3 profile {profile}: {why}"));
+    // One store that fails must not keep the others from being written.
+    let mut uploaded = Ok(());
+    for step in steps {
+        match step {
+            Step::Hold => frame.add_finalizer(&mut o.vrg, finalizers::VRG).await?,
+            Step::LetGo => frame.remove_finalizer(&mut o.vrg, finalizers::VRG).await?,
+            Step::Join(group) => {
+                let (namespace, name) = place(&o.vrg.metadata);
+                let patch = json!({"metadata": {"labels": {labels::GLOBAL_VGR: group}}});
+                frame
+                    .own::<VolumeReplicationGroup>(namespace)
+                    .merge(name, &patch)
+                    .await?;
+            }
+            Step::Write(write) | Step::WriteShared(write) => shared::write(frame, write).await?,
+            Step::Store(profile, stored) => {
+                uploaded = uploaded.and(
+                    store
+                        .replace(profile, &own, stored)
+                        .await
+                        .map_err(|why| failed(profile, why)),
+                )
+            }
+            Step::Forget(profile) => store
+                .replace(profile, &own, &Stored::default())
+                .await
+                .map_err(|why| failed(profile, why))?,
+        }
+    }
+    uploaded
+}

@@ -1,0 +1,95 @@
+//! The reconciler of DRPlacementControls.
+
+use std::time::Duration;
+
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::ramen::meta::finalizers;
+use farshore_core::ramen::drpc::{Observed, Step, decide};
+use farshore_core::ramen::{path, place};
+use farshore_runtime::controller::Requeue;
+use serde_json::json;
+
+use super::transport::Parcel;
+use super::{Context, observe};
+use crate::{Result, shared};
+
+/// Pause after a step failed. It does not grow: somebody is waiting for this application.
+const RETRY: Duration = Duration::from_secs(3);
+
+pub(super) async fn reconcile(cx: &Context, drpc: DRPlacementControl) -> Result<Requeue> {
+    let own = path(&drpc.metadata);
+    let done = Box::pin(once(cx, drpc)).await;
+    match done {
+        Ok(again) => Ok(Requeue::After(again)),
+        Err(error) if error.is_conflict() => Ok(Requeue::After(RETRY / 15)),
+        Err(error) => {
+            tracing::warn!(drpc = own, %error, "reconcile failed; again in {} s", RETRY.as_secs());
+            Ok(Requeue::After(RETRY))
+        }
+    }
+}
+
+async fn once(cx: &Context, drpc: DRPlacementControl) -> Result<Duration> {
+    let mut o = Box::pin(observe::drpc(cx, drpc)).await?;
+    let decision = decide(&o, cx.frame.now());
+    cx.frame.write_status(&mut o.drpc, &decision.status).await?;
+    cx.frame.publish(&o.drpc, &decision.notes).await;
+    let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
+    cx.kept.troubles.note(path(&o.drpc.metadata), &done);
+    done.map(|()| decision.again)
+}
+
+async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
+    let (frame, meta) = (&cx.frame, o.drpc.metadata.clone());
+    let (namespace, name) = place(&meta);
+    let vrg = Parcel::vrg(&meta, o.namespace().unwrap_or_default());
+    let namespaces: Vec<Parcel> = o
+        .namespaces()
+        .into_iter()
+        .map(|name| Parcel::namespace(&meta, name))
+        .collect();
+    // What one cluster refuses must not keep the other from being told, nor the placement from being written: each step is
+    // justified by what was observed, not by the step before.
+    let mut told = Ok(());
+    for step in steps {
+        match step {
+            Step::Hold => frame.add_finalizer(&mut o.drpc, finalizers::DRPC).await?,
+            Step::LetGo if told.is_ok() => {
+                frame
+                    .remove_finalizer(&mut o.drpc, finalizers::DRPC)
+                    .await?
+            }
+            Step::LetGo => {}
+            Step::Mark(marks) => {
+                frame
+                    .own::<DRPlacementControl>(namespace)
+                    .merge(name, &json!({"metadata": marks}))
+                    .await?
+            }
+            Step::Delete => {
+                frame
+                    .own::<DRPlacementControl>(namespace)
+                    .delete(name)
+                    .await?
+            }
+            Step::Write(write) => shared::write(frame, write).await?,
+            Step::Namespace { cluster, name } => {
+                told = told.and(
+                    cx.to(cluster)
+                        .send(&Parcel::namespace(&meta, name), json!({}))
+                        .await,
+                )
+            }
+            Step::Send(cluster, wish) => {
+                told = told.and(cx.to(cluster).send(&vrg, json!(wish)).await)
+            }
+            Step::Withdraw(cluster) => told = told.and(cx.to(cluster).withdraw(&vrg).await),
+            Step::Forget(cluster) => {
+                for parcel in namespaces.iter().chain([&vrg]) {
+                    cx.to(cluster).forget(parcel).await?;
+                }
+            }
+        }
+    }
+    told
+}

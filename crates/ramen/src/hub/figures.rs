@@ -1,0 +1,227 @@
+//! What the hub tells Prometheus. A series exists for as long as what it is read from.
+
+use farshore_api::ramen::conditions::{GLOBAL_ACTION, PROTECTED, STALLED};
+use farshore_api::ramen::drpc::{DRPlacementControlStatus, Progression};
+use farshore_api::ramen::meta::{UNSCHEDULED, annotations};
+use farshore_api::ramen::policy::DrType;
+use farshore_api::ramen::{DRPlacementControl, DRPolicy};
+use farshore_core::conditions::{get, is_true};
+use farshore_core::ramen::policy::interval_seconds;
+use farshore_core::ramen::{annotation, place};
+use farshore_runtime::frame::Frame;
+use farshore_runtime::metrics::{Figures, Labels, labels};
+use jiff::SignedDuration;
+
+use crate::Result;
+
+/// A DRPC that has a status, and its policy.
+struct App<'a> {
+    drpc: &'a DRPlacementControl,
+    status: &'a DRPlacementControlStatus,
+    policy: Option<&'a DRPolicy>,
+}
+
+impl App<'_> {
+    fn labels<const N: usize>(&self, more: [(&'static str, &str); N]) -> Labels {
+        let (namespace, name) = place(&self.drpc.metadata);
+        [
+            labels([
+                ("obj_type", "DRPlacementControl"),
+                ("obj_name", name),
+                ("obj_namespace", namespace),
+            ]),
+            labels(more),
+        ]
+        .concat()
+    }
+
+    /// Its interval, if Ramen keeps the time [S4 4.7].
+    fn interval(&self) -> Option<&str> {
+        let policy = self
+            .policy
+            .filter(|policy| dr_type(policy) != Some(DrType::Metro))?;
+        Some(policy.spec.scheduling_interval.as_str())
+            .filter(|interval| !["", UNSCHEDULED].contains(interval))
+    }
+}
+
+fn dr_type(policy: &DRPolicy) -> Option<DrType> {
+    policy.status.as_ref()?.dr_type
+}
+
+pub(super) async fn read(frame: Frame) -> Result<Figures> {
+    let drpcs = frame.own::<DRPlacementControl>("").list("").await?;
+    let policies = frame.own::<DRPolicy>("").list("").await?;
+    let policy = |drpc: &DRPlacementControl| {
+        policies
+            .iter()
+            .find(|policy| policy.metadata.name == drpc.spec.dr_policy_ref.name)
+    };
+    let apps: Vec<App> = drpcs
+        .iter()
+        .filter_map(|drpc| {
+            Some(App {
+                drpc,
+                status: drpc.status.as_ref()?,
+                policy: policy(drpc),
+            })
+        })
+        .collect();
+    let mut figures = Figures::default();
+    of_applications(&apps, &mut figures);
+
+    let regional = policies
+        .iter()
+        .filter(|policy| dr_type(policy) != Some(DrType::Metro));
+    let intervals = regional.filter_map(|policy| {
+        Some((
+            labels([("policyname", place(&policy.metadata).1)]),
+            interval_seconds(&policy.spec.scheduling_interval)?,
+        ))
+    });
+    figures.gauge(
+        "ramen_policy_schedule_interval_seconds",
+        "Scheduling interval of a DRPolicy",
+        intervals,
+    );
+    let types = [
+        ("metro", Some(DrType::Metro)),
+        ("regional", Some(DrType::Regional)),
+        ("unknown", None),
+    ];
+    let types = types.map(|(name, type_)| {
+        (
+            labels([("dr_type", name)]),
+            policies
+                .iter()
+                .filter(|policy| dr_type(policy) == type_)
+                .count() as i64,
+        )
+    });
+    figures.gauge("ramen_dr_policy_type", "DRPolicies of each type", types);
+    let discovered = apps
+        .iter()
+        .filter(|app| !app.drpc.spec.protected_namespaces.is_empty())
+        .count();
+    let methods = [
+        ("discovered", discovered),
+        ("managed", apps.len() - discovered),
+    ];
+    figures.gauge(
+        "ramen_dr_protected_apps",
+        "DRPCs",
+        methods.map(|(method, n)| (labels([("management_method", method)]), n as i64)),
+    );
+    let sum = |of: fn(&DRPlacementControlStatus) -> Option<i64>| {
+        apps.iter().filter_map(|app| of(app.status)).sum()
+    };
+    let actions = [
+        ("failover", sum(|status| status.failovers)),
+        ("relocate", sum(|status| status.relocations)),
+    ];
+    figures.gauge(
+        "ramen_dr_actions",
+        "Moves of the present DRPCs",
+        actions.map(|(action, n)| (labels([("action", action)]), n)),
+    );
+    Ok(figures)
+}
+
+fn of_applications(apps: &[App], figures: &mut Figures) {
+    let mut each = |name, help, sample: fn(&App) -> Option<(Labels, i64)>| {
+        figures.gauge(name, help, apps.iter().filter_map(sample))
+    };
+    each(
+        "ramen_workload_protection_status",
+        "Whether the DRPC is Protected",
+        |app| {
+            Some((
+                app.labels([]),
+                is_true(&app.status.conditions, PROTECTED).into(),
+            ))
+        },
+    );
+    each(
+        "ramen_global_action_consensus_status",
+        "Whether all DRPCs of the group ask for this one's action",
+        |app| {
+            Some((
+                app.labels([]),
+                (get(&app.status.conditions, GLOBAL_ACTION)?.status == "True").into(),
+            ))
+        },
+    );
+    each(
+        "ramen_unsupported_consistency_grouping_enabled",
+        "Whether the DRPC has the annotation is-cg-enabled",
+        |app| {
+            Some((
+                app.labels([]),
+                (annotation(&app.drpc.metadata, annotations::IS_CG_ENABLED) == "true").into(),
+            ))
+        },
+    );
+    each(
+        "ramen_progression_state",
+        "Whether the DRPC has this progression",
+        |app| {
+            let state = Progression::WaitOnUserToCleanUp;
+            Some((
+                app.labels([("state", state.as_str())]),
+                (app.status.progression == Some(state)).into(),
+            ))
+        },
+    );
+    each(
+        "ramen_action_stalled",
+        "Whether the DRPC's action is past its deadline",
+        |app| {
+            Some((
+                app.labels([]),
+                is_true(&app.status.conditions, STALLED).into(),
+            ))
+        },
+    );
+    each(
+        "ramen_last_sync_timestamp_seconds",
+        "The moment up to which all PVCs are replicated; 0 before the first sync",
+        |app| {
+            let labels = app.labels([
+                ("policyname", place(&app.policy?.metadata).1),
+                ("scheduling_interval", app.interval()?),
+            ]);
+            Some((
+                labels,
+                app.status
+                    .last_group_sync_time
+                    .as_ref()
+                    .map_or(0, |at| at.0.as_second()),
+            ))
+        },
+    );
+    each(
+        "ramen_last_sync_duration_seconds",
+        "How long the last sync took",
+        |app| {
+            let seconds = app
+                .status
+                .last_group_sync_duration
+                .parse()
+                .map_or(0, |took: SignedDuration| took.as_secs());
+            Some((
+                app.labels([("scheduling_interval", app.interval()?)]),
+                seconds,
+            ))
+        },
+    );
+    each(
+        "ramen_last_sync_data_bytes",
+        "Bytes that the last sync carried",
+        |app| {
+            Some((
+                app.labels([("scheduling_interval", app.interval()?)]),
+                app.status.last_group_sync_bytes.unwrap_or(0),
+            ))
+        },
+    );
+}

@@ -1,0 +1,32 @@
+//! Keeps a DRGlobalGroup for each global group.
+
+use farshore_api::ramen::global_group::DRGlobalGroupSpec;
+use farshore_api::ramen::{DRGlobalGroup, DRPlacementControl};
+use farshore_core::ramen::{group, place};
+use farshore_runtime::controller::Requeue;
+use farshore_runtime::frame::Frame;
+
+use super::Context;
+use crate::Result;
+
+/// The last member may have gone while this process was away.
+pub(super) async fn reconcile(cx: &Context, group: DRGlobalGroup) -> Result<Requeue> {
+    cx.kept.peers.follow(place(&group.metadata).1);
+    Ok(Requeue::Change)
+}
+
+pub(super) async fn show(frame: &Frame, name: &str, drpcs: &[DRPlacementControl]) -> Result<()> {
+    let groups = frame.own::<DRGlobalGroup>("");
+    let mut shown = match (groups.get(name).await?, drpcs.is_empty()) {
+        (None, true) => return Ok(()),
+        (Some(_), true) => return groups.delete(name).await,
+        (Some(shown), false) => shown,
+        (None, false) => {
+            groups
+                .create(&DRGlobalGroup::new(name, DRGlobalGroupSpec {}))
+                .await?;
+            groups.require(name).await?
+        }
+    };
+    frame.write_status(&mut shown, &group::view(drpcs)).await
+}

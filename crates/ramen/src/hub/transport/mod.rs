@@ -1,0 +1,210 @@
+//! How the hub reaches a workload cluster: through Open Cluster Management's agents, or by a kubeconfig. Nothing outside
+//! this folder can tell which.
+
+mod direct;
+mod ocm;
+
+use std::collections::BTreeSet;
+
+use farshore_api::ramen::meta::{annotations, labels};
+use farshore_core::Seen;
+use farshore_core::ramen::kinds::{self, Kind};
+use farshore_core::ramen::place;
+use farshore_runtime::frame::Frame;
+use farshore_runtime::{Process, ProcessError};
+use kube::api::ObjectMeta;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::Result;
+pub(super) use direct::kubeconfig;
+
+/// It is chosen for the whole hub: were it found out by what exists, a deleted Secret would change it.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Transport {
+    Ocm,
+    Direct,
+}
+
+impl Transport {
+    pub fn of(process: &Process) -> Result<Self, ProcessError> {
+        match process.optional("RAMEN_TRANSPORT") {
+            None | Some("ocm") => Ok(Self::Ocm),
+            Some("direct") => Ok(Self::Direct),
+            Some(other) => Err(ProcessError::new(format!(
+                "ramen-hub does not start: RAMEN_TRANSPORT is {other:?}; set the chart's value transport to ocm or direct"
+            ))),
+        }
+    }
+
+    pub fn to<'a>(self, frame: &'a Frame, cluster: &'a str) -> Line<'a> {
+        Line {
+            transport: self,
+            frame,
+            cluster,
+        }
+    }
+}
+
+/// One object on a workload cluster.
+pub(super) struct Parcel {
+    kind: Kind,
+    namespace: String,
+    pub name: String,
+    /// Namespace and name of the DRPC that it is for.
+    drpc: Option<(String, String)>,
+}
+
+impl Parcel {
+    pub fn class(kind: Kind, name: &str) -> Self {
+        Self {
+            kind,
+            namespace: String::new(),
+            name: name.into(),
+            drpc: None,
+        }
+    }
+
+    pub fn config(cluster: &str) -> Self {
+        Self::class(kinds::DR_CLUSTER_CONFIG, cluster)
+    }
+
+    pub fn mode(replication_id: &str) -> Self {
+        Self::class(
+            kinds::MAINTENANCE_MODE,
+            &replication_id.to_lowercase().replace('_', "-"),
+        )
+    }
+
+    pub fn namespace(drpc: &ObjectMeta, name: &str) -> Self {
+        let (namespace, owner) = place(drpc);
+        Self {
+            drpc: Some((namespace.into(), owner.into())),
+            ..Self::class(kinds::NAMESPACE, name)
+        }
+    }
+
+    pub fn vrg(drpc: &ObjectMeta, namespace: &str) -> Self {
+        Self {
+            kind: kinds::VRG,
+            namespace: namespace.into(),
+            ..Self::namespace(drpc, place(drpc).1)
+        }
+    }
+
+    /// Says in a manifest what it is.
+    fn address(&self, mut manifest: Value) -> Value {
+        manifest["apiVersion"] = json!(self.kind.api_version);
+        manifest["kind"] = json!(self.kind.kind);
+        manifest["metadata"]["name"] = json!(self.name);
+        if !self.namespace.is_empty() {
+            manifest["metadata"]["namespace"] = json!(self.namespace);
+        }
+        if self.kind != kinds::NAMESPACE {
+            manifest["metadata"]["labels"][labels::CREATED_BY_RAMEN] = json!("true");
+        }
+        manifest
+    }
+
+    fn annotations(&self) -> Value {
+        let of = |(namespace, name): &(String, String)| json!({annotations::DRPC_NAMESPACE: namespace, annotations::DRPC_NAME: name});
+        self.drpc.as_ref().map_or(json!({}), of)
+    }
+}
+
+/// An object as a cluster shows it.
+pub(super) struct Shown {
+    pub seen: Seen<Value>,
+    /// Whether it is unknown only because it has just been asked for.
+    pub pending: bool,
+}
+
+/// The way to one cluster. What is read through it wakes the reader when it changes.
+pub(super) struct Line<'a> {
+    transport: Transport,
+    frame: &'a Frame,
+    cluster: &'a str,
+}
+
+impl Line<'_> {
+    /// Who the cluster is. An error is a clause.
+    pub async fn identity(&self) -> Result<String, String> {
+        match self.transport {
+            Transport::Ocm => ocm::identity(self).await,
+            Transport::Direct => direct::identity(self).await,
+        }
+    }
+
+    /// The object with its status.
+    pub async fn view(&self, parcel: &Parcel) -> Shown {
+        match self.transport {
+            Transport::Ocm => Box::pin(ocm::view(self, parcel))
+                .await
+                .unwrap_or_else(|why| Shown {
+                    seen: Seen::Unknown(why),
+                    pending: false,
+                }),
+            Transport::Direct => Shown {
+                seen: direct::objects(self, parcel).await.look(&parcel.name).await,
+                pending: false,
+            },
+        }
+    }
+
+    /// What was last sent. With direct access that is what is there.
+    pub async fn sent(&self, parcel: &Parcel, shown: &Shown) -> Seen<Value> {
+        match self.transport {
+            Transport::Ocm => ocm::sent(self, parcel).await,
+            Transport::Direct => shown.seen.clone(),
+        }
+    }
+
+    /// Has the object made or changed. Labels and annotations of others stay.
+    pub async fn send(&self, parcel: &Parcel, manifest: Value) -> Result<()> {
+        match self.transport {
+            Transport::Ocm => Box::pin(ocm::send(self, parcel, parcel.address(manifest))).await,
+            Transport::Direct => {
+                Box::pin(direct::send(self, parcel, parcel.address(manifest))).await
+            }
+        }
+    }
+
+    /// Has it deleted.
+    pub async fn withdraw(&self, parcel: &Parcel) -> Result<()> {
+        match self.transport {
+            Transport::Ocm => ocm::withdraw(self, parcel).await,
+            Transport::Direct => {
+                direct::objects(self, parcel)
+                    .await
+                    .delete(&parcel.name)
+                    .await
+            }
+        }
+    }
+
+    /// Removes what the hub keeps for an object that is gone, or is a namespace and stays.
+    pub async fn forget(&self, parcel: &Parcel) -> Result<()> {
+        match self.transport {
+            Transport::Ocm => ocm::forget(self, parcel).await,
+            Transport::Direct => Ok(()),
+        }
+    }
+
+    /// Withdraws and forgets the objects of a cluster-scoped kind that the hub has sent or viewed, but for these.
+    pub async fn retain(&self, kind: Kind, names: &BTreeSet<String>) -> Result<()> {
+        match self.transport {
+            Transport::Ocm => Box::pin(ocm::retain(self, kind, names)).await,
+            Transport::Direct => Box::pin(direct::retain(self, kind, names)).await,
+        }
+    }
+}
+
+/// What cannot be decoded is not known.
+pub(super) fn decoded<T: DeserializeOwned>(seen: Seen<Value>) -> Seen<T> {
+    match seen.map_into(serde_json::from_value) {
+        Seen::Present(Ok(object)) => Seen::Present(object),
+        Seen::Present(Err(why)) => Seen::Unknown(format!("its answer cannot be decoded: {why}")),
+        Seen::Absent => Seen::Absent,
+        Seen::Unknown(why) => Seen::Unknown(why),
+    }
+}

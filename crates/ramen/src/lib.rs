@@ -1,0 +1,16 @@
+//! Processes `ramen-hub` and `ramen-dr-cluster`: regional disaster recovery over a storage system's own replication [S4].
+//!
+//! They observe and act; what they decide is in `farshore_core::ramen`.
+
+mod cluster;
+mod hub;
+mod roster;
+mod shared;
+mod store;
+
+pub use cluster::run as dr_cluster;
+pub use hub::run as hub;
+
+use farshore_runtime::controller::ReconcileError;
+
+type Result<T, E = ReconcileError> = std::result::Result<T, E>;
