@@ -875,7 +875,7 @@ spec:
                   type: string
                 type: array
               conditions:
-                description: "`Protected` and `RoleDrift`."
+                description: "`Protected`, `RoleDrift` and `Overlap`."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

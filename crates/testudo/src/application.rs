@@ -3,6 +3,7 @@
 use farshore_api::testudo::instance::DisasterInstance;
 use farshore_core::Seen;
 use farshore_core::testudo::application::{Application, WorkloadKind};
+use farshore_core::testudo::instance::overlap::Contents;
 use farshore_core::testudo::kinds;
 use futures::future::BoxFuture;
 use kube::api::ObjectMeta;
@@ -74,6 +75,28 @@ async fn read(
         }
     }
     Ok(application)
+}
+
+/// The workloads, pods and PVCs of these namespaces, whoever selects them.
+pub(crate) async fn contents(cx: &Context, cluster: &str, namespaces: &[String]) -> Seen<Contents> {
+    let remote = cx.cluster(cluster).await;
+    let mut all = Contents::default();
+    for namespace in namespaces.iter().filter(|name| !name.is_empty()) {
+        let workloads = WorkloadKind::ALL.map(WorkloadKind::api);
+        for (kinds, found) in [
+            (&workloads[..], &mut all.workloads),
+            (&[kinds::POD][..], &mut all.pods),
+            (&[kinds::PERSISTENT_VOLUME_CLAIM][..], &mut all.claims),
+        ] {
+            for &kind in kinds {
+                match remote.json(kind, namespace).list("").await {
+                    Ok(objects) => found.extend(objects),
+                    Err(error) => return Seen::Unknown(error.to_string()),
+                }
+            }
+        }
+    }
+    Seen::Present(all)
 }
 
 /// All namespaces of a cluster.

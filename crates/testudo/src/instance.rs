@@ -7,9 +7,10 @@ use farshore_api::testudo::meta::{annotations, finalizers, labels};
 use farshore_api::testudo::operation::{DisasterOperation, OperationState};
 use farshore_api::testudo::sync::{DataSync, ResourceSync};
 use farshore_api::testudo::{API_VERSION, names};
-use farshore_core::conditions;
+use farshore_core::testudo::instance::overlap::{self, Rivals};
 use farshore_core::testudo::instance::{Action, Observed, Syncs, decide, policy_name};
 use farshore_core::testudo::operation::turn;
+use farshore_core::{Seen, conditions};
 use farshore_runtime::metrics::{self, Figures};
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
@@ -59,7 +60,7 @@ async fn observe(
     operations: Vec<DisasterOperation>,
 ) -> Result<Observed> {
     // Not while an operation moves the application, or waits for its turn while a lost cluster is asked in vain.
-    let mut applications = None;
+    let mut applications: Option<[_; 2]> = None;
     if let Some((primary, secondary)) = instance.roles()
         && turn::next(&operations).is_none()
         && drift_is_due(cx, &instance)
@@ -89,6 +90,12 @@ async fn observe(
             policies.extend(cx.hub().get(name).await?);
         }
     }
+    let mut rivals = None;
+    if overlap::is_due(&instance, applications.is_some(), cx.now()) {
+        let silent = matches!(&applications, Some([Seen::Unknown(_), _]));
+        let may_ask = !silent && turn::next(&operations).is_none();
+        rivals = Box::pin(find_rivals(cx, &instance, config.as_ref(), may_ask)).await?;
+    }
     let syncs = syncs(cx, &instance).await?;
     Ok(Observed {
         instance,
@@ -97,7 +104,44 @@ async fn observe(
         syncs,
         operations,
         applications,
+        rivals,
     })
+}
+
+/// None while its clusters are not known. `may_ask`: whether there is time to wait for a cluster that may be lost.
+async fn find_rivals(
+    cx: &Context,
+    instance: &DisasterInstance,
+    config: Option<&DisasterConfig>,
+    may_ask: bool,
+) -> Result<Option<Rivals>> {
+    let Some(own) = overlap::clusters(instance, config) else {
+        return Ok(None);
+    };
+    // Else every instance would wake every other.
+    let cx = &cx.unwatched();
+    let mut earlier = cx.hub::<DisasterInstance>().list("").await?;
+    earlier.retain(|other| overlap::precedes(other, instance));
+    let mut instances = Vec::new();
+    for other in earlier {
+        let config = cx.hub::<DisasterConfig>().get(&other.spec.config).await?;
+        let theirs = overlap::clusters(&other, config.as_ref());
+        if theirs.is_some_and(|theirs| theirs.iter().any(|cluster| own.contains(cluster))) {
+            instances.push(other);
+        }
+    }
+    let contents = if overlap::needs_contents(instance, &instances)
+        && may_ask
+        && config.is_some_and(DisasterConfig::is_ready)
+    {
+        application::contents(cx, own[0], &instance.spec.namespaces).await
+    } else {
+        Seen::Unknown(format!("cluster {} has not been read yet", own[0]))
+    };
+    Ok(Some(Rivals {
+        instances,
+        contents,
+    }))
 }
 
 /// Every step of a sync wakes the instance, and most of them need no look at the workloads.

@@ -164,7 +164,7 @@ pub struct DisasterInstanceStatus {
     /// The same for a person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// `Protected` and `RoleDrift`.
+    /// `Protected`, `RoleDrift` and `Overlap`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -241,6 +241,8 @@ pub mod condition {
     pub const PROTECTED: &str = "Protected";
     /// True when the application does not run where the roles say, and there alone.
     pub const ROLE_DRIFT: &str = "RoleDrift";
+    /// Names an earlier instance that protects some of the same things. No sync starts while it is there.
+    pub const OVERLAP: &str = "Overlap";
 }
 
 /// Reasons of its status and conditions. That of a failed sync is copied.
@@ -250,6 +252,7 @@ pub mod reason {
     pub const CONFIG_NOT_READY: &str = "ConfigNotReady";
     pub const CONFIG_ERROR: &str = "ConfigError";
     pub const POLICY_NOT_READY: &str = "PolicyNotReady";
+    pub const OVERLAP: &str = "Overlap";
     pub const INITIALIZATION_FAILED: &str = "InitializationFailed";
     pub const DATA_SYNC_FAILED: &str = "DataSyncFailed";
     pub const RESOURCE_SYNC_FAILED: &str = "ResourceSyncFailed";

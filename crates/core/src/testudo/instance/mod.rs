@@ -9,6 +9,7 @@
 //! instance leaves `Failed` and `ConfigError` by itself when the cause is gone.
 
 mod drift;
+pub mod overlap;
 mod rpo;
 mod state;
 mod syncs;
@@ -41,6 +42,8 @@ pub struct Observed {
     pub operations: Vec<DisasterOperation>,
     /// The application on the primary and the secondary cluster, if they were looked at this time.
     pub applications: Option<[Seen<Application>; 2]>,
+    /// The instances that came before it, if they were looked for this time.
+    pub rivals: Option<overlap::Rivals>,
 }
 
 /// A change to one of the instance's syncs.
@@ -101,6 +104,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             now,
         );
     }
+    if let Some(rivals) = &seen.rivals {
+        overlap::judge(&seen.instance, rivals, &mut status, now);
+    }
     follow_operation(seen, &mut status, now);
     follow_scope(&seen.instance, &mut status, now);
     if let Some((config, secondary)) = seen.config.as_ref().zip(status.secondary_cluster.as_ref()) {
@@ -113,6 +119,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut actions = Vec::new();
     if let Some(config) = &seen.config
         && state::misconfigured(seen).is_none()
+        && state::overlapping(&status).is_none()
     {
         status
             .primary_cluster
@@ -195,9 +202,13 @@ fn follow_operation(seen: &Observed, status: &mut DisasterInstanceStatus, now: T
     }
 }
 
-fn follow_scope(instance: &DisasterInstance, status: &mut DisasterInstanceStatus, now: Timestamp) {
+fn scope_hash(instance: &DisasterInstance) -> String {
     let scope = json!([instance.spec.namespaces, instance.spec.label_selector]);
-    let hash = format!("{:.16x}", Sha256::digest(scope.to_string()));
+    format!("{:.16x}", Sha256::digest(scope.to_string()))
+}
+
+fn follow_scope(instance: &DisasterInstance, status: &mut DisasterInstanceStatus, now: Timestamp) {
+    let hash = scope_hash(instance);
     if status
         .scope_hash
         .replace(hash.clone())

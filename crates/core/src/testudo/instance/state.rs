@@ -40,6 +40,7 @@ pub(super) fn of(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
         // Before the config: that is never Ready while the cluster that was left is down.
         .or_else(|| active(status))
         .or_else(|| misconfigured(seen))
+        .or_else(|| overlapping(status))
         .or_else(|| drifted(status))
         .unwrap_or_else(|| by_syncs(seen, status))
 }
@@ -171,6 +172,16 @@ pub(super) fn misconfigured(seen: &Observed) -> Option<Verdict> {
             Some(wrong(waiting, reason::POLICY_NOT_READY, why))
         }
     }
+}
+
+/// Whether it stands back for another instance, or cannot tell yet.
+pub(super) fn overlapping(status: &DisasterInstanceStatus) -> Option<Verdict> {
+    let overlap = conditions::get(&status.conditions, condition::OVERLAP)?;
+    let state = match &*overlap.status {
+        "True" => FsmState::ConfigError,
+        _ => FsmState::Pending,
+    };
+    Some(wrong(state, &overlap.reason, overlap.message.clone()))
 }
 
 fn drifted(status: &DisasterInstanceStatus) -> Option<Verdict> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use farshore_api::testudo::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
 use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, Volume};
 use farshore_api::testudo::config::DisasterConfigSpec;
-use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::instance::{DisasterInstance, condition::OVERLAP};
 use farshore_api::testudo::names;
 use farshore_api::testudo::sync::{Cause, Run, SyncState, reason};
 use jiff::Timestamp;
@@ -19,7 +19,7 @@ use crate::testudo::app_restore::object::{
 use crate::testudo::app_restore::skeleton;
 use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
 use crate::testudo::readiness::Fault;
-use crate::words;
+use crate::{conditions, words};
 
 /// On a PVC that was deleted and created again: its content may replace the standby's.
 const ACCEPT_RECREATED: &str = "testudo.softcdata.com/accept-recreated";
@@ -301,6 +301,13 @@ impl<'a> Pass<'a> {
     pub(super) fn restore_spec(&self, run: &Run) -> Result<AppRestoreSpec, Fault> {
         let sync = &self.observed.sync;
         let (instance, config) = self.parents()?;
+        let own = instance.status.as_ref().map(|status| &status.conditions);
+        // A repair only finishes what was begun, and a failover may wait for it.
+        if let Some(overlap) = own.and_then(|own| conditions::get(own, OVERLAP))
+            && run.trigger != Cause::Repair
+        {
+            return Err(Fault::new(reason::DEPENDENCY_FAILED, &overlap.message));
+        }
         let request = templates::Request {
             part: sync.part,
             instance,

@@ -12,6 +12,7 @@ mod differences;
 mod kubernetes;
 mod metrics;
 mod operations;
+mod overlap;
 mod pitfalls;
 mod record;
 mod registration;

@@ -207,6 +207,7 @@ impl World {
             syncs: self.syncs.clone(),
             operations: self.operations.clone(),
             applications: roles.map(|(a, b)| [self.look(a), self.look(b)]),
+            rivals: None,
         };
         let decision = instance::decide(&seen, self.now);
         self.instance.status = Some(decision.status);
