@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
     printcolumn(name = "Schedule", type_ = "string", json_path = ".spec.schedule"),
     printcolumn(name = "State", type_ = "string", json_path = ".spec.state"),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.reason"),
     printcolumn(
         name = "LastExecution",
         type_ = "date",
@@ -103,4 +104,18 @@ pub struct DisasterPolicyStatus {
     /// The generation that was checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::CustomResourceExt;
+
+    use super::DisasterPolicy;
+
+    #[test]
+    fn a_list_of_policies_shows_why_one_is_invalid() {
+        let version = DisasterPolicy::crd().spec.versions.remove(0);
+        let mut columns = version.additional_printer_columns.into_iter().flatten();
+        assert!(columns.any(|c| c.json_path == ".status.reason" && c.priority.is_none()));
+    }
 }
