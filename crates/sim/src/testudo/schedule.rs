@@ -9,6 +9,7 @@ use crate::script::Script;
 
 /// Everything that a history is a function of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Schedule {
     /// How the world comes about.
     pub stem: Stem,
@@ -23,7 +24,7 @@ pub struct Schedule {
 
 /// The beginning of a history, which nothing disturbs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Stem {
     /// Seed of names and of the order of things.
     pub seed: u64,
@@ -39,6 +40,7 @@ pub struct Stem {
 
 /// One action, awaited to its end. Its faults are mended before the next.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Scene {
     /// What the user does.
     pub action: Action,
@@ -67,7 +69,7 @@ pub enum Action {
 
 /// Something that goes wrong.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Fault {
     /// The step of an operation, or `<kind> <state>`, at which it strikes; without one, before the action.
     #[serde(default, skip_serializing_if = "Option::is_none")]

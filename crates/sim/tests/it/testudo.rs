@@ -132,3 +132,17 @@ fn a_schedule_reads_back_as_printed_and_shrinks_to_the_guilty_fault_and_its_scen
         }
     }
 }
+
+#[test]
+fn a_schedule_with_a_misspelt_key_is_refused() {
+    let mut written = json!(draw::schedule(0));
+    let fault = json!({"afterMs": 0, "forMs": 0, "what": "cancel"});
+    written["scenes"] = json!([{"action": "protect", "faults": [fault]}]);
+    serde_json::from_value::<Schedule>(written.clone()).unwrap();
+    for place in ["", "/stem", "/scenes/0", "/scenes/0/faults/0"] {
+        let mut misspelt = written.clone();
+        misspelt.pointer_mut(place).unwrap()["fualts"] = json!([]);
+        let refusal = serde_json::from_value::<Schedule>(misspelt).unwrap_err();
+        assert!(refusal.to_string().contains("fualts"), "{refusal}");
+    }
+}
