@@ -5,7 +5,7 @@ use std::time::Duration;
 use farshore_api::conditions::failover::TARGET_RUNNING;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
-use farshore_core::failover::plan::WHOLE;
+use farshore_core::failover::plan::{UNDECIDED, WHOLE};
 use farshore_core::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
@@ -150,21 +150,26 @@ async fn planned(
     Ok((lines, text))
 }
 
+/// The line that keeps a plan from being sure to complete, and what that means.
+fn obstacle(lines: &[String]) -> Option<(&String, &'static str)> {
+    let find = |start: &str| lines.iter().find(|line| line.starts_with(start));
+    let blocked = "the failover would not complete now; the plan says what is in its way";
+    let undecided =
+        "it is not known yet whether the failover would complete; plan again in some seconds";
+    let certain = find(ENDS).or_else(|| find(WAITS)).zip(Some(blocked));
+    certain.or_else(|| find(UNDECIDED).zip(Some(undecided)))
+}
+
 impl Plan {
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         let request = self.terms.request(session, &self.group, &self.to).await?;
         let (lines, text) = planned(session, &request).await?;
-        let obstacle = lines
-            .iter()
-            .find(|line| line.starts_with(ENDS) || line.starts_with(WAITS));
+        let (obstacle, why) = obstacle(&lines).unzip();
         session.hub.print(
             &json!({ "plan": lines, "obstacle": obstacle }),
             &format!("{text}\n{WHOLE}"),
         )?;
-        obstacle.map_or(Ok(()), |_| {
-            Err(Exit::Refused
-                .because("the failover would not complete now; the plan says what is in its way"))
-        })
+        why.map_or(Ok(()), |why| Err(Exit::Refused.because(why)))
     }
 }
 
@@ -339,6 +344,14 @@ mod tests {
         assert!(warning.contains("not a whole plan"), "{warning}");
         assert!(judge(none(), FailoverType::Planned).is_err());
         assert!(judge(Err(Exit::Refused.because("no")), FailoverType::Unplanned).is_err());
+    }
+
+    #[test]
+    fn a_plan_whose_end_is_not_known_yet_is_no_success() {
+        let mut lines = vec!["Expected downtime: 5 s".to_owned()];
+        assert_eq!(obstacle(&lines), None);
+        lines.insert(0, format!("{UNDECIDED} east is lost is not known yet"));
+        assert!(obstacle(&lines).unwrap().1.contains("plan again"));
     }
 
     #[test]

@@ -21,6 +21,8 @@ const ROUNDS: usize = 100;
 
 /// The last line of a plan that is told whole: who reads it as warnings of an API server may get less.
 pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
+/// How a plan begins that holds only if a silent source turns out to be lost.
+pub const UNDECIDED: &str = "Whether cluster";
 /// Characters that are told whole. An API server cuts every warning when they have more than 4096 together, and others
 /// warn too.
 const ROOM: usize = 3800;
@@ -116,7 +118,7 @@ impl Plan {
         let mut lines = Vec::new();
         if self.if_lost.is_some() {
             lines.push(format!(
-"Whether cluster {} is lost is not known yet: it is silent, and DRBD on cluster {} is still connected to it, as it also is for some seconds after a loss. If that connection lasts {} s more, the failover ends {} and moves nothing. If it ends, this is the plan.",
+"{UNDECIDED} {} is lost is not known yet: it is silent, and DRBD on cluster {} is still connected to it, as it also is for some seconds after a loss. If that connection lasts {} s more, the failover ends {} and moves nothing. If it ends, this is the plan.",
 seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.ends));
         }
         lines.extend(self.if_lost.as_deref().unwrap_or(self).sentences(seen));
