@@ -96,6 +96,10 @@ rules:
   - apiGroups: ["velero.io"]
     resources: ["podvolumebackups", "podvolumerestores"]
     verbs: ["list", "watch", "patch"]
+  # They share the node agents' queue with the copies of a restore.
+  - apiGroups: ["velero.io"]
+    resources: ["datauploads", "datadownloads"]
+    verbs: ["list"]
   # Whether Velero runs.
   - apiGroups: ["apps"]
     resources: ["deployments", "daemonsets"]

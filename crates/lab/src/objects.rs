@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 16] = [
+const KINDS: [(&str, &str, bool, &str); 17] = [
     ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet"),
@@ -27,7 +27,8 @@ const KINDS: [(&str, &str, bool, &str); 16] = [
     ("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition"),
     ("lab.farshore.io", "v1", true, "Database"),
     ("velero.io", "v1", true, "Backup Restore Schedule BackupStorageLocation PodVolumeBackup PodVolumeRestore \
-        DeleteBackupRequest ServerStatusRequest BackupRepository DataUpload DataDownload"),
+        DeleteBackupRequest ServerStatusRequest BackupRepository"),
+    ("velero.io", "v2alpha1", true, "DataUpload DataDownload"),
     ("testudo.softcdata.com", "v1", false, "Cluster DisasterConfig"),
     ("testudo.softcdata.com", "v1", true, "StorageRepository DisasterPolicy DisasterInstance DataSync ResourceSync \
         AppBackup AppRestore DisasterOperation DisasterDrill DisasterGroup BackupRestoreStatistics \

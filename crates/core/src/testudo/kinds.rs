@@ -33,6 +33,8 @@ kinds! {
     DELETE_BACKUP_REQUEST = "velero.io/v1" "DeleteBackupRequest" "deletebackuprequests";
     POD_VOLUME_BACKUP = "velero.io/v1" "PodVolumeBackup" "podvolumebackups";
     POD_VOLUME_RESTORE = "velero.io/v1" "PodVolumeRestore" "podvolumerestores";
+    DATA_UPLOAD = "velero.io/v2alpha1" "DataUpload" "datauploads";
+    DATA_DOWNLOAD = "velero.io/v2alpha1" "DataDownload" "datadownloads";
     SERVER_STATUS_REQUEST = "velero.io/v1" "ServerStatusRequest" "serverstatusrequests";
 }
 

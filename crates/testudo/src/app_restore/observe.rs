@@ -250,7 +250,7 @@ async fn serves(cluster: &Remote, apis: &Value, plural: &str, group: &str) -> Re
     Ok(false)
 }
 
-/// Whether Velero works on another Restore than this, or its node agents on a backup.
+/// Whether Velero works on another Restore than this, or its node agents on a backup or the data of a snapshot.
 async fn is_busy(cluster: &Remote, restore: &str, since: Option<Timestamp>) -> Result<bool> {
     let mut busy = false;
     let mut look = |object: Value| {
@@ -262,7 +262,12 @@ async fn is_busy(cluster: &Remote, restore: &str, since: Option<Timestamp>) -> R
         busy |= (moved || is_active(&object)) && object["metadata"]["name"] != restore;
         Ok(())
     };
-    for kind in [kinds::RESTORE, kinds::POD_VOLUME_BACKUP] {
+    for kind in [
+        kinds::RESTORE,
+        kinds::POD_VOLUME_BACKUP,
+        kinds::DATA_UPLOAD,
+        kinds::DATA_DOWNLOAD,
+    ] {
         cluster.velero::<Value>(kind).each("", &mut look).await?;
     }
     Ok(busy)

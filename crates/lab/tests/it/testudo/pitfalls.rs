@@ -349,6 +349,26 @@ async fn a_copy_that_queues_behind_other_work_of_the_node_agents_is_no_stall() -
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_copy_that_queues_behind_the_upload_of_a_snapshot_is_no_stall() -> Result<()> {
+    let user = impatient().await?;
+    user.protect(&small(), json!({})).await?;
+    let upload = json!({"metadata": {"name": "other"}, "status": {"phase": "InProgress"}});
+    user.objects("west", "DataUpload", "velero")
+        .create(upload)
+        .await?;
+    let velero = &user.testudo.site("west").velero;
+    velero.switch(|s| s.prepare_queue_full = true);
+    tokio::join!(arrives(&user), async {
+        one_is(&user, "west", "PodVolumeRestore", Value::Null)
+            .await
+            .unwrap();
+        super::pass(50).await;
+        velero.switch(|s| s.prepare_queue_full = false);
+    });
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_database_that_its_operator_starts_on_the_standby_is_named_and_syncs_once_hibernated()
 -> Result<()> {
     let user = lab().await?;
