@@ -23,6 +23,8 @@ pub mod condition {
     /// Velero warned while it restored resources, as it does when it cannot update one.
     pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
     pub const INVALID_TRIGGER: &str = "InvalidTrigger";
+    /// Names the Kopia repositories whose names keep the source's Velero from maintaining them.
+    pub const REPOSITORY_NAME_TOO_LONG: &str = "RepositoryNameTooLong";
     /// Names what an earlier run put on the standby and the backup no longer has.
     pub const STALE_OBJECTS: &str = "StaleObjects";
     /// Names the resources of the backup that the standby's API server does not serve.

@@ -110,7 +110,12 @@ async fn survey(
             policy.is_some_and(|p| p.ingress_class_mapping.is_some()),
         ),
     };
-    let (source, mut survey) = (cx.cluster(source).await, Survey::default());
+    let registered = cx.hub::<Cluster>().get(source).await?;
+    let mut survey = Survey {
+        velero_version: registered.and_then(|cluster| cluster.status?.velero_version),
+        ..Survey::default()
+    };
+    let source = cx.cluster(source).await;
     for namespace in &instance.spec.namespaces {
         let found = source.json(kinds::NAMESPACE, "").get(namespace).await?;
         if found.is_none_or(|found| found["metadata"]["deletionTimestamp"].is_string()) {

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use farshore_api::names::LABEL_LIMIT;
 use farshore_api::testudo::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
 use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, Volume};
 use farshore_api::testudo::config::DisasterConfigSpec;
-use farshore_api::testudo::instance::{DisasterInstance, condition::OVERLAP};
+use farshore_api::testudo::instance::DisasterInstance;
+use farshore_api::testudo::instance::condition::OVERLAP;
 use farshore_api::testudo::names;
-use farshore_api::testudo::sync::{Cause, Run, SyncState, reason};
+use farshore_api::testudo::sync::{Cause, Run, SyncState, condition, reason};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
@@ -17,6 +19,7 @@ use crate::testudo::app_restore::object::{
     find, label, matches, name, namespace, path, text, volumes_of,
 };
 use crate::testudo::app_restore::skeleton;
+use crate::testudo::location;
 use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
 use crate::testudo::readiness::Fault;
 use crate::{conditions, words};
@@ -37,6 +40,8 @@ pub struct Survey {
     pub workloads: Vec<Value>,
     /// The target's classes for such objects, if the policy maps them.
     pub classes: Vec<String>,
+    /// The version of Velero on the source.
+    pub velero_version: Option<String>,
 }
 
 impl Survey {
@@ -78,6 +83,22 @@ impl Survey {
                 name(claim)
             ))
         })
+    }
+
+    /// Velero before 1.18 puts the name of a namespace's repository into a label of the Job that maintains it.
+    fn unmaintained(&self, run: &Run) -> Option<String> {
+        location::version(self.velero_version.as_ref()?).filter(|v| *v < [1, 18, 0])?;
+        let location = names::location(&run.storage_repository, &run.source_cluster);
+        let mut long: Vec<_> = (self.objects.iter())
+            .map(|claim| format!("{}-{location}-kopia", namespace(claim)))
+            .filter(|name| name.len() > LABEL_LIMIT)
+            .collect();
+        long.dedup();
+        (!long.is_empty()).then(|| format!(
+            "Velero on cluster {} cannot maintain BackupRepository {}, whose name has more than {LABEL_LIMIT} characters: deleted backups free no space. Upgrade Velero to 1.18.",
+            run.source_cluster,
+            words::list(&long)
+        ))
     }
 
     fn selected(&self, instance: &DisasterInstance) -> Vec<&Value> {
@@ -131,6 +152,14 @@ impl<'a> Pass<'a> {
             backup_name: Some(names::backup(&sync.app_backup(), run.backup_time.0)),
             ..run.clone()
         };
+        if let Some(Ok(survey)) = &self.observed.survey
+            && sync.part == Part::Data
+        {
+            self.warn(
+                condition::REPOSITORY_NAME_TOO_LONG,
+                survey.unmaintained(&run),
+            );
+        }
         match self.has_work(&named) {
             Ok(true) => self.begin(named),
             Ok(false) => self.skip(run),

@@ -481,3 +481,24 @@ fn only_a_rule_that_the_standby_lacks_gives_a_drill_hosts_of_its_own() {
         assert_eq!(templates::renames_hosts(&request), renames);
     }
 }
+
+#[test]
+fn a_repository_that_velero_cannot_maintain_is_named_and_the_run_goes_on() {
+    // `-s3-east-kopia` has 14 characters.
+    for (length, version, named) in [
+        (50, "v1.17.1", true),
+        (49, "v1.17.1", false),
+        (50, "v1.18.0", false),
+    ] {
+        let mut world = World::new();
+        world.0.survey = Some(Ok(Survey {
+            objects: vec![json!({"metadata": {"namespace": "n".repeat(length)}})],
+            velero_version: Some(version.into()),
+            ..Survey::default()
+        }));
+        world.look();
+        let status = world.status();
+        let said = conditions::is_true(&status.conditions, condition::REPOSITORY_NAME_TOO_LONG);
+        assert_eq!((said, status.state), (named, Some(SyncState::InProgress)));
+    }
+}
