@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_api::meta::images;
+use farshore_api::ramen::meta::{CLUSTER_IMAGE as RAMEN_DR_CLUSTER, HUB_IMAGE as RAMEN_HUB};
 use farshore_api::testudo::meta::IMAGE as TESTUDO_OPERATOR;
 use farshore_runtime::{Clock, Process, ProcessError};
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
@@ -26,12 +27,14 @@ use crate::sim::{Sim, SimError};
 use crate::wire::Wire;
 
 /// Images that are processes of ours.
-pub(crate) const OURS: [&str; 5] = [
+pub(crate) const OURS: [&str; 7] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
     images::DRBD_NODE_AGENT,
     TESTUDO_OPERATOR,
+    RAMEN_HUB,
+    RAMEN_DR_CLUSTER,
 ];
 /// Longest pause before a process that ended is started again.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(10);
@@ -384,6 +387,8 @@ async fn run(
         images::WORKLOAD_MANAGER => farshore_workload::run(process).await,
         images::DRBD_NODE_AGENT => farshore_agent::run(process, kernel).await,
         TESTUDO_OPERATOR => farshore_testudo::run(process).await,
+        RAMEN_HUB => Box::pin(farshore_ramen::hub(process)).await,
+        RAMEN_DR_CLUSTER => Box::pin(farshore_ramen::dr_cluster(process)).await,
         other => Err(ProcessError::new(format!(
             "the lab has no program for the image {other}"
         ))),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use farshore_api::ramen::meta::{CLUSTER_IMAGE, HUB_IMAGE};
 use farshore_runtime::Clock;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -52,8 +53,8 @@ async fn measure(vrgs: usize, options: LabOptions, ramen: Options, program: Path
     ))?;
     let lab = &user.lab;
     lab.processes.apart().with(program);
-    lab.processes.restart("farshore/ramen-hub");
-    lab.processes.restart("farshore/ramen-dr-cluster");
+    lab.processes.restart(HUB_IMAGE);
+    lab.processes.restart(CLUSTER_IMAGE);
     user.register().await?;
     let apps = Vec::from_iter((0..vrgs).map(|n| App::global(&format!("app{n:03}"))));
     let begun = Instant::now();

@@ -188,11 +188,3 @@ fn fixed(mut schema: Value, name: &str) -> Value {
         json!([{ "rule": "self == oldSelf", "message": format!("{name} is immutable") }]);
     schema
 }
-
-/// Open definitions of Ramen's own kinds.
-pub(super) fn stand_ins(client: &kube::Client, kinds: &[&'static str]) -> Vec<Value> {
-    kinds
-        .iter()
-        .map(|kind| definition(client, (kind, "", json!({ "spec": open() }), &[])))
-        .collect()
-}

@@ -109,17 +109,11 @@ async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
         let (mut all, own) = match name {
             "hub" => (
                 crds::hub(admin, options.transport),
-                json!(crds::stand_ins(
-                    admin,
-                    &["DRPolicy", "DRCluster", super::DRPC]
-                )),
+                json!(farshore_api::ramen::crds::hub()),
             ),
             _ => (
                 crds::site(admin),
-                json!(crds::stand_ins(
-                    admin,
-                    &["DRClusterConfig", "MaintenanceMode", super::VRG]
-                )),
+                json!(farshore_api::ramen::crds::cluster()),
             ),
         };
         all.extend(items(&own).cloned().chain([namespace(NAMESPACE)]));
