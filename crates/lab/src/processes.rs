@@ -397,14 +397,15 @@ async fn run(
 
 /// Our image that a pod runs, and its container.
 fn ours(pod: &Pod) -> Option<(&'static str, &Container)> {
-    pod.spec.as_ref()?.containers.iter().find_map(|container| {
-        let image = container.image.as_deref()?;
-        // From whichever registry.
-        let name = image.rsplit('/').next()?.split([':', '@']).next();
-        OURS.iter()
-            .find(|ours| ours.rsplit('/').next() == name)
-            .map(|ours| (*ours, container))
-    })
+    let mut containers = pod.spec.as_ref()?.containers.iter();
+    containers.find_map(|container| Some((our_image(container.image.as_deref()?)?, container)))
+}
+
+/// Which of our images this is, from whichever registry.
+pub(crate) fn our_image(image: &str) -> Option<&'static str> {
+    let name = image.rsplit('/').next()?.split([':', '@']).next();
+    OURS.into_iter()
+        .find(|ours| ours.rsplit('/').next() == name)
 }
 
 /// A token of the pod's ServiceAccount, as the kubelet mounts it.

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Apps, Contents, Mount, Sandbox, Start, State, last_write, programs};
 use crate::objects::{Objects, items, name_of, namespace_of, text};
+use crate::processes::our_image;
 use crate::sim::{Sim, SimError, present_is_fine};
 
 /// Between two looks at a pod that has not started.
@@ -252,7 +253,7 @@ impl Starting<'_> {
                 format!("Back-off pulling image {image:?}"),
             )));
         }
-        // Of the lab's images only the writer names a numeric user.
+        // Of the lab's images only Farshore's own name a numeric user.
         let security = |field| {
             container["securityContext"]
                 .get(field)
@@ -260,7 +261,7 @@ impl Starting<'_> {
         };
         let user = security("runAsUser")
             .as_u64()
-            .or(is_writer(container).then_some(1000));
+            .or((is_writer(container) || our_image(image).is_some()).then_some(1000));
         if security("runAsNonRoot") == true && user.unwrap_or(0) == 0 {
             return Ok(Some((
                 CONFIG,
