@@ -13,9 +13,7 @@ use serde_json::Value;
 
 use super::scope_hash;
 use crate::conditions::{self, Truth};
-use crate::testudo::app_restore::object::{
-    label, matches, name, namespace, path, text, volumes_of,
-};
+use crate::object::{label, matches, name, namespace, path, text, volumes_of};
 use crate::testudo::app_restore::skeleton;
 use crate::testudo::operation;
 use crate::{Seen, words};
