@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
 mod helm;
+mod ramen;
+mod reader;
 mod readme;
 mod runbook;
 mod terminal;

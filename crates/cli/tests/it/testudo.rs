@@ -1,5 +1,6 @@
 //! Testudo's pages and the troubleshooting commands of [S3], typed beside one lab.
 
+use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, blocks, page, says};
 
 /// Asks the target's Velero to look into the store whenever a restore waits for that, which saves up to 15 s each time.
@@ -11,39 +12,6 @@ kubectl -n disaster-system get apprestores -w --output-watch-events \
 done
 "#;
 
-/// Somebody who follows a page: types its `sh` blocks and applies its `yaml` blocks.
-struct Reader<'a> {
-    terminal: &'a Terminal,
-    left: Vec<String>,
-}
-
-impl<'a> Reader<'a> {
-    fn of(terminal: &'a Terminal, name: &str) -> Self {
-        let command = |block: &str| match block.split_once('\n')? {
-            ("sh", lines) => Some(lines.replace("cargo run --release --", "farshore")),
-            ("yaml", manifest) => Some(format!("kubectl apply -f - <<'EOF'\n{manifest}EOF")),
-            _ => None,
-        };
-        let left = blocks(&page(&format!("docs/testudo/{name}.md")))
-            .into_iter()
-            .filter_map(command)
-            .collect();
-        Self { terminal, left }
-    }
-
-    /// The first block with these words that was not taken yet.
-    #[track_caller]
-    fn take(&mut self, words: &str) -> String {
-        let place = self.left.iter().position(|block| block.contains(words));
-        self.left.remove(place.expect(words))
-    }
-
-    #[track_caller]
-    fn follow(&mut self, words: &str, printed: &[&str]) {
-        says(&self.terminal.does(&self.take(words)), printed);
-    }
-}
-
 #[test]
 fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand() {
     let Some(terminal) = Terminal::open_with(&["--testudo"]) else {
@@ -51,8 +19,8 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     };
     std::fs::write(terminal.folder().join("hurry"), HURRY).unwrap();
     let _hurry = Running::start(&terminal, "sh hurry 2>/dev/null");
-    let [mut readme, mut runbook, mut velero] =
-        ["README", "runbook", "velero"].map(|name| Reader::of(&terminal, name));
+    let [mut readme, mut runbook, mut velero] = ["README", "runbook", "velero"]
+        .map(|name| Reader::of(&terminal, &format!("docs/testudo/{name}.md")));
     let function = runbook.take("operate()");
     // Waits for the operations that the commands create, then for the state that follows, and returns the primary cluster.
     let operate = |commands: &str, state: &str| {

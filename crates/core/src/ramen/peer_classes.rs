@@ -159,3 +159,139 @@ fn replicated(sides: [(&Classes, &Value); 2], wanted: Wanted) -> Option<PeerClas
         ..PeerClass::default()
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A cluster's classes in short: `kind name label=value …`, where `every` is the interval and `by` the provisioner.
+    fn classes(lines: &str) -> Classes {
+        let mut all = Classes::default();
+        for line in lines.split(';').filter(|line| !line.trim().is_empty()) {
+            let mut words = line.split_whitespace();
+            let kind = match words.next().unwrap() {
+                "sc" => kinds::STORAGE_CLASS,
+                "vrc" => kinds::VR_CLASS,
+                "vgrc" => kinds::VGR_CLASS,
+                "vsc" => kinds::SNAPSHOT_CLASS,
+                _ => kinds::GROUP_SNAPSHOT_CLASS,
+            };
+            let mut class = json!({"metadata": {"name": words.next()}, "provisioner": "csi", "spec": {"provisioner": "csi", "parameters": {"schedulingInterval": "5m"}}});
+            for (key, value) in words.map(|word| word.split_once('=').unwrap()) {
+                let label = match key {
+                    "sid" => STORAGE_ID,
+                    "rid" => REPLICATION_ID,
+                    "grid" => GROUP_REPLICATION_ID,
+                    "offloaded" => OFFLOADED,
+                    "global" => GLOBAL,
+                    other => other,
+                };
+                match key {
+                    "every" => class["spec"]["parameters"]["schedulingInterval"] = json!(value),
+                    "by" => class["spec"]["provisioner"] = json!(value),
+                    _ => class["metadata"]["labels"][label] = json!(value),
+                }
+            }
+            all.add(kind, class);
+        }
+        all
+    }
+
+    fn peers(a: &str, b: &str, interval: &str, selector: &LabelSelector) -> String {
+        let found = find(
+            [("id-a", &classes(a)), ("id-b", &classes(b))],
+            Wanted { interval, selector },
+        );
+        let told = |peer: &PeerClass| {
+            assert_eq!(peer.cluster_ids, ["id-a", "id-b"]);
+            let flags = [
+                (peer.grouping, "grouping"),
+                (peer.offloaded, "offloaded"),
+                (peer.global, "global"),
+            ];
+            let ids = [
+                &peer.storage_class_name,
+                &peer.storage_id.join("+"),
+                &peer.replication_id,
+                &peer.group_replication_id,
+            ]
+            .map(String::clone);
+            let words = ids.into_iter().filter(|id| !id.is_empty()).chain(
+                flags
+                    .iter()
+                    .filter(|(set, _)| *set)
+                    .map(|(_, name)| name.to_string()),
+            );
+            Vec::from_iter(words).join(" ")
+        };
+        Vec::from_iter(found.iter().map(told)).join("; ")
+    }
+
+    /// The fact, the classes of one cluster, those of the other where they differ in more than their storage ID, the
+    /// policy's interval, and the peer classes.
+    #[rustfmt::skip]
+    const CASES: [(&str, &str, &str, &str, &str); 34] = [
+        ("no classes give no peer", "", "", "5m", ""),
+        ("a class without a storage ID is left out", "sc x; vrc r rid=r", "", "5m", ""),
+        ("so is one that has it on one side only", "sc x sid=a", "sc x", "5m", ""),
+        ("classes of different names are no pair", "sc x sid=a", "sc y sid=a", "5m", ""),
+        ("one storage ID is shared storage", "sc x sid=s", "", "", "x s"),
+        ("shared storage is never replicated", "sc x sid=s; vrc r sid=s rid=r", "", "5m", "x s"),
+        ("without an interval nothing is replicated", "sc x sid=a; vrc r sid=a rid=r every=", "", "", ""),
+        ("storage that nothing replicates is no peer", "sc x sid=a", "", "5m", ""),
+        ("a common replication ID makes a peer", "sc x sid=a; vrc r sid=a rid=r", "", "5m", "x a+b r"),
+        ("different replication IDs do not", "sc x sid=a; vrc r sid=a rid=r", "sc x sid=b; vrc r sid=b rid=q", "5m", ""),
+        ("nor a replication class on one side", "sc x sid=a; vrc r sid=a rid=r", "sc x sid=b", "5m", ""),
+        ("nor one of other storage", "sc x sid=a; vrc r sid=z rid=r", "", "5m", ""),
+        ("nor one of another driver", "sc x sid=a; vrc r sid=a rid=r by=other", "", "5m", ""),
+        ("intervals are compared as they are written", "sc x sid=a; vrc r sid=a rid=r every=60m", "", "1h", ""),
+        ("the class of the policy's interval is taken", "sc x sid=a; vrc r sid=a rid=r; vrc q sid=a rid=q every=1h", "", "1h", "x a+b q"),
+        ("a common group ID adds grouping", "sc x sid=a; vrc r sid=a rid=r; vgrc g sid=a grid=g", "", "5m", "x a+b r g grouping"),
+        ("a group class on one side does not", "sc x sid=a; vrc r sid=a rid=r; vgrc g sid=a grid=g", "sc x sid=b; vrc r sid=b rid=r", "5m", "x a+b r"),
+        ("a group without a replication ID is dropped", "sc x sid=a; vgrc g sid=a grid=g", "", "5m", ""),
+        ("the storage class picks among groups", "sc x sid=a grid=h; vrc r sid=a rid=r; vgrc g sid=a grid=g; vgrc h sid=a grid=h", "", "5m", "x a+b r h grouping"),
+        ("a group that is not offloaded is never global", "sc x sid=a; vrc r sid=a rid=r; vgrc g sid=a grid=g global=true", "", "5m", "x a+b r g grouping"),
+        ("snapshot classes make a peer without IDs", "sc x sid=a; vsc s sid=a", "", "5m", "x a+b"),
+        ("not on one side", "sc x sid=a; vsc s sid=a", "sc x sid=b", "5m", ""),
+        ("group snapshot classes add grouping", "sc x sid=a; vgsc s sid=a; vgrc g sid=a grid=g", "", "5m", "x a+b grouping"),
+        ("offloaded storage needs a group alone", "sc x sid=a offloaded=; vgrc g sid=a grid=g", "", "5m", "x a+b g grouping offloaded"),
+        ("and has no replication ID", "sc x sid=a offloaded=no; vrc r sid=a rid=r; vgrc g sid=a grid=g", "", "5m", "x a+b g grouping offloaded"),
+        ("without a group it is no peer", "sc x sid=a offloaded=; vrc r sid=a rid=r; vsc s sid=a", "", "5m", ""),
+        ("offloaded on one side is no peer", "sc x sid=a offloaded=; vrc r sid=a rid=r; vgrc g sid=a grid=g", "sc x sid=b; vrc r sid=b rid=r; vgrc g sid=b grid=g", "5m", ""),
+        ("different group IDs are no peer", "sc x sid=a offloaded=; vgrc g sid=a grid=g", "sc x sid=b offloaded=; vgrc g sid=b grid=h", "5m", ""),
+        ("global on both sides is global", "sc x sid=a offloaded=; vgrc g sid=a grid=g global=true every=0m", "", "0m", "x a+b g grouping offloaded global"),
+        ("on the first alone it is not", "sc x sid=a offloaded=; vgrc g sid=a grid=g global=true", "sc x sid=b offloaded=; vgrc g sid=b grid=g", "5m", "x a+b g grouping offloaded"),
+        ("nor on the second alone", "sc x sid=a offloaded=; vgrc g sid=a grid=g", "sc x sid=b offloaded=; vgrc g sid=b grid=g global=true", "5m", "x a+b g grouping offloaded"),
+        ("only the value true counts", "sc x sid=a offloaded=; vgrc g sid=a grid=g global=True", "", "5m", "x a+b g grouping offloaded"),
+        ("the label of another group does not", "sc x sid=a grid=g offloaded=; vgrc g sid=a grid=g; vgrc h sid=a grid=h global=true", "", "5m", "x a+b g grouping offloaded"),
+        ("each storage class is a peer of its own", "sc x sid=a; sc y sid=s; sc z sid=a; vrc r sid=a rid=r", "", "5m", "x a+b r; y s; z a+b r"),
+    ];
+
+    #[test]
+    fn peer_classes_follow_from_the_labels_of_both_clusters() {
+        for (fact, a, b, interval, expected) in CASES {
+            let b = if b.is_empty() {
+                a.replace("sid=a", "sid=b")
+            } else {
+                b.into()
+            };
+            assert_eq!(
+                peers(a, &b, interval, &LabelSelector::default()),
+                expected,
+                "{fact}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_selector_of_the_policy_narrows_the_replication_classes() {
+        let a = "sc x sid=a; vrc r sid=a rid=r; vrc q sid=a rid=q tier=gold";
+        let gold = serde_json::from_value(json!({"matchLabels": {"tier": "gold"}})).unwrap();
+        assert_eq!(
+            peers(a, &a.replace("sid=a", "sid=b"), "5m", &gold),
+            "x a+b q"
+        );
+    }
+}

@@ -1,1 +1,438 @@
-//! Decisions about DRPCs.
+use serde_json::json;
+
+use farshore_api::ramen::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
+use farshore_api::ramen::vrg::Role;
+
+use super::*;
+use crate::Seen;
+use crate::ramen::kinds;
+
+/// A hub whose clusters do at once what they are asked, unless they are deaf.
+struct World {
+    o: Observed,
+    now: Timestamp,
+    deaf: Vec<&'static str>,
+    /// What was sent and placed, in order.
+    log: Vec<String>,
+}
+
+fn of<T: serde::de::DeserializeOwned>(value: Value) -> T {
+    serde_json::from_value(value).unwrap()
+}
+
+fn condition(type_: &str, generation: i64) -> Value {
+    json!({"type": type_, "status": "True", "reason": "Fine", "message": "", "observedGeneration": generation, "lastTransitionTime": "2026-01-01T00:00:00Z"})
+}
+
+impl World {
+    /// An application that is deployed on east.
+    fn deployed() -> Self {
+        let class =
+            json!({"storageClassName": "sc", "storageID": ["a", "b"], "replicationID": "r"});
+        let site = |name: &str| Site {
+            name: name.into(),
+            cluster: Some(of(
+                json!({"metadata": {"name": name}, "spec": {"s3ProfileName": name}}),
+            )),
+            wish: Seen::Absent,
+            view: Seen::Absent,
+            pending: false,
+        };
+        let placement = json!({"metadata": {"name": "p", "namespace": "ns", "uid": "p", "annotations": {annotations::SCHEDULING_DISABLED: "true"}}});
+        let o = Observed {
+            drpc: of(json!({
+                "metadata": {"name": "app", "namespace": "ns", "uid": "u", "generation": 1, "annotations": {annotations::APP_NAMESPACE: "ns"}},
+                "spec": {"placementRef": {"name": "p"}, "drPolicyRef": {"name": "policy"}, "pvcSelector": {}, "preferredCluster": "east"},
+            })),
+            config: RamenConfig::default(),
+            policy: Some(of(json!({
+                "metadata": {"name": "policy"}, "spec": {"schedulingInterval": "0m", "drClusters": ["east", "west"]},
+                "status": {"drType": "Regional", "async": {"peerClasses": [class]}, "conditions": [condition("Validated", 1)]},
+            }))),
+            placement: Placement::Decided(placement, vec![json!({})]),
+            application_sets: Vec::new(),
+            neighbours: Vec::new(),
+            sites: vec![site("east"), site("west")],
+            stores: Vec::new(),
+            peers: Arc::default(),
+            trouble: None,
+        };
+        let mut world = Self {
+            o,
+            now: "2026-01-01T00:00:00Z".parse().unwrap(),
+            deaf: Vec::new(),
+            log: Vec::new(),
+        };
+        assert_eq!(
+            world.run(),
+            ["east primary", "west secondary", "place east"]
+        );
+        world
+    }
+
+    fn site(&mut self, name: &str) -> &mut Site {
+        self.o
+            .sites
+            .iter_mut()
+            .find(|site| site.name == name)
+            .unwrap()
+    }
+
+    fn lose(&mut self, name: &'static str) {
+        self.deaf.push(name);
+        self.site(name).view = Seen::Unknown("no answer".into());
+    }
+
+    fn ask(&mut self, action: Option<Action>, cluster: &str) {
+        let spec = &mut self.o.drpc.spec;
+        spec.action = action;
+        *if action == Some(Action::Failover) {
+            &mut spec.failover_cluster
+        } else {
+            &mut spec.preferred_cluster
+        } = cluster.into();
+        *self.o.drpc.metadata.generation.as_mut().unwrap() += 1;
+    }
+
+    fn annotate(&mut self, key: &str, value: &str) {
+        self.o
+            .drpc
+            .metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(key.into(), value.into());
+    }
+
+    fn answer(&mut self) {
+        for site in self
+            .o
+            .sites
+            .iter_mut()
+            .filter(|site| !self.deaf.contains(&&*site.name))
+        {
+            let Some(mut vrg) = site.wish.present().cloned() else {
+                continue;
+            };
+            let (spec, primary) = (&vrg.spec, vrg.spec.role() == Some(Role::Primary));
+            let all = [
+                "DataReady",
+                "DataProtected",
+                "ClusterDataReady",
+                "ClusterDataProtected",
+                "NoClusterDataConflict",
+            ];
+            vrg.status = Some(of(json!({
+                "state": spec.role().unwrap().achieved(), "observedGeneration": 1, "observedEpoch": crate::ramen::epoch(&vrg.metadata),
+                "conditions": all.map(|type_| condition(type_, 1)), "protectedPVCs": if primary { json!([{"name": "data"}]) } else { json!([]) },
+                "prepareForFinalSyncComplete": spec.prepare_for_final_sync, "finalSyncComplete": spec.run_final_sync,
+            })));
+            vrg.metadata.generation = Some(1);
+            site.view = Seen::Present(vrg);
+        }
+    }
+
+    fn step(&mut self) {
+        self.now += SignedDuration::from_secs(1);
+        let decision = decide(&self.o, self.now);
+        self.o.drpc.status = Some(decision.status);
+        for step in decision.steps {
+            match step {
+                Step::Send(cluster, vrg) => {
+                    let site = self.site(&cluster);
+                    let turned = site
+                        .wish
+                        .present()
+                        .is_none_or(|old| old.spec.role() != vrg.spec.role());
+                    site.wish = Seen::Present(*vrg.clone());
+                    self.log.extend(
+                        turned.then(|| format!("{cluster} {}", vrg.spec.replication_state)),
+                    );
+                }
+                Step::Write(Write::PatchStatus(kinds::PLACEMENT_DECISION, patch)) => {
+                    let Placement::Decided(_, decisions) = &mut self.o.placement else {
+                        unreachable!()
+                    };
+                    decisions[0] = patch;
+                    let entries = self.o.placement.entries().into_iter();
+                    let names = entries.map(|entry| {
+                        if entry.retained {
+                            format!(" ({})", entry.cluster)
+                        } else {
+                            format!(" {}", entry.cluster)
+                        }
+                    });
+                    self.log.push(format!("place{}", String::from_iter(names)));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Goes on until nothing more happens, and returns what did.
+    fn run(&mut self) -> Vec<String> {
+        for _ in 0..12 {
+            self.answer();
+            self.step();
+        }
+        let rested = self.o.drpc.status.clone();
+        self.step();
+        assert_eq!(
+            self.o.drpc.status, rested,
+            "an unchanged world changes no status"
+        );
+        std::mem::take(&mut self.log)
+    }
+
+    fn status(&self) -> &DRPlacementControlStatus {
+        self.o.drpc.status.as_ref().unwrap()
+    }
+
+    fn says(&self, type_: &str) -> String {
+        conditions::get(&self.status().conditions, type_)
+            .map(|c| format!("{} {}: {}", c.status, c.reason, c.message))
+            .unwrap_or_default()
+    }
+
+    fn with_peer(&mut self, change: impl FnOnce(&mut Peer)) {
+        self.o.drpc.metadata.labels = Some([(labels::GLOBAL_VGR.into(), "global-g".into())].into());
+        let mut peer = Peer {
+            path: "ns/other".into(),
+            action: Some(Action::Relocate),
+            target: "west".into(),
+            deleted: false,
+            ready: true,
+            primary: Some("east".into()),
+        };
+        change(&mut peer);
+        self.o.peers = Arc::new(vec![peer]);
+    }
+}
+
+const NOTHING: [&str; 0] = [];
+const FAILOVER: Option<Action> = Some(Action::Failover);
+const RELOCATE: Option<Action> = Some(Action::Relocate);
+
+#[test]
+fn a_failover_removes_the_application_from_the_source_only_after_its_vrg_is_secondary() {
+    let mut world = World::deployed();
+    world.lose("east");
+    world.ask(FAILOVER, "west");
+    assert_eq!(
+        world.run(),
+        [
+            "west primary",
+            "place (east)",
+            "east secondary",
+            "place west (east)"
+        ]
+    );
+    assert_eq!(world.status().progression, Some(Progression::CleaningUp));
+    world.deaf.clear();
+    assert_eq!(world.run(), ["place west"]);
+    assert_eq!(world.status().progression, Some(Progression::Completed));
+}
+
+#[test]
+fn a_relocation_never_has_two_primaries() {
+    let mut world = World::deployed();
+    world.ask(RELOCATE, "west");
+    assert_eq!(
+        world.run(),
+        ["place", "east secondary", "west primary", "place west"]
+    );
+    assert_eq!(world.status().phase, Some(Phase::Relocated));
+}
+
+#[test]
+fn a_relocation_that_is_called_off_at_any_moment_ends_where_it_began() {
+    for moment in 0..9 {
+        let mut world = World::deployed();
+        world.ask(RELOCATE, "west");
+        for _ in 0..moment {
+            world.answer();
+            world.step();
+        }
+        world.ask(RELOCATE, "east");
+        for _ in 0..12 {
+            world.answer();
+            world.step();
+            assert!(
+                world
+                    .o
+                    .sites
+                    .iter()
+                    .any(|site| site.role() == Some(Role::Secondary)),
+                "{moment}: {:?}",
+                world.log
+            );
+        }
+        assert_eq!(world.o.placement.active(), ["east"], "{moment}");
+        assert_eq!(
+            world.status().progression,
+            Some(Progression::Completed),
+            "{moment}"
+        );
+    }
+}
+
+#[test]
+fn the_view_of_an_earlier_time_as_primary_places_nothing() {
+    let mut world = World::deployed();
+    world.ask(FAILOVER, "west");
+    world.run();
+    let earlier = world.site("west").view.clone();
+    world.ask(FAILOVER, "east");
+    world.run();
+    world.ask(FAILOVER, "west");
+    world.step();
+    world.deaf.push("west");
+    world.site("west").view = earlier;
+    assert_eq!(world.run(), ["west primary", "place (east)"]);
+}
+
+#[test]
+fn a_former_primary_that_was_never_demoted_is_a_target_only_with_consent() {
+    let mut world = World::deployed();
+    let stale = world.site("east").clone();
+    world.lose("east");
+    world.site("east").wish = Seen::Unknown("no answer".into());
+    world.ask(FAILOVER, "west");
+    world.run();
+    world.lose("west");
+    *world.site("east") = stale;
+    world.deaf.retain(|name| *name != "east");
+    world.ask(FAILOVER, "east");
+    assert_eq!(world.run(), NOTHING);
+    assert!(
+        world
+            .says(AVAILABLE)
+            .contains("lacks all that was written on west"),
+        "{}",
+        world.says(AVAILABLE)
+    );
+    world.annotate(annotations::ACCEPT_DATA_LOSS, "east");
+    world.run();
+    assert_eq!(world.o.placement.active(), ["east"]);
+}
+
+#[test]
+fn an_application_is_not_started_without_a_pvc_that_it_had() {
+    let mut world = World::deployed();
+    world.lose("east");
+    world
+        .o
+        .drpc
+        .status
+        .as_mut()
+        .unwrap()
+        .resource_conditions
+        .as_mut()
+        .unwrap()
+        .resource_meta
+        .protectedpvcs
+        .push("logs".into());
+    world.ask(FAILOVER, "west");
+    assert_eq!(world.run(), ["west primary", "place (east)"]);
+    assert!(
+        world
+            .says(AVAILABLE)
+            .contains("PVC logs was protected and is in no store")
+    );
+}
+
+#[test]
+fn a_policy_that_has_lost_its_peer_classes_does_not_make_a_failover_wait_for_a_fence() {
+    let mut world = World::deployed();
+    world.lose("east");
+    world.o.policy.as_mut().unwrap().status = None;
+    world.ask(FAILOVER, "west");
+    world.run();
+    assert_eq!(world.status().phase, Some(Phase::FailedOver));
+    assert_eq!(
+        world
+            .site("west")
+            .vrg()
+            .unwrap()
+            .spec
+            .async_
+            .as_ref()
+            .unwrap()
+            .peer_classes
+            .len(),
+        1
+    );
+}
+
+#[test]
+fn a_member_moves_only_when_every_live_peer_asks_for_the_same_and_can() {
+    type Change = fn(&mut Peer);
+    let cases: [(Change, bool, &str); 6] = [
+        (
+            |_| {},
+            true,
+            "True ConsensusReached: Consensus reached for action Relocate",
+        ),
+        (
+            |peer| peer.action = None,
+            false,
+            "False ConsensusNotReached: Expected Relocate to west, pending: ns/other",
+        ),
+        (|peer| peer.action = FAILOVER, false, "False"),
+        (|peer| peer.target = "north".into(), false, "False"),
+        (|peer| peer.ready = false, false, "True"),
+        (
+            |peer| (peer.deleted, peer.action) = (true, None),
+            true,
+            "True",
+        ),
+    ];
+    for (change, moves, said) in cases {
+        let mut world = World::deployed();
+        world.with_peer(change);
+        world.ask(RELOCATE, "west");
+        assert_eq!(!world.run().is_empty(), moves, "{:?}", world.o.peers);
+        assert!(
+            world.says(GLOBAL_ACTION).starts_with(said),
+            "{}",
+            world.says(GLOBAL_ACTION)
+        );
+        assert_eq!(world.says(AVAILABLE).starts_with("False Waiting"), !moves);
+    }
+}
+
+#[test]
+fn an_action_that_is_withdrawn_takes_its_conditions_with_it() {
+    let mut world = World::deployed();
+    world.with_peer(|peer| peer.action = None);
+    world.ask(RELOCATE, "west");
+    world.run();
+    world.now += DEADLINE;
+    world.run();
+    assert!(world.says(STALLED).starts_with("True"));
+    world.ask(None, "west");
+    assert_eq!(world.run(), NOTHING);
+    assert_eq!(
+        [GLOBAL_ACTION, READY_TO_MOVE, STALLED].map(|type_| world.says(type_)),
+        ["", "", ""]
+    );
+    assert_eq!(world.status().phase, Some(Phase::Deployed));
+}
+
+#[test]
+fn a_hub_from_an_older_backup_changes_nothing_until_the_action_is_set_anew() {
+    for status_is_kept in [false, true] {
+        let mut world = World::deployed();
+        world.ask(FAILOVER, "west");
+        world.run();
+        let mut backup = world.o.drpc.clone();
+        backup.status = backup.status.filter(|_| status_is_kept);
+        world.ask(RELOCATE, "east");
+        world.run();
+        world.o.drpc = backup;
+        assert_eq!(world.run(), NOTHING);
+        assert_eq!(world.status().phase, Some(Phase::WaitForUser));
+        world.ask(FAILOVER, "east");
+        assert_eq!(world.run(), NOTHING);
+        assert_eq!(world.status().phase, Some(Phase::FailedOver));
+    }
+}
