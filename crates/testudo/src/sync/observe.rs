@@ -9,7 +9,7 @@ use farshore_core::testudo::kinds;
 use farshore_core::testudo::readiness::Fault;
 use farshore_core::testudo::sync::{Observed, Subject, Survey};
 
-use crate::{Context, Result, Velero};
+use crate::{Context, Result};
 
 pub(super) async fn observe(cx: &Context, sync: Subject) -> Result<Observed> {
     let instance = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
