@@ -3,7 +3,7 @@
 //! The spec may be as old as the backup. So the hub goes on by itself only where spec and clusters tell the same story, and
 //! otherwise changes nothing until a person has set the action anew.
 
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
+use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY};
 use farshore_api::ramen::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
 use farshore_api::ramen::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
 use farshore_api::ramen::vrg::{Role, State};
@@ -58,8 +58,20 @@ fn last_primary(o: &Observed) -> Option<&Site> {
             0 => (vrg.spec.role() == Some(Role::Primary)).then_some(cluster),
             _ => Some(annotation(&vrg.metadata, PRIMARY_CLUSTER)),
         });
-    let first = named.next()?;
+    let Some(first) = named.next() else {
+        return o.sites.iter().find(|site| was_primary_in(site, latest));
+    };
     named.all(|other| other == first).then(|| o.site(first))?
+}
+
+/// Old ManifestWorks overwrite the specs of both VRGs. These do not follow, so their status still tells what they are.
+fn was_primary_in(site: &Site, epoch: i64) -> bool {
+    let status = site.view.present().and_then(|vrg| vrg.status.as_ref());
+    status.is_some_and(|status| {
+        status.observed_epoch == Some(epoch)
+            && conditions::get(&status.conditions, CLUSTER_DATA_READY)
+                .is_some_and(|restore| restore.reason != "Unused")
+    })
 }
 
 /// What a site's VRG is known to be, if only from a store.
@@ -225,7 +237,8 @@ fn adopt(pass: &mut Pass) -> Outcome {
     };
     let vrg = known(o, site);
     let vacating = vrg.is_some_and(|vrg| {
-        vrg.spec.role() == Some(Role::Secondary) || vrg.spec.prepare_for_final_sync
+        epoch(&vrg.metadata) == latest_epoch(o)
+            && (vrg.spec.role() == Some(Role::Secondary) || vrg.spec.prepare_for_final_sync)
     });
     let rising = site.view.present().is_some()
         && site

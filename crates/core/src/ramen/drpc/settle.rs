@@ -63,8 +63,14 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     };
     let told = follow(pass, &primary, home, peer);
     let entries = entries(o, &primary, told);
-    pass.steps
-        .extend(o.placement.towards(&entries).map(Step::Write));
+    // The record may be from an old backup, and GitOps would remove the application from where it runs.
+    let unconfirmed = primary.stage == Stage::Placed
+        && !o.placement.active().contains(&home.name)
+        && (home.view.unknown().is_some() || peer.pending);
+    if !unconfirmed {
+        pass.steps
+            .extend(o.placement.towards(&entries).map(Step::Write));
+    }
     pass.status.primary = Some(primary.clone());
     let cleaned = tell_peer(pass, &primary, peer);
     promoted?;
@@ -73,7 +79,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         let wait = wait(
             "The application is not started",
             format!("the placement does not name {} yet", home.name),
-            "It is being written",
+            "It is written as soon as the clusters have shown their VRGs",
             "",
         );
         return at(phases(primary.action).0, Progression::UpdatingPlRule, wait);
