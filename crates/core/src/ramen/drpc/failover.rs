@@ -80,6 +80,11 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
             "it has not been demoted, and lacks all that was written on {} after the last failover",
             pass.last_placed()
         ),
+        _ if target.vrg().and_then(|vrg| vrg.spec.action) == Some(Action::Failover) => format!(
+            "it has not caught up, and may lack all that was written on {} after the last failover; {}",
+            pass.last_placed(),
+            target.unready()
+        ),
         _ => target.unready(),
     };
     refused(

@@ -12,6 +12,7 @@ use super::wish::{self, Want};
 use super::{Outcome, Pass, Site, Step, at, failover, gate, refused, settle, wait};
 
 const GOES_ON: &str = "It goes on by itself; to call it off, set spec.preferredCluster back";
+const BY_HAND: &str = "It goes on when you have removed the application and its PVCs from the cluster that it leaves; to call it off, set spec.preferredCluster back";
 
 pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
     let o = pass.o;
@@ -70,10 +71,18 @@ fn may_begin(pass: &Pass, primary: &Primary, target: &Site, source: &Site) -> Ou
         );
     }
     if wish::is_metro(pass.o) && target.is_fenced() {
-        return not_yet(
-            "The relocation has not begun",
-            format!("cluster {} is fenced", target.name),
-            target,
+        let name = &target.name;
+        let command = format!(
+            r#"Give it the storage back, then say so with: kubectl patch drcluster {name} --type=merge -p '{{"spec":{{"clusterFence":"ManuallyUnfenced"}}}}'"#
+        );
+        return refused(
+            "Waiting",
+            wait(
+                "The relocation has not begun",
+                format!("cluster {name} is fenced"),
+                "It begins when the fence is lifted",
+                command,
+            ),
         );
     }
     if primary.stage == Stage::Promoting && pass.last_placed() == target.name {
@@ -161,10 +170,10 @@ fn demote(pass: &mut Pass, primary: &Primary, site: &Site, action: Action) -> Ou
     {
         return Ok(());
     }
-    let progression = if settle::is_by_hand(pass.o) {
-        Progression::WaitOnUserToCleanUp
+    let (progression, next) = if settle::is_by_hand(pass.o) {
+        (Progression::WaitOnUserToCleanUp, BY_HAND)
     } else {
-        Progression::EnsuringVolumesAreSecondary
+        (Progression::EnsuringVolumesAreSecondary, GOES_ON)
     };
     let by = site.lacks(&[DATA_READY, DATA_PROTECTED]);
     at(
@@ -173,7 +182,7 @@ fn demote(pass: &mut Pass, primary: &Primary, site: &Site, action: Action) -> Ou
         wait(
             "waiting for VRGs to move to secondaries everywhere",
             by,
-            GOES_ON,
+            next,
             site.look(),
         ),
     )
