@@ -236,9 +236,9 @@ fn adopt(pass: &mut Pass) -> Outcome {
         );
     };
     let vrg = known(o, site);
-    let vacating = vrg.is_some_and(|vrg| {
-        epoch(&vrg.metadata) == latest_epoch(o)
-            && (vrg.spec.role() == Some(Role::Secondary) || vrg.spec.prepare_for_final_sync)
+    let overwritten = vrg.is_some_and(|vrg| epoch(&vrg.metadata) < latest_epoch(o));
+    let vacating = vrg.filter(|_| !overwritten).is_some_and(|vrg| {
+        vrg.spec.role() == Some(Role::Secondary) || vrg.spec.prepare_for_final_sync
     });
     let rising = site.view.present().is_some()
         && site
@@ -258,7 +258,11 @@ fn adopt(pass: &mut Pass) -> Outcome {
     pass.status.primary = Some(Primary {
         cluster: site.name.clone(),
         epoch,
-        action: vrg.and_then(|vrg| vrg.spec.action),
+        // The other cluster's spec may say primary too.
+        action: match overwritten {
+            true => Some(Action::Failover),
+            false => vrg.and_then(|vrg| vrg.spec.action),
+        },
         stage,
     });
     pass.status.preferred_decision = Some(PreferredDecision {
