@@ -381,7 +381,13 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         run(&mut pass)
     };
     if let Err(blocked) = outcome {
-        let since = pass.status.action_start_time.as_ref().map(|at| at.0);
+        // What goes wrong after an action has nothing to do with its start.
+        let since = pass
+            .status
+            .action_start_time
+            .as_ref()
+            .map(|at| at.0)
+            .filter(|_| pass.status.action_duration.is_empty());
         (pass.status.phase, pass.status.progression) = (Some(blocked.phase), blocked.progression);
         pass.report.wait(
             AVAILABLE,
@@ -472,7 +478,7 @@ fn watch_clock(pass: &mut Pass) -> bool {
     if completed && pass.status.action_duration.is_empty() {
         pass.status.action_duration = format!("{took:#}").replace(' ', "");
     }
-    if completed || took < DEADLINE {
+    if !pass.status.action_duration.is_empty() || took < DEADLINE {
         pass.report.drop(STALLED);
         return completed;
     }

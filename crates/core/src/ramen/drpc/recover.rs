@@ -137,7 +137,7 @@ fn find(o: &Observed) -> Finding {
             wish_in_words(vrg.spec.action, name)
         )),
         _ => Finding::Ask(format!(
-            "the spec says {wanted} and names {:?}, but {name} was promoted last, by another action",
+            "{name} was promoted last, and the spec ({wanted}, cluster {:?}) does not fit that",
             spec.target()
         )),
     }

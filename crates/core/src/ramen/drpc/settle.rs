@@ -107,7 +107,17 @@ pub(super) fn is_by_hand(o: &Observed) -> bool {
 /// Gives the application to the cluster once its volumes are primary, and all there.
 fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &Want) -> Outcome {
     let (o, phase, name) = (pass.o, phases(primary.action).0, &home.name);
-    let what = format!("The application is not started on {name}");
+    // Mostly it runs there already when it is first protected.
+    let (what, next) = match o.placement.active().contains(name) {
+        true => (
+            format!("The volumes on {name} are not primary yet"),
+            "It goes on when they are",
+        ),
+        false => (
+            format!("The application is not started on {name}"),
+            "It is started when its volumes are primary there",
+        ),
+    };
     let Some(status) = home
         .answer(want)
         .filter(|status| status.state == Some(State::Primary))
@@ -121,12 +131,7 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &Want) -> Ou
         return at(
             phase,
             progression,
-            wait(
-                what,
-                home.unready(),
-                "It is started when its volumes are primary there",
-                home.look(),
-            ),
+            wait(what, home.unready(), next, home.look()),
         );
     };
     let known = pass
@@ -142,11 +147,16 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &Want) -> Ou
             "PVC {} was protected and is in no store, so it would be made anew and empty",
             list(&missing)
         );
-        let next = "It is started when you have made that PVC there by hand, bound to its volume";
+        let next = "It is started when you have made that PVC there by hand, bound to its volume; a failover to the other cluster calls this off";
+        let consent = format!("{}={name}", annotations::ACCEPT_DATA_LOSS);
+        let command = format!(
+            "Start it without that data with: {}",
+            o.kubectl("annotate", &consent)
+        );
         return at(
             phase,
             Progression::WaitingForResourceRestore,
-            wait(what, by, next, o.accept_loss_on(name)),
+            wait(what, by, next, command),
         );
     }
     primary.stage = Stage::Placed;
@@ -231,6 +241,12 @@ fn tell_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
             false,
             "NotStarted",
             format!("Relocation in progress to cluster {:?}", primary.cluster),
+        ),
+        _ if is_secondary(primary, peer) => pass.report.say(
+            PEER_READY,
+            false,
+            "NotStarted",
+            "The first deployment is not complete; see the condition Available",
         ),
         _ => {
             let (what, next) = match peer.role() {

@@ -165,10 +165,15 @@ impl Unit {
         // A provider that vouches need not tell the generation. Where it does, an old answer is none.
         let answered = status["observedGeneration"] == *generation
             || (vouches && status["observedGeneration"].as_i64().unwrap_or(0) == 0);
+        let arrived = status["state"] == role.achieved().as_str();
+        if wants(found, role) && !answered && arrived && status["observedGeneration"].is_null() {
+            return Verdict::Waiting(format!(
+                "{self} reports no observedGeneration; its state alone counts only in a global group of interval {UNSCHEDULED}"
+            ));
+        }
         if !wants(found, role) || !answered {
             return Verdict::Waiting(not_yet);
         }
-        let arrived = status["state"] == role.achieved().as_str();
         if vouches && arrived {
             return Verdict::Vouched;
         }
