@@ -142,9 +142,13 @@ impl Court {
         let metro = asks(vrg, "secondary") && vrg["spec"]["sync"].is_object();
         let moving =
             is_deleting(claim) || asks(vrg, "secondary") || vrg["spec"]["action"].is_string();
+        // The old claim makes way for a restored one, which needs its volume.
+        let replaced =
+            is_deleting(claim) && asks(vrg, "primary") && !is_freshly_true(vrg, "ClusterDataReady");
         if retains(volume)
             && !annotation(volume, RETAINED).is_empty()
             && !metro
+            && !replaced
             && !(is_deleting(vrg) && moving)
         {
             broken.push("was released before its volume had its reclaim policy back".into());
