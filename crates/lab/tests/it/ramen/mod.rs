@@ -3,8 +3,19 @@
 //! A test starts a lab of its own, in virtual time, or on real API servers with `FARSHORE_ENGINE=kube`. Whatever else it
 //! asserts, it fails if the oracle saw a promise broken. `FARSHORE_LOG=farshore=debug` shows the logs.
 
+mod bad_input;
+mod claims;
+mod coverage;
+mod enabling;
+mod hub_loss;
+mod moving;
 mod oracle;
+mod quiet;
+mod schemes;
+mod setbacks;
+mod siblings;
 mod simulators;
+mod steps;
 mod story;
 
 use std::sync::Arc;

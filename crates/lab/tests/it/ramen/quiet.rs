@@ -1,0 +1,148 @@
+//! A world in which nothing happens, and what Prometheus is told of it.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::Result;
+use farshore_lab::lab::CLUSTERS;
+use farshore_lab::objects::{condition, items, text};
+use farshore_lab::ramen::classes::{GROUP, VOLUME};
+use farshore_lab::ramen::{App, NAMESPACE, SITES, Transport};
+use serde_json::{Value, json};
+
+use super::steps::*;
+use super::{Scene, pass};
+
+on_both_transports!(a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served);
+
+async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served(
+    transport: Transport,
+) -> Result<()> {
+    let user = registered(transport).await?;
+    // Each sync is news.
+    for site in SITES {
+        user.ramen.set_vendor(site, |vendor| {
+            vendor.sync_every = Some(Duration::from_secs(86_400))
+        });
+    }
+    let apps = [
+        App::global("global"),
+        App::of("volume", VOLUME),
+        App::of("plain", GROUP),
+    ];
+    user.protect(&apps).await?;
+    user.relocate(&apps[..1], "west").await?;
+    pass(20).await;
+
+    let marks = CLUSTERS.map(|cluster| user.lab.cluster(cluster).server.mark());
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let heard = requests.clone();
+    user.lab.faults().listen(move |traffic| {
+        if !CLUSTERS.contains(&traffic.route.to.as_str()) {
+            heard.lock().unwrap().push(traffic.method.to_owned());
+        }
+    });
+    // A process that starts anew knows nothing, and must find nothing to do either.
+    user.fault("restart ramen-hub").await?;
+    user.fault("restart ramen-dr-cluster").await?;
+    pass(3600).await;
+    for (cluster, mark) in CLUSTERS.into_iter().zip(marks) {
+        let mut writes = user.lab.cluster(cluster).server.writes_since(mark);
+        writes.retain(|write| write.user.contains(NAMESPACE) && write.resource != "leases");
+        assert!(writes.is_empty(), "{cluster}: {writes:?}");
+    }
+    let methods = BTreeSet::from_iter(requests.lock().unwrap().clone());
+    assert!(
+        methods.contains("GET")
+            && methods
+                .iter()
+                .all(|method| method == "GET" || method == "HEAD"),
+        "{methods:?}"
+    );
+    serves_its_metrics(&user, &apps[1]).await?;
+
+    // A fault of today is not dated from the last action, and does not make that stalled.
+    let patch = json!({ "metadata": { "annotations": { SCHEDULING: null } } });
+    user.objects("hub", "Placement", "volume-ns")
+        .patch("volume", patch)
+        .await?;
+    let drpc = user
+        .hears(&apps[1], "Available", "False", &[SCHEDULING])
+        .await?;
+    let began = text(&condition(&drpc, "Available")["lastTransitionTime"]);
+    assert!(
+        tells(&drpc, "Available", "False", &[began]) && condition(&drpc, "Stalled").is_null(),
+        "{drpc}"
+    );
+    Ok(())
+}
+
+async fn serves_its_metrics(user: &Scene, scheduled: &App) -> Result<()> {
+    let synced: jiff::Timestamp =
+        text(&user.drpc(scheduled).await?["status"]["lastGroupSyncTime"]).parse()?;
+    for (metric, value) in [
+        ("ramen_last_sync_timestamp_seconds", synced.as_second()),
+        ("ramen_last_sync_duration_seconds", 1),
+        ("ramen_last_sync_data_bytes", 4096),
+        ("ramen_workload_protection_status", 1),
+    ] {
+        assert_eq!(
+            user.gauge(metric, scheduled).await?,
+            Some(value),
+            "{metric}"
+        );
+    }
+    let served = user.metrics("hub").await?;
+    for series in [
+        r#"ramen_policy_schedule_interval_seconds{policyname="policy-5m"} 300"#,
+        r#"ramen_dr_actions{action="relocate"} 1"#,
+    ] {
+        assert!(served.contains(series), "{served}");
+    }
+
+    let rules = rules()?;
+    let words = rules.iter().flat_map(|rule| {
+        text(&rule["expr"]).split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+    });
+    for metric in words.filter(|word| word.starts_with("ramen_")) {
+        let recorded = rules.iter().any(|rule| rule["record"] == metric);
+        assert!(
+            recorded || served.contains(&format!("\n{metric}{{")),
+            "{metric} is not served"
+        );
+    }
+    Ok(())
+}
+
+/// Those of docs/ramen/alerts.yaml.
+fn rules() -> Result<Vec<Value>> {
+    let file = serde_saphyr::from_multiple::<Value>(include_str!(
+        "../../../../../docs/ramen/alerts.yaml"
+    ))?;
+    let groups = file
+        .iter()
+        .flat_map(|manifest| items(&manifest["spec"]["groups"]));
+    Ok(groups
+        .flat_map(|group| items(&group["rules"]).cloned())
+        .collect())
+}
+
+#[test]
+fn a_consensus_that_is_blocked_for_ten_minutes_is_a_warning() -> Result<()> {
+    let rules = rules()?;
+    let rule = rules
+        .iter()
+        .find(|rule| rule["alert"] == "GlobalActionConsensusBlocked")
+        .expect("S36");
+    let expression = text(&rule["expr"]).trim();
+    assert!(
+        expression.starts_with(CONSENSUS) && expression.ends_with("== 0"),
+        "{expression}"
+    );
+    assert_eq!(
+        [&rule["for"], &rule["labels"]["severity"]],
+        ["10m", "warning"]
+    );
+    Ok(())
+}
