@@ -141,8 +141,9 @@ impl Store<'_> {
         let mut stored = Stored {
             vrg: object(&bucket, &head).await?,
             objects: Vec::new(),
+            whole: reading != Reading::Heads,
         };
-        if reading != Reading::Heads {
+        if stored.whole {
             for key in bucket.keys(&format!("{vrg}/")).await? {
                 // Ramen's own objects do not say what they are; their keys do.
                 let of = [
@@ -164,7 +165,7 @@ impl Store<'_> {
                 }
             }
         }
-        Ok(if stored == Stored::default() {
+        Ok(if stored.vrg.is_none() && stored.objects.is_empty() {
             Seen::Absent
         } else {
             Seen::Present(stored)
@@ -207,6 +208,7 @@ impl Store<'_> {
     }
 }
 
+/// One that is damaged counts as missing: the primary uploads it again, and a failover misses its PVC.
 async fn object<T: DeserializeOwned>(bucket: &Bucket, key: &str) -> Result<Option<T>, String> {
     let Some(packed) = bucket.get(key).await? else {
         return Ok(None);
@@ -217,9 +219,9 @@ async fn object<T: DeserializeOwned>(bucket: &Bucket, key: &str) -> Result<Optio
         .read_to_end(&mut json)
         .map_err(|why| why.to_string());
     let decoded = read.and_then(|_| serde_json::from_slice(&json).map_err(|why| why.to_string()));
-    decoded.map(Some).map_err(|why| {
-        format!("its object {key} is damaged ({why}); delete it, and the primary uploads it again")
-    })
+    Ok(decoded
+        .inspect_err(|why| tracing::warn!(key, why, "a stored object is damaged"))
+        .ok())
 }
 
 fn packed(object: &Value) -> Result<Vec<u8>, String> {

@@ -70,6 +70,8 @@ pub mod annotations {
     pub const EPOCH: &str = "ramendr.openshift.io/epoch";
     /// On a VRG: the cluster that was promoted in that epoch.
     pub const PRIMARY_CLUSTER: &str = "ramendr.openshift.io/primary-cluster";
+    /// "true" on a VRG that a move is promoting, until the application is placed there. It may yet prove to lack PVCs.
+    pub const AWAITS_APPLICATION: &str = "ramendr.openshift.io/awaits-application";
     /// "true" on a VRG or DRPC: when deleted, it does not wait for the rest of its global group.
     pub const LEAVE_GLOBAL_GROUP: &str = "ramendr.openshift.io/leave-global-group";
     /// On the stored copy of a VRG: checksum of everything that is stored with it.
@@ -109,9 +111,14 @@ pub fn own_vgr(group_replication_id: &str, vrg: &str) -> String {
     fitted(&format!("vgr-{group_replication_id}-{vrg}"))
 }
 
-/// Ramen's rule, to the letter: two clusters must arrive at the same name.
+/// Ramen's rule, since two clusters must arrive at the same name. An ID may have a `_`, which no name may.
 fn fitted(name: &str) -> String {
-    let cut: String = name.to_lowercase().chars().take(63).collect();
+    let cut: String = name
+        .to_lowercase()
+        .replace('_', "-")
+        .chars()
+        .take(63)
+        .collect();
     cut.trim_end_matches(['-', '.']).into()
 }
 
@@ -119,7 +126,7 @@ fn fitted(name: &str) -> String {
 mod tests {
     #[test]
     fn the_name_of_a_group_is_lower_case_and_fits_a_label() {
-        assert_eq!(super::global_vgr("RG-01"), "global-rg-01");
+        assert_eq!(super::global_vgr("RG_01"), "global-rg-01");
         let long = format!("{}.-x", "a".repeat(54));
         assert_eq!(
             super::global_vgr(&long),

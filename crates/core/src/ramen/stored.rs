@@ -25,8 +25,10 @@ const LOCAL: [&str; 4] = [
 pub struct Stored {
     /// The VRG; absent if an upload was cut short.
     pub vrg: Option<VolumeReplicationGroup>,
-    /// PVs, PVCs and group replications, where they were read.
+    /// PVs, PVCs and group replications.
     pub objects: Vec<Value>,
+    /// Whether these were read.
+    pub whole: bool,
 }
 
 /// What each S3 profile holds.

@@ -1,15 +1,20 @@
 //! Reads what the decision about a VRG needs.
 
+use std::time::Duration;
+
 use farshore_api::ramen::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_api::ramen::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_core::object::{items, name, text};
-use farshore_core::ramen::vrg::{self, Observed};
+use farshore_core::ramen::vrg::{self, Observed, Reading};
 use farshore_core::ramen::{kinds, path};
 use farshore_runtime::frame::Frame;
 use serde_json::{Value, json};
 
 use super::{Context, config};
 use crate::Result;
+
+/// Time between two comparisons of all that is stored of a VRG. Just under that between two looks at one.
+const VERIFY_EVERY: Duration = Duration::from_mins(9);
 
 pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Observed> {
     let frame = &cx.frame;
@@ -28,9 +33,13 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
     if o.is_primary() && !o.is_deleted() {
         o.classes = config::replication_classes(frame).await?;
     }
+    let reading = match o.reads_stores() {
+        Reading::Heads if frame.is_due(VERIFY_EVERY) => Reading::All,
+        reading => reading,
+    };
     o.stores = cx
         .store(&o.config)
-        .read(&o.vrg.spec.s3_profiles, &own, o.reads_stores())
+        .read(&o.vrg.spec.s3_profiles, &own, reading)
         .await;
     for name in Vec::from_iter(o.volume_names().into_iter().map(str::to_owned)) {
         o.volumes.extend(

@@ -117,6 +117,8 @@ fn mark(pass: &mut Pass) {
     let (o, meta) = (pass.o, &pass.o.drpc.metadata);
     let (namespace, name) = place(meta);
     let mut marks = json!({});
+    // No owner reference: after a restore it would name a UID that is gone, and the DRPC would be collected.
+
     if let Some((kind, placement)) = o.placement.object() {
         if !has_finalizer(placement, finalizers::DRPC)
             || object::annotation(placement, annotations::DRPC_NAME) != name
@@ -127,13 +129,6 @@ fn mark(pass: &mut Pass) {
             }});
             pass.steps
                 .push(Step::Write(Write::patch(kind, placement, patch)));
-        }
-        let owners = || meta.owner_references.iter().flatten();
-        if !owners().any(|owner| placement["metadata"]["uid"] == owner.uid) {
-            let others = owners()
-                .filter(|owner| owner.kind != kind.kind)
-                .map(|owner| json!(owner));
-            marks["ownerReferences"] = others.chain([placement::owner(kind, placement)]).collect();
         }
     }
     if annotation(meta, annotations::APP_NAMESPACE).is_empty() {

@@ -6,7 +6,7 @@ use farshore_api::ramen::meta::{annotations, finalizers};
 use serde_json::json;
 
 use super::placement::Entry;
-use super::{Observed, Outcome, Pass, Site, Step, at, checks, wait};
+use super::{Observed, Outcome, Pass, Site, Step, at, checks, wait, wish};
 use crate::object::has_finalizer;
 use crate::ramen::{Write, annotation, write};
 use crate::words::Wait;
@@ -139,18 +139,8 @@ fn step(o: &Observed, site: &Site) -> Option<Step> {
             && vrg.metadata.deletion_timestamp.is_none()
     });
     match (&site.wish, foreign) {
-        // Made by a hub that is no more. Only what was sent can be withdrawn, and only once it has arrived.
-        (Seen::Absent, Some(vrg)) => {
-            let mut adopted =
-                farshore_api::ramen::VolumeReplicationGroup::new("", vrg.spec.clone());
-            let (meta, old) = (&mut adopted.metadata, vrg.metadata.clone());
-            (meta.name, meta.namespace, meta.labels, meta.annotations) =
-                (old.name, old.namespace, old.labels, old.annotations);
-            meta.annotations
-                .get_or_insert_default()
-                .insert(annotations::DRPC_UID.into(), uid.into());
-            Some(Step::Send(site.name.clone(), Box::new(adopted)))
-        }
+        (Seen::Absent, Some(_)) => wish::adopt(o, site),
+        // The view must show the adoption first, or it would be adopted again after its deletion.
         (Seen::Present(sent), Some(_))
             if annotation(&sent.metadata, annotations::DRPC_UID) == uid =>
         {

@@ -46,6 +46,21 @@ pub(super) fn prospect(o: &Observed) -> Option<String> {
 /// Fails if the group is primary on another cluster. Its volumes cannot be written here, and a primary VRG would block
 /// the group's next move.
 fn is_with_group(o: &Observed, cluster: &str) -> Outcome {
+    if let Some(peer) = o.peers.iter().find(|peer| !peer.deleted && peer.vacating) {
+        let by = format!(
+            "DRPC {} of the group that its storage belongs to is being relocated",
+            peer.path
+        );
+        return refused(
+            "Waiting",
+            wait(
+                "The application is not protected yet",
+                by,
+                "It can join on the cluster where the group ends up",
+                "kubectl describe drglobalgroup",
+            ),
+        );
+    }
     let elsewhere: Vec<_> = o
         .peers
         .iter()

@@ -1,7 +1,7 @@
 //! A failover promotes the target without waiting for the source, which may be gone. `settle` cleans that up when it is back.
 
 use farshore_api::ramen::Action;
-use farshore_api::ramen::conditions::FAILOVER_ACTIVATED;
+use farshore_api::ramen::conditions::{DATA_PROTECTED, FAILOVER_ACTIVATED};
 use farshore_api::ramen::drpc::{Phase, Progression};
 use farshore_api::ramen::vrg::{Role, State};
 
@@ -62,7 +62,8 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
     let is_secondary = target.role() == Some(Role::Secondary)
         && target
             .status()
-            .is_some_and(|status| status.state == Some(State::Secondary));
+            .is_some_and(|status| status.state == Some(State::Secondary))
+        && target.says(DATA_PROTECTED);
     let by = match target.view {
         Seen::Unknown(_) => {
             return refused(
@@ -92,7 +93,7 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
         wait(
             what,
             by,
-            "It begins when that cluster is Secondary",
+            "It begins when that cluster is Secondary and in sync",
             o.accept_loss_on(name),
         ),
     )

@@ -27,6 +27,8 @@ pub struct Peer {
     pub ready: bool,
     /// The cluster that it has promoted last.
     pub primary: Option<String>,
+    /// Whether a relocation is taking it away from there.
+    pub vacating: bool,
 }
 
 impl From<&DRPlacementControl> for Peer {
@@ -40,6 +42,9 @@ impl From<&DRPlacementControl> for Peer {
             ready: status.is_some_and(|status| {
                 holds(&status.conditions, READY_TO_MOVE, drpc.metadata.generation)
             }),
+            vacating: status
+                .and_then(|status| status.primary.as_ref())
+                .is_some_and(|primary| primary.stage == Stage::Vacating),
             primary: status.and_then(|status| Some(status.primary.as_ref()?.cluster.clone())),
         }
     }

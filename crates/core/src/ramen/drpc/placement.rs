@@ -131,7 +131,7 @@ fn decision_of(placement: &Value) -> Value {
     }})
 }
 
-pub(super) fn owner(kind: Kind, object: &Value) -> Value {
+fn owner(kind: Kind, object: &Value) -> Value {
     json!({"apiVersion": kind.api_version, "kind": kind.kind, "name": name(object), "uid": object["metadata"]["uid"]})
 }
 

@@ -7,12 +7,12 @@ use farshore_api::ramen::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     NO_CLUSTER_DATA_CONFLICT, PROTECTED,
 };
-use farshore_api::ramen::drpc::{Phase, RequiredMode, ResourceConditions, Stage};
+use farshore_api::ramen::drpc::{Phase, Primary, RequiredMode, ResourceConditions, Stage};
 use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::ramen::vrg::{Role, State};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Pass, Site};
+use super::{Pass, Site, settle};
 use crate::conditions::Truth;
 use crate::ramen::report::current;
 use crate::ramen::{path, place};
@@ -66,7 +66,7 @@ pub(super) fn tell(pass: &mut Pass) {
     {
         remember(pass, vrg);
     }
-    let (truth, reason, message) = match verdict(home, peer) {
+    let (truth, reason, message) = match verdict(&primary, home, peer) {
         (Truth::True, ..) if primary.stage != Stage::Placed => (
             Truth::False,
             "Progressing",
@@ -120,7 +120,7 @@ pub(super) fn remember(pass: &mut Pass, vrg: &VolumeReplicationGroup) {
 
 type Verdict = (Truth, &'static str, String);
 
-fn verdict(home: &Site, peer: &Site) -> Verdict {
+fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
     let (Some(vrg), Some(status)) = (home.view.present(), home.status()) else {
         return (
             Truth::Unknown,
@@ -160,13 +160,22 @@ fn verdict(home: &Site, peer: &Site) -> Verdict {
     if vrg.spec.role() != Some(Role::Primary) || status.state != Some(State::Primary) {
         return (Truth::False, "Progressing", format!("{own} is not primary"));
     }
-    // Storage that keeps its own time tells none [S4 4.7], and neither does an application without PVCs.
+    if status.protected_pvcs.is_empty() {
+        return (
+            Truth::False,
+            "NoPVCs",
+            format!(
+                "{own} protects nothing: no PVC matches spec.pvcSelector. If that is mistyped, create the DRPC anew"
+            ),
+        );
+    }
+    // Storage that keeps its own time tells none [S4 4.7].
     let scheduled = vrg
         .spec
         .async_
         .as_ref()
         .is_some_and(|spec| spec.scheduling_interval != UNSCHEDULED);
-    if scheduled && status.last_group_sync_time.is_none() && !status.protected_pvcs.is_empty() {
+    if scheduled && status.last_group_sync_time.is_none() {
         return (
             Truth::False,
             "Progressing",
@@ -184,6 +193,21 @@ fn verdict(home: &Site, peer: &Site) -> Verdict {
     });
     match conflict.filter(|said| said.reason == "ClusterDataConflictSecondary") {
         Some(said) => unmet(&subject(peer), said, "checking for conflicts"),
+        None if !settle::is_secondary(primary, peer) => match peer.view.unknown() {
+            Some(_) => (
+                Truth::Unknown,
+                "Unknown",
+                format!(
+                    "Whether there is a second copy is not known: {}",
+                    peer.unready()
+                ),
+            ),
+            None => (
+                Truth::False,
+                "Progressing",
+                format!("There is no second copy yet: {}", peer.unready()),
+            ),
+        },
         None => (
             Truth::True,
             "Protected",

@@ -9,7 +9,9 @@ use farshore_api::ramen::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
 use farshore_api::ramen::vrg::{Role, State};
 use farshore_api::ramen::{Action, VolumeReplicationGroup};
 
-use super::{Blocked, Observed, Outcome, Pass, Site, protected, refused, wait, wish_in_words};
+use super::{
+    Blocked, Observed, Outcome, Pass, Site, protected, refused, wait, wish, wish_in_words,
+};
 use crate::ramen::{annotation, epoch, stored};
 use crate::{Seen, conditions};
 
@@ -170,6 +172,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         Finding::Ask(by) => (false, by),
         Finding::Stop(by) => (true, by),
     };
+    pass.steps
+        .extend(o.sites.iter().filter_map(|site| wish::adopt(o, site)));
     let answering = o.sites.iter().filter(|site| site.view.unknown().is_none());
     let best = last_primary(o)
         .filter(|site| site.view.unknown().is_none())

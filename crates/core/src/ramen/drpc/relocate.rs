@@ -2,9 +2,7 @@
 //! promoted [S4 6.3].
 
 use farshore_api::ramen::Action;
-use farshore_api::ramen::conditions::{
-    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
-};
+use farshore_api::ramen::conditions::{CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_READY};
 use farshore_api::ramen::drpc::{Phase, Primary, Progression, Stage};
 use farshore_api::ramen::vrg::{Role, State};
 
@@ -103,10 +101,10 @@ fn may_begin(pass: &Pass, primary: &Primary, target: &Site, source: &Site) -> Ou
             source,
         );
     }
-    if !settle::is_secondary(primary, target) || !target.says(DATA_PROTECTED) {
+    if !settle::is_secondary(primary, target) {
         return not_yet(
             "clean up secondaries is pending, peer is not ready",
-            target.lacks(&[DATA_READY, DATA_PROTECTED]),
+            target.unready(),
             target,
         );
     }
@@ -175,7 +173,7 @@ fn demote(pass: &mut Pass, primary: &Primary, site: &Site, action: Action) -> Ou
     } else {
         (Progression::EnsuringVolumesAreSecondary, GOES_ON)
     };
-    let by = site.lacks(&[DATA_READY, DATA_PROTECTED]);
+    let by = site.unready();
     at(
         Phase::Relocating,
         progression,

@@ -2,7 +2,7 @@
 //! application, then the other cluster's demotion, and last the application's removal from there.
 
 use farshore_api::ramen::Action;
-use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY};
+use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, DATA_PROTECTED, PEER_READY};
 use farshore_api::ramen::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
 use farshore_api::ramen::meta::annotations;
 use farshore_api::ramen::vrg::{Role, State};
@@ -57,7 +57,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     let want = Want::new(&primary, Role::Primary, primary.action);
     wish::send(pass, home, &want);
     let promoted = if primary.stage == Stage::Promoting {
-        place(pass, &mut primary, home, &want)
+        loses_nothing(pass, &primary, peer).and_then(|()| place(pass, &mut primary, home, &want))
     } else {
         Ok(())
     };
@@ -102,6 +102,35 @@ fn phases(action: Option<Action>) -> (Phase, Phase) {
 /// Whether a person has to remove the application from a cluster.
 pub(super) fn is_by_hand(o: &Observed) -> bool {
     matches!(o.placement, Placement::Manual) || !o.drpc.spec.protected_namespaces.is_empty()
+}
+
+/// A failover that has been renamed Relocate would still discard what the other cluster writes.
+fn loses_nothing(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
+    let (o, name) = (pass.o, &peer.name);
+    let relocates = o.drpc.spec.action == Some(Action::Relocate) && !o.moves_from(primary);
+    let still_primary = peer
+        .role()
+        .map_or(primary.action == Some(Action::Failover), |role| {
+            role == Role::Primary
+        });
+    if !relocates || !still_primary || pass.last_placed() != name {
+        return Ok(());
+    }
+    let by = format!(
+        "a failover has promoted {} while {name} is still primary, and finishing that would lose writes",
+        primary.cluster
+    );
+    let next =
+        "Set the action to Failover again to accept that, or go back first and relocate then";
+    refused(
+        "Waiting",
+        wait(
+            "The relocation has not begun",
+            by,
+            next,
+            format!("Go back with: {}", o.set_action(Action::Failover, name)),
+        ),
+    )
 }
 
 /// Gives the application to the cluster once its volumes are primary, and all there.
@@ -184,19 +213,20 @@ fn secondary(primary: &Primary, peer: &Site) -> Want {
     Want::new(primary, Role::Secondary, action)
 }
 
-/// Whether the other cluster has become the secondary of this primary.
+/// Whether the other cluster has become the secondary of this primary, and is not in the middle of a resync.
 pub(super) fn is_secondary(primary: &Primary, peer: &Site) -> bool {
     peer.answer(&secondary(primary, peer))
         .is_some_and(|status| status.state == Some(State::Secondary))
+        && peer.says(DATA_PROTECTED)
 }
 
 /// Makes the other cluster the secondary. Returns whether its VRG has taken that in.
 fn follow(pass: &mut Pass, primary: &Primary, home: &Site, peer: &Site) -> bool {
     let want = secondary(primary, peer);
-    // A former primary is all there is until the new one runs, and again when that is lost.
-    if peer.role() != Some(Role::Primary)
-        || (primary.stage == Stage::Placed && home.view.present().is_some())
-    {
+    // A former primary is all there is until the new one runs, and again when that is lost. So no order to demote it is
+    // left waiting for the day of its return.
+    let both_answer = home.view.present().is_some() && peer.view.unknown().is_none();
+    if peer.role() != Some(Role::Primary) || (primary.stage == Stage::Placed && both_answer) {
         wish::send(pass, peer, &want);
     }
     peer.is_retired() || peer.answer(&want).is_some()

@@ -1,6 +1,8 @@
 //! One cluster, as the hub knows it. Nothing here tells how the hub reaches it.
 
-use farshore_api::ramen::conditions::{CLUSTER_DATA_READY, DATA_READY, FENCED, VALIDATED};
+use farshore_api::ramen::conditions::{
+    CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FENCED, VALIDATED,
+};
 use farshore_api::ramen::meta::annotations::DESTINATION;
 use farshore_api::ramen::vrg::{Role, VolumeReplicationGroupStatus};
 use farshore_api::ramen::{DRCluster, VolumeReplicationGroup};
@@ -122,7 +124,10 @@ impl Site {
 
     /// As [`Self::lacks`], for a VRG that is not in its state.
     pub(super) fn unready(&self) -> String {
-        self.lacks(&[CLUSTER_DATA_READY, DATA_READY])
+        self.lacks(match self.role() {
+            Some(Role::Secondary) => &[DATA_READY, DATA_PROTECTED],
+            _ => &[CLUSTER_DATA_READY, DATA_READY],
+        })
     }
 
     /// The command that shows what is wrong there.

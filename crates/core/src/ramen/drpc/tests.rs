@@ -201,6 +201,7 @@ impl World {
             target: "west".into(),
             deleted: false,
             ready: true,
+            vacating: false,
             primary: Some("east".into()),
         };
         change(&mut peer);
@@ -219,16 +220,11 @@ fn a_failover_removes_the_application_from_the_source_only_after_its_vrg_is_seco
     world.ask(FAILOVER, "west");
     assert_eq!(
         world.run(),
-        [
-            "west primary",
-            "place (east)",
-            "east secondary",
-            "place west (east)"
-        ]
+        ["west primary", "place (east)", "place west (east)"]
     );
     assert_eq!(world.status().progression, Some(Progression::CleaningUp));
     world.deaf.clear();
-    assert_eq!(world.run(), ["place west"]);
+    assert_eq!(world.run(), ["east secondary", "place west"]);
     assert_eq!(world.status().progression, Some(Progression::Completed));
 }
 
@@ -435,4 +431,78 @@ fn a_hub_from_an_older_backup_changes_nothing_until_the_action_is_set_anew() {
         assert_eq!(world.run(), NOTHING);
         assert_eq!(world.status().phase, Some(Phase::FailedOver));
     }
+}
+
+#[test]
+fn a_paused_hub_takes_the_vrgs_over_as_they_are() {
+    let mut world = World::deployed();
+    let backup = DRPlacementControl {
+        status: None,
+        ..world.o.drpc.clone()
+    };
+    world.ask(FAILOVER, "west");
+    world.run();
+    world.o.drpc = backup;
+    world
+        .o
+        .sites
+        .iter_mut()
+        .for_each(|site| site.wish = Seen::Absent);
+    assert_eq!(world.run(), ["east secondary", "west primary"]);
+    assert_eq!(world.status().phase, Some(Phase::WaitForUser));
+}
+
+#[test]
+fn a_cluster_in_the_middle_of_a_resync_is_neither_ready_nor_a_target() {
+    let mut world = World::deployed();
+    world.deaf.push("west");
+    let Seen::Present(vrg) = &mut world.site("west").view else {
+        unreachable!()
+    };
+    vrg.status.as_mut().unwrap().conditions[1].status = "False".into();
+    world.ask(FAILOVER, "west");
+    assert_eq!(world.run(), NOTHING);
+    assert!(
+        [PEER_READY, PROTECTED]
+            .iter()
+            .all(|type_| world.says(type_).starts_with("False"))
+    );
+}
+
+#[test]
+fn a_failover_that_is_renamed_relocate_does_not_discard_what_the_source_writes() {
+    let mut world = World::deployed();
+    world.deaf.push("west");
+    world.ask(FAILOVER, "west");
+    world.run();
+    world.ask(RELOCATE, "west");
+    world.deaf.clear();
+    assert_eq!(world.run(), NOTHING);
+    assert!(world.says(AVAILABLE).contains("Go back with"));
+}
+
+#[test]
+fn nobody_joins_a_group_that_is_being_relocated() {
+    let mut world = World::deployed();
+    world.with_peer(|peer| peer.vacating = true);
+    world.o.drpc.status = None;
+    world
+        .o
+        .sites
+        .iter_mut()
+        .for_each(|site| (site.wish, site.view) = (Seen::Absent, Seen::Absent));
+    assert_eq!(world.run(), NOTHING);
+    assert!(world.says(AVAILABLE).contains("is being relocated"));
+}
+
+#[test]
+fn a_selector_that_matches_no_pvc_protects_nothing() {
+    let mut world = World::deployed();
+    assert!(world.says(PROTECTED).starts_with("True"));
+    let Seen::Present(vrg) = &mut world.site("east").view else {
+        unreachable!()
+    };
+    vrg.status.as_mut().unwrap().protected_pvcs.clear();
+    world.step();
+    assert!(world.says(PROTECTED).starts_with("False NoPVCs"));
 }

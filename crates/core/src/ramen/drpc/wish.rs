@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::drpc::Primary;
+use farshore_api::ramen::drpc::{Primary, Stage};
 use farshore_api::ramen::meta::{annotations, labels};
 use farshore_api::ramen::policy::{DrType, PeerClass, PeerClasses};
 use farshore_api::ramen::vrg::{AsyncSpec, Role, VolumeReplicationGroupSpec};
@@ -20,6 +20,7 @@ pub(super) struct Want {
     pub action: Option<Action>,
     pub prepare_for_final_sync: bool,
     pub run_final_sync: bool,
+    pub awaits_application: bool,
     pub epoch: i64,
     /// The cluster that was promoted in that epoch.
     pub primary: String,
@@ -32,6 +33,9 @@ impl Want {
             action,
             prepare_for_final_sync: false,
             run_final_sync: false,
+            awaits_application: role == Role::Primary
+                && primary.stage == Stage::Promoting
+                && action.is_some(),
             epoch: primary.epoch,
             primary: primary.cluster.clone(),
         }
@@ -77,6 +81,42 @@ pub(super) fn send(pass: &mut Pass, site: &Site, want: &Want) {
         .push(Step::Send(site.name.clone(), Box::new(vrg)));
 }
 
+/// Takes over, as it is, a VRG that a lost hub has sent. Open Cluster Management deletes what no ManifestWork has named for
+/// an hour, and only what was sent can be withdrawn.
+pub(super) fn adopt(o: &Observed, site: &Site) -> Option<Step> {
+    let shown = site
+        .view
+        .present()
+        .filter(|vrg| site.wish.is_absent() && vrg.metadata.deletion_timestamp.is_none())?;
+    let ObjectMeta {
+        name,
+        namespace,
+        labels,
+        annotations: marks,
+        ..
+    } = shown.metadata.clone();
+    let mut marks = marks.unwrap_or_default();
+    marks.insert(
+        annotations::DRPC_UID.into(),
+        o.drpc.metadata.uid.clone().unwrap_or_default(),
+    );
+    let metadata = ObjectMeta {
+        name,
+        namespace,
+        labels,
+        annotations: Some(marks),
+        ..ObjectMeta::default()
+    };
+    Some(Step::Send(
+        site.name.clone(),
+        Box::new(VolumeReplicationGroup {
+            metadata,
+            spec: shown.spec.clone(),
+            status: None,
+        }),
+    ))
+}
+
 fn covers(sent: &VolumeReplicationGroup, wanted: &VolumeReplicationGroup) -> bool {
     let meta = &wanted.metadata;
     sent.spec == wanted.spec
@@ -104,6 +144,10 @@ fn manifest(o: &Observed, site: &Site, want: &Want) -> VolumeReplicationGroup {
         (annotations::DESTINATION, &site.name),
         (annotations::EPOCH, &want.epoch.to_string()),
         (annotations::PRIMARY_CLUSTER, &want.primary),
+        (
+            annotations::AWAITS_APPLICATION,
+            &want.awaits_application.to_string(),
+        ),
     ];
     // The secondary has no PVC to learn its group from [S4 3].
     let own = [(labels::CREATED_BY_RAMEN, "true")]

@@ -30,7 +30,7 @@ pub(super) fn superseded(o: &Observed) -> Option<i64> {
 /// Returns whether it has set ClusterDataProtected; else an upload is under way, or the stores were not read.
 pub(super) fn run(pass: &mut Pass) -> bool {
     let o = pass.o;
-    if o.reads_stores() == Reading::Nothing {
+    if o.reads_stores() == Reading::Nothing || o.awaits_application() {
         return false;
     }
     let what = "Cluster data of one or more PVs are unprotected".into();
@@ -53,7 +53,14 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     }
     let wanted = contents(pass);
     let behind = o.stores.iter().filter(|(_, seen)| match seen {
-        Seen::Present(stored) => stored.digest() != wanted.digest(),
+        Seen::Present(stored) => {
+            stored.digest() != wanted.digest()
+                || (stored.whole
+                    && wanted
+                        .objects
+                        .iter()
+                        .any(|object| !stored.objects.contains(object)))
+        }
         Seen::Absent => true,
         Seen::Unknown(_) => false,
     });
@@ -170,6 +177,7 @@ fn contents(pass: &Pass) -> Stored {
             status: Some(status),
         }),
         objects,
+        whole: true,
     }
 }
 

@@ -59,7 +59,7 @@ fn release(pass: &mut Pass, patient: bool) -> bool {
             Some(_) if o.global().is_none() => format!("{unit} is being deleted"),
             _ => {
                 // In the middle of a move the PVC is deleted by GitOps, and this may be the only whole copy.
-                let volume = if o.is_primary() && !o.is_vacated() {
+                let volume = if o.is_home() {
                     Volume::AsBefore
                 } else {
                     Volume::Kept
@@ -89,9 +89,9 @@ fn forget(pass: &mut Pass, patient: bool) -> bool {
     if archive::superseded(o).is_some() {
         return true;
     }
-    // After a relocation was begun, what is stored is the only way back to the volumes.
+    // In the middle of a move, what is stored is the only way back to the volumes.
     let holding = o.stores.iter().filter(|(_, seen)| {
-        seen.present().is_some() && !o.is_vacated() && (patient || o.trouble.is_none())
+        seen.present().is_some() && o.is_home() && (patient || o.trouble.is_none())
     });
     pass.steps
         .extend(holding.map(|(profile, _)| Step::Forget(profile.clone())));

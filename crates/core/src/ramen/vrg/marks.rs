@@ -5,7 +5,7 @@ use farshore_api::ramen::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
 use super::Observed;
-use crate::object::{annotation, label, text};
+use crate::object::{annotation, items, label, text};
 use crate::ramen::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use crate::ramen::{Write, place, write};
 
@@ -80,4 +80,22 @@ pub(super) fn release(o: &Observed, claim: &Value, volume: Volume) -> Vec<Write>
         .into_iter()
         .chain([Write::patch(PERSISTENT_VOLUME_CLAIM, claim, unmarked)])
         .collect()
+}
+
+/// Lets a deleted PVC go, so that it can be made again. csi-addons holds it too, for as long as it is replicated; ending that
+/// would delete the other side's copy.
+pub(super) fn make_way(claim: &Value) -> Option<Write> {
+    let all = || items(&claim["metadata"]["finalizers"]);
+    let holds = |finalizer: &&Value| {
+        *finalizer == finalizers::PVC
+            || text(finalizer).starts_with("replication.storage.openshift.io/")
+    };
+    let others: Vec<&Value> = all().filter(|finalizer| !holds(finalizer)).collect();
+    all().find(holds).map(|_| {
+        Write::patch(
+            PERSISTENT_VOLUME_CLAIM,
+            claim,
+            json!({"metadata": {"finalizers": others}}),
+        )
+    })
 }

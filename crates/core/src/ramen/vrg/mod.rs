@@ -192,6 +192,7 @@ impl Observed {
             _ if !self.is_primary() => Reading::Nothing,
             _ if self.is_deleted() => Reading::All,
             _ if restore::is_needed(self) => Reading::Any,
+            _ if self.awaits_application() => Reading::Nothing,
             // Not before: a store that died with its site must not hold up the promotion.
             Some(State::Primary) => Reading::Heads,
             _ if self.is_vacated() => Reading::Heads,
@@ -235,6 +236,16 @@ impl Observed {
     /// Whether a relocation is taking the application away.
     fn is_vacated(&self) -> bool {
         self.vrg.spec.prepare_for_final_sync || self.vrg.spec.run_final_sync
+    }
+
+    /// Whether a move has promoted it, and has not placed the application yet. Until then the stores are the source's.
+    fn awaits_application(&self) -> bool {
+        annotation(&self.vrg.metadata, annotations::AWAITS_APPLICATION) == "true"
+    }
+
+    /// Whether the application belongs here, and no move is under way.
+    fn is_home(&self) -> bool {
+        self.is_primary() && !self.is_vacated() && !self.awaits_application()
     }
 
     /// A kubectl command for this cluster.

@@ -32,6 +32,8 @@ pub(super) enum Verdict {
     Waiting(String),
     /// They do not get there, for this reason.
     Failed(String),
+    /// Primary, and not replicated, for this reason.
+    Degraded(String),
     /// In that state, and data is on its way.
     Replicating,
     /// In that state, and both sides have the same.
@@ -58,6 +60,18 @@ impl Unit {
             namespace: o.operator_namespace.clone(),
             name: o.global()?.into(),
         })
+    }
+
+    /// The replications that are the VRG's own.
+    pub fn owned(o: &Observed) -> impl Iterator<Item = Self> {
+        o.replications
+            .iter()
+            .filter(|found| o.owns(found))
+            .map(|found| Self {
+                kind: if found["kind"] == VR.kind { VR } else { VGR },
+                namespace: namespace(found).into(),
+                name: name(found).into(),
+            })
     }
 
     /// The replication of a PVC in this replication group, or in none.
@@ -203,6 +217,9 @@ impl Unit {
                 Verdict::Waiting(format!("{self} reports no condition Completed"))
             }
             _ if !is("Completed", "True") => Verdict::Waiting(not_yet),
+            Role::Primary if is("Degraded", "True") => {
+                Verdict::Degraded(said("is degraded", &status["message"]))
+            }
             Role::Primary => Verdict::Replicating,
             Role::Secondary if is("Resyncing", "True") && is("Degraded", "True") => {
                 Verdict::Replicating
@@ -224,19 +241,13 @@ pub(super) fn wants(replication: &Value, role: Role) -> bool {
 
 /// Deletes the VRG's own replications that are not among `needed`, and returns whether none of them is left.
 pub(super) fn prune(o: &Observed, needed: &[Unit]) -> (Vec<Write>, bool) {
-    let is_needed = |found: &Value| needed.iter().any(|unit| unit.find(o) == Some(found));
-    let left: Vec<&Value> = o
-        .replications
-        .iter()
-        .filter(|found| o.owns(found) && !is_needed(found))
+    let left: Vec<(Unit, &Value)> = Unit::owned(o)
+        .filter(|unit| !needed.contains(unit))
+        .filter_map(|unit| Some((unit.clone(), unit.find(o)?)))
         .collect();
-    let delete =
-        |found: &&Value| Write::delete(if found["kind"] == VR.kind { VR } else { VGR }, found);
-    (
-        left.iter()
-            .filter(|found| !is_deleted(found))
-            .map(delete)
-            .collect(),
-        left.is_empty(),
-    )
+    let deletions = left
+        .iter()
+        .filter(|(_, found)| !is_deleted(found))
+        .map(|(unit, found)| Write::delete(unit.kind, found));
+    (deletions.collect(), left.is_empty())
 }

@@ -3,11 +3,12 @@
 
 use farshore_api::ramen::conditions::CLUSTER_DATA_READY;
 use farshore_api::ramen::meta::{annotations, finalizers};
+use farshore_api::ramen::vrg::State;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-use super::marks::{self, Volume};
+use super::marks;
 use super::replication::Unit;
 use super::{Observed, POLL, Pass};
 use crate::conditions::{self, whole_second};
@@ -44,7 +45,13 @@ pub(super) fn is_needed(o: &Observed) -> bool {
         o.holds(claim)
             && deleted.is_ok_and(|at| at.duration_since(last.last_transition_time.0) < LATE_REMOVAL)
     };
-    o.vrg.spec.action.is_some() && !o.is_vacated() && o.claims.iter().any(is_late)
+    // The hub may find a PVC missing, which a store has that was silent at first.
+    let held_back = o.awaits_application()
+        && o.vrg
+            .status
+            .as_ref()
+            .is_some_and(|status| status.state == Some(State::Primary));
+    held_back || (o.vrg.spec.action.is_some() && !o.is_vacated() && o.claims.iter().any(is_late))
 }
 
 /// Why a PVC is not there yet.
@@ -56,7 +63,12 @@ enum Lack {
 /// Sets ClusterDataReady, and returns it.
 pub(super) fn run(pass: &mut Pass) -> bool {
     let o = pass.o;
-    if let Some(last) = last(o).filter(|_| !is_needed(o)) {
+    if o.awaits_application() {
+        pass.again = POLL;
+    }
+    if let Some(last) = last(o).filter(|_| {
+        !is_needed(o) || (o.awaits_application() && stored::newest(&o.stores).is_none())
+    }) {
         pass.report
             .say(CLUSTER_DATA_READY, true, "Restored", &last.message);
         return true;
@@ -177,8 +189,16 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), Lack> {
     let wanted = stored
         .of(PERSISTENT_VOLUME)
         .find(|volume| name(volume) == pv);
-    let wanted =
-        wanted.ok_or_else(|| Lack::Conflict(format!("the store lacks PV {pv} of PVC {pvc}")))?;
+    let wanted = match wanted {
+        Some(wanted) => wanted,
+        // The hub misses the PVC, and asks a person.
+        None if o.awaits_application() => return Ok(()),
+        None => {
+            return Err(Lack::Conflict(format!(
+                "the store has PVC {pvc} without its PV {pv}"
+            )));
+        }
+    };
     match o.volume(claim) {
         None => pass.write([Write::create(PERSISTENT_VOLUME, localised(o, wanted))]),
         Some(volume) => {
@@ -212,9 +232,7 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), Lack> {
     }
     match live {
         Some(live) if is_deleted(live) => {
-            if o.holds(live) {
-                pass.write(marks::release(o, live, Volume::Kept));
-            }
+            pass.write(marks::make_way(live));
             Err(Lack::Coming(format!(
                 "the old PVC {pvc} is still being deleted"
             )))

@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 
 use farshore_api::ramen::Action;
 use farshore_api::ramen::conditions::{
-    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, GLOBAL_SECONDARY,
+    CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY,
     KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT,
 };
 use farshore_api::ramen::vrg::Role;
 use serde_json::Value;
 
 use super::marks::{self, Volume};
-use super::replication::{self, Unit, Verdict, wants};
+use super::replication::{Unit, Verdict, wants};
 use super::summary::{self, Line};
 use super::{Observed, Pass, Step, global};
+use crate::conditions;
 use crate::object::{is_deleted, items, name, namespace, path};
 use crate::ramen::Write;
 use crate::words::{Wait, list_by};
@@ -52,15 +53,25 @@ pub(super) fn run(pass: &mut Pass) {
             .or_default()
             .push(claim);
     }
+    // Deleting a replication that is still primary would delete the other side's copy, so one without a PVC is demoted too.
+    for unit in Unit::owned(o) {
+        units.entry(unit).or_default();
+    }
     let shared = Unit::shared(o).map(|unit| demote_shared(pass, &unit));
-    let mut lines = Vec::new();
+    let (mut lines, mut orphans) = (Vec::new(), Vec::new());
     for (unit, claims) in &units {
         let verdict = shared.clone().unwrap_or_else(|| demote(pass, unit, claims));
         // A VRG's own replication is deleted first: the PVC is what finds it again.
         let done = verdict.is_protected() && (shared.is_some() || unit.find(o).is_none());
+        if let (Verdict::Waiting(why) | Verdict::Failed(why), []) = (&verdict, &claims[..]) {
+            orphans.push(why.clone());
+        }
         for claim in claims {
             let verdict = match busy(o, claim) {
                 Some(why) => Verdict::Waiting(why),
+                None if done && is_unproven(pass, unit, claim) => Verdict::Failed(format!(
+                    "{unit} is gone, and was not seen to be demoted; call the relocation off"
+                )),
                 None if done => {
                     // Storage that both clusters share has no second copy.
                     pass.write(marks::release(
@@ -80,11 +91,11 @@ pub(super) fn run(pass: &mut Pass) {
         }
     }
     let idle = lines.is_empty();
-    pass.write(replication::prune(o, &Vec::from_iter(units.into_keys())).0);
+
     let used = left
         .iter()
         .filter_map(|claim| Some(format!("PVC {}: {}", path(claim), busy(o, claim)?)));
-    let ready = summary::tell(pass, lines, used.collect());
+    let ready = summary::tell(pass, lines, used.chain(orphans).collect());
     if let Some(unit) =
         Unit::shared(o).filter(|unit| idle && ready && unit.find(o).is_some_and(is_resyncing))
     {
@@ -111,6 +122,18 @@ fn busy(o: &Observed, claim: &Value) -> Option<String> {
         (must_go && !is_deleted(claim))
             .then(|| "unable to transition to Secondary as PVC is not deleted".into())
     })
+}
+
+/// Whether a relocation would go on with no sign that the last writes have crossed. A replication that this VRG has deleted
+/// was reported in sync before.
+fn is_unproven(pass: &Pass, unit: &Unit, claim: &Value) -> bool {
+    let o = pass.o;
+    let ready = summary::entry(pass, claim)
+        .and_then(|entry| conditions::get(&entry.conditions, DATA_READY));
+    o.vrg.spec.async_.is_some()
+        && o.vrg.spec.action == Some(Action::Relocate)
+        && unit.find(o).is_none()
+        && ready.is_none_or(|ready| ready.reason != "Replicated")
 }
 
 fn is_resyncing(replication: &Value) -> bool {

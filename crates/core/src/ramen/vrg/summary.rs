@@ -113,6 +113,7 @@ impl Line {
         let (ready, protected) = match &self.verdict {
             Verdict::Waiting(why) => (("Progressing", &**why), ("Progressing", &**why)),
             Verdict::Failed(why) => (("Error", &**why), ("Error", &**why)),
+            Verdict::Degraded(why) => ((reached, READY), ("Error", &**why)),
             Verdict::Replicating if pass.o.is_primary() => {
                 ((reached, READY), ("Replicating", READY))
             }
@@ -212,7 +213,26 @@ pub(super) fn tell(pass: &mut Pass, mut lines: Vec<Line>, others: Vec<String>) -
                 "PVCs in the VolumeReplicationGroup group are replicating",
             ),
         }
+        let degraded: Vec<&String> = lines
+            .iter()
+            .filter_map(|line| {
+                if let Verdict::Degraded(why) = &line.verdict {
+                    Some(why)
+                } else {
+                    None
+                }
+            })
+            .collect();
         match all(Verdict::is_protected) {
+            false if !degraded.is_empty() => pass.report.say(
+                DATA_PROTECTED,
+                false,
+                "Error",
+                format!(
+                    "{}. Look at the storage's replication link",
+                    list(&degraded)
+                ),
+            ),
             true if vouched => pass
                 .report
                 .say(DATA_PROTECTED, true, "DataProtected", VOUCHED),

@@ -63,6 +63,7 @@ fn stored(o: &Observed, epoch: i64) -> Stored {
     let mut vrg = o.vrg.clone();
     vrg.metadata.annotations = Some([(annotations::EPOCH.into(), epoch.to_string())].into());
     Stored {
+        whole: true,
         vrg: Some(vrg),
         objects: vec![
             portable(kinds::PERSISTENT_VOLUME, &o.volumes[0]),
@@ -189,6 +190,7 @@ fn a_status_is_read_by_the_rules_of_its_interval() {
         ("5m", Role::Primary, json!({"state": "Primary"}), "Waiting"),
         ("5m", Role::Primary, json!({"state": "Primary", "observedGeneration": 3}), "Waiting"),
         ("5m", Role::Primary, full("Primary", ["True", "False", "False"]), "Replicating"),
+        ("5m", Role::Primary, full("Primary", ["True", "True", "False"]), "Degraded"),
         ("5m", Role::Secondary, full("Secondary", ["True", "True", "False"]), "Waiting"),
         ("5m", Role::Secondary, full("Secondary", ["True", "True", "True"]), "Replicating"),
         ("5m", Role::Secondary, full("Secondary", ["True", "False", "False"]), "Synced"),
@@ -353,4 +355,121 @@ fn a_vrg_that_is_deleted_in_the_middle_of_a_move_leaves_its_volumes_retained() {
             "{role} {vacated}"
         );
     }
+}
+
+fn awaiting() -> Observed {
+    let mut o = member(Role::Primary, Some(Action::Failover));
+    o.vrg
+        .metadata
+        .annotations
+        .get_or_insert_default()
+        .insert(annotations::AWAITS_APPLICATION.into(), "true".into());
+    o
+}
+
+#[test]
+fn a_target_leaves_the_stores_alone_until_it_has_the_application() {
+    let mut o = awaiting();
+    o.vrg.status = Some(decide(&o, now()).status);
+    let mut fuller = stored(&o, 4);
+    fuller
+        .objects
+        .extend(fuller.objects.clone().iter().map(|object| {
+            serde_json::from_str::<Value>(
+                &object
+                    .to_string()
+                    .replace(r#""pv""#, r#""pv2""#)
+                    .replace(r#""data""#, r#""logs""#),
+            )
+            .unwrap()
+        }));
+    o.stores = vec![
+        ("east".into(), Seen::Present(fuller)),
+        ("west".into(), Seen::Absent),
+    ];
+    let decision = decide(&o, now());
+    assert_eq!(
+        written(&decision, kinds::PERSISTENT_VOLUME_CLAIM).unwrap()["metadata"]["name"],
+        "logs"
+    );
+
+    o.stores[0].1 = Seen::Present(stored(&o, 4));
+    assert_eq!(decide(&o, now()).steps, [Step::Hold]);
+    o.vrg.metadata.deletion_timestamp = Some(Time(now()));
+    assert_eq!(written(&decide(&o, now()), kinds::PERSISTENT_VOLUME), None);
+    o.claims.clear();
+    assert!(
+        !decide(&o, now())
+            .steps
+            .iter()
+            .any(|step| matches!(step, Step::Forget(_)))
+    );
+}
+
+#[test]
+fn a_store_that_has_lost_one_object_is_written_again() {
+    let mut o = member(Role::Primary, None);
+    o.vrg.status = Some(decide(&o, now()).status);
+    o.stores = vec![("west".into(), Seen::Absent)];
+    let upload = |o: &Observed| {
+        decide(o, now()).steps.into_iter().find_map(|step| {
+            if let Step::Store(_, stored) = step {
+                Some(*stored)
+            } else {
+                None
+            }
+        })
+    };
+    let mut stored = upload(&o).unwrap();
+    o.stores[0].1 = Seen::Present(stored.clone());
+    assert_eq!(upload(&o), None);
+    stored.objects.pop();
+    o.stores[0].1 = Seen::Present(stored);
+    assert!(upload(&o).is_some());
+}
+
+#[test]
+fn a_deleted_pvc_that_csi_addons_holds_makes_way_for_its_restore() {
+    let mut o = awaiting();
+    o.stores = vec![("west".into(), Seen::Present(stored(&o, 4)))];
+    o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
+    o.claims[0]["metadata"]["finalizers"] = json!([
+        finalizers::PVC,
+        "replication.storage.openshift.io/pvc-protection",
+        "kubernetes.io/pvc-protection"
+    ]);
+    let decision = decide(&o, now());
+    assert_eq!(
+        written(&decision, kinds::PERSISTENT_VOLUME_CLAIM).unwrap()["metadata"]["finalizers"],
+        json!(["kubernetes.io/pvc-protection"])
+    );
+    assert_eq!(written(&decision, kinds::PERSISTENT_VOLUME), None);
+}
+
+#[test]
+fn a_replication_that_vanishes_proves_no_relocation() {
+    let mut o = member(Role::Secondary, Some(Action::Relocate));
+    o.claims[0]["metadata"]["deletionTimestamp"] = json!(now());
+    o.replications.clear();
+    let decision = decide(&o, now());
+    assert_eq!(
+        (decision.status.state, &decision.steps[..]),
+        (Some(State::Unknown), &[Step::Hold][..])
+    );
+}
+
+#[test]
+fn a_replication_without_a_pvc_is_demoted_before_it_is_deleted() {
+    let mut o = member(Role::Secondary, Some(Action::Failover));
+    o.vrg.metadata.labels = None;
+    o.replications[0]["metadata"]["labels"] = o.claims.remove(0)["metadata"]["labels"].take();
+    let decision = decide(&o, now());
+    assert_eq!(
+        written(&decision, kinds::VGR).unwrap()["spec"]["replicationState"],
+        "secondary"
+    );
+    assert_eq!(
+        (decision.steps.len(), decision.status.state),
+        (2, Some(State::Unknown))
+    );
 }
