@@ -13,6 +13,7 @@ pub mod schedule;
 pub mod script;
 pub mod serve;
 pub mod shrink;
+pub mod stage;
 pub mod testudo;
 pub mod trace;
 pub mod world;

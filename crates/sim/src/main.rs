@@ -12,7 +12,7 @@ use farshore_sim::histories::{Histories, SERVE};
 use farshore_sim::outcome::{Outcome, Violation};
 use farshore_sim::schedule::Schedule;
 use farshore_sim::script::Script;
-use farshore_sim::{draw, moments, serve, shrink, testudo, trace, world};
+use farshore_sim::{draw, moments, serve, shrink, stage, testudo, trace, world};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -122,7 +122,10 @@ fn run(cli: &Cli) -> anyhow::Result<bool> {
             bail!("--lost-sites is for Site Recovery; Testudo's seeds lose sites without it")
         }
         (Story::Testudo, Some(file)) => replay::<testudo::schedule::Schedule>(cli, &program, file),
-        (Story::Testudo, None) if cli.every_moment => every_moment_of_testudo(cli, &program),
+        (Story::Testudo, None) if cli.every_moment => {
+            use testudo::moments::{disturbed, stories};
+            every_scene(cli, &program, stories(), disturbed, |s| &mut s.seed)
+        }
         (Story::Testudo, None) => judge(cli, &program, seeds.map(testudo::draw::schedule)),
     }
 }
@@ -144,12 +147,18 @@ fn replay<S: Script>(cli: &Cli, program: &Path, file: &Path) -> anyhow::Result<b
 }
 
 /// All stories are judged together, so `--within` is for all of them.
-fn every_moment_of_testudo(cli: &Cli, program: &Path) -> anyhow::Result<bool> {
+fn every_scene<S: Script>(
+    cli: &Cli,
+    program: &Path,
+    stories: Vec<(impl std::fmt::Display, S)>,
+    disturbed: fn(&S, &[String]) -> Vec<S>,
+    seed: fn(&mut S) -> &mut u64,
+) -> anyhow::Result<bool> {
     let mut all = Vec::new();
-    for (name, story) in testudo::moments::stories() {
-        let quiet = Histories::of(program, story.stem.clone())?.run(&story);
+    for (name, story) in stories {
+        let quiet = Histories::of(program, story.stem().clone())?.run(&story);
         print(cli, &story, &quiet);
-        let disturbed = testudo::moments::disturbed(&story, &quiet.lines);
+        let disturbed = disturbed(&story, &quiet.lines);
         if !quiet.violations.is_empty() || disturbed.is_empty() {
             bail!("{name} goes wrong although nothing disturbs it");
         }
@@ -157,7 +166,7 @@ fn every_moment_of_testudo(cli: &Cli, program: &Path) -> anyhow::Result<bool> {
         all.extend(disturbed);
     }
     println!("{} moments in all", all.len());
-    testudo::moments::number(&mut all);
+    stage::number(&mut all, seed);
     judge(cli, program, all)
 }
 

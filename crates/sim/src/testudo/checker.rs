@@ -6,36 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_lab::objects::{condition, items, name_of, namespace_of, text};
 use farshore_lab::testudo::{NAMESPACE, state_of};
 use serde_json::Value;
-use tokio::sync::oneshot;
 
 use super::{SHOP, SYNC_STATES};
 use crate::model::Model;
+use crate::stage::{Broken, Cues, promise};
 use crate::trace::Trace;
-
-/// In the log, before a state that a scene is in for the first time.
-pub(super) const REACHED: &str = "the scene reaches ";
 
 /// Runs that a sync remembers.
 const HISTORY: usize = 20;
 
-/// The name of a rule, and how it was broken.
-pub type Broken = (&'static str, String);
-
-/// Fails with a rule and a formatted sentence, unless something holds.
-macro_rules! promise {
-    ($holds:expr, $rule:literal, $($how:tt)+) => {
-        let holds: bool = $holds;
-        if !holds {
-            return Err(($rule, format!($($how)+)));
-        }
-    };
-}
-pub(super) use promise;
-
 /// What it has seen.
 #[derive(Default)]
 pub struct Checker {
-    trace: Trace,
     model: Model,
     /// The claim of each completed PodVolumeBackup, by Backup and name.
     backed_up: BTreeMap<String, BTreeMap<String, String>>,
@@ -45,15 +27,14 @@ pub struct Checker {
     recorded: BTreeSet<String>,
     /// The secondary cluster when each operation began.
     secondaries: BTreeMap<String, String>,
-    reached: BTreeSet<String>,
-    cues: Vec<(String, oneshot::Sender<()>)>,
+    pub(super) cues: Cues,
 }
 
 impl Checker {
     /// One that logs the states of each scene.
     pub fn new(trace: Trace) -> Self {
         Self {
-            trace,
+            cues: Cues::new(trace),
             ..Self::default()
         }
     }
@@ -88,19 +69,6 @@ impl Checker {
             && !self.model.all(cluster, "Pod").any(serves)
     }
 
-    /// Resolves when a state is reached, and fails when the cues are dropped first.
-    pub(super) fn cue(&mut self, state: &str) -> oneshot::Receiver<()> {
-        let (sender, receiver) = oneshot::channel();
-        self.cues.push((state.into(), sender));
-        receiver
-    }
-
-    /// Forgets the states that were reached, and returns those that were awaited in vain.
-    pub(super) fn drop_cues(&mut self) -> Vec<String> {
-        self.reached.clear();
-        self.cues.drain(..).map(|(state, _)| state).collect()
-    }
-
     /// Takes in a change.
     ///
     /// # Errors
@@ -118,7 +86,7 @@ impl Checker {
             return Ok(());
         }
         if let Some(state) = state(object).filter(|now| state(&before).as_ref() != Some(now)) {
-            self.reach(state);
+            self.cues.reach(state);
         }
         match kind {
             "PodVolumeBackup" if object["status"]["phase"] == "Completed" => {
@@ -135,15 +103,6 @@ impl Checker {
             "DataSync" | "ResourceSync" => self.history(&before["status"], object),
             "DisasterOperation" => self.operation(&before["status"], object),
             _ => Ok(()),
-        }
-    }
-
-    fn reach(&mut self, state: String) {
-        if self.reached.insert(state.clone()) {
-            self.trace.did(&format!("{REACHED}{state}"));
-        }
-        for (_, cue) in self.cues.extract_if(.., |(awaited, _)| *awaited == state) {
-            let _ = cue.send(());
         }
     }
 

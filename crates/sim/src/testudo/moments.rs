@@ -2,15 +2,13 @@
 //! away in each state. Enumerated, not drawn.
 
 use farshore_api::testudo::operation::OperationType::{Failover, Reprotect, SyncOnce, Undo};
-use farshore_lab::draw::Draw;
 use farshore_lab::fence::Moment;
 
 use super::SYNC_STATES;
-use super::checker::REACHED;
 use super::schedule::Action::{self, Drill, Force, Operate, Protect};
 use super::schedule::{Fault, Place, Scene, Schedule, Stem, What};
-use super::world::{ENDED, GROWN};
-use crate::moments::{split, writer};
+use crate::moments::writer;
+use crate::stage::{REACHED, first_scene};
 
 /// How long a short outage lasts, in milliseconds.
 const AWAY: u64 = 20_000;
@@ -48,11 +46,7 @@ pub fn stories() -> Vec<(&'static str, Schedule)> {
 
 /// The story again, once for each thing that can go wrong at a moment of it, as the log of the undisturbed one tells them.
 pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
-    let scene = log
-        .iter()
-        .filter_map(|line| Some(split(line)?.1))
-        .skip_while(|line| !line.ends_with(GROWN))
-        .take_while(|line| !line.ends_with(ENDED));
+    let scene = first_scene(log);
     // To die before a write leaves what dying after the one before it leaves.
     let mut faults: Vec<Fault> = (1..=scene.clone().filter_map(writer).count() as u32)
         .map(|n| Fault::new(None, What::KillAtWrite(n, Moment::AfterApplied)))
@@ -80,13 +74,4 @@ pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
         one
     };
     faults.into_iter().map(with).collect()
-}
-
-/// Numbers histories in a mixed order, so that any range of them is a sample of all stories and faults.
-pub fn number(all: &mut [Schedule]) {
-    let mut draw = Draw::new(0, "moments");
-    all.sort_by_cached_key(|_| draw.number());
-    for (seed, one) in (0..).zip(all) {
-        one.seed = seed;
-    }
 }

@@ -6,6 +6,7 @@ use farshore_lab::fence::Moment;
 use serde::{Deserialize, Serialize};
 
 use crate::script::Script;
+use crate::stage::leave_out;
 
 /// Everything that a history is a function of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -191,19 +192,9 @@ impl Script for Schedule {
         self.scenes.iter().map(|s| s.faults.len() + 1).sum()
     }
 
-    fn without(&self, mut at: usize) -> Self {
+    fn without(&self, at: usize) -> Self {
         let mut shorter = self.clone();
-        for (n, scene) in self.scenes.iter().enumerate() {
-            match at {
-                0 => drop(shorter.scenes.remove(n)),
-                _ if at <= scene.faults.len() => drop(shorter.scenes[n].faults.remove(at - 1)),
-                _ => {
-                    at -= scene.faults.len() + 1;
-                    continue;
-                }
-            }
-            break;
-        }
+        leave_out(&mut shorter.scenes, at, |scene| &mut scene.faults);
         shorter
     }
 }

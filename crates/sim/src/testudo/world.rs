@@ -5,7 +5,7 @@ mod person;
 mod recover;
 
 use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use farshore_lab::lab::{CLUSTERS, Lab};
@@ -16,22 +16,14 @@ use farshore_velero_sim::Version;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::checker::{Broken, Checker, promise};
+use super::checker::Checker;
 use super::schedule::{Scene, Schedule, Stem, What};
 use super::{SHOP, SYNCS};
 use crate::branches::Branches;
-use crate::outcome::{Outcome, Violation};
+use crate::outcome::Outcome;
 use crate::script::Script;
+use crate::stage::{Broken, ENDED, Finding, GROWN, LOOK, PATIENCE, promise};
 use crate::trace::Trace;
-
-/// In the log, at the end of the stem.
-pub(super) const GROWN: &str = "the stem has grown";
-/// In the log, at the end of a scene's action.
-pub(super) const ENDED: &str = "the action has ended";
-/// How long a person waits for anything: longer than the longest pause before a sync is retried.
-const PATIENCE: Duration = Duration::from_mins(20);
-/// How often a person looks.
-const LOOK: Duration = Duration::from_millis(500);
 
 /// A history under way.
 struct World {
@@ -39,8 +31,7 @@ struct World {
     user: User,
     trace: Trace,
     checker: Mutex<Checker>,
-    /// The first broken promise. What it leads to is of no interest.
-    violation: OnceLock<Violation>,
+    finding: Finding,
     /// Counts the objects that people create.
     created: AtomicU32,
 }
@@ -54,18 +45,13 @@ pub async fn history(stem: &Stem, branches: &mut Branches<Schedule>) -> Option<O
             return Some(Outcome::broken("starts", format!("{error:#}")));
         }
     };
-    world.note(world.grow().await);
+    world.finding.note(world.grow().await);
     let stem_seconds = world.trace.seconds();
     let schedule = branches.branch()?;
-    if world.violation.get().is_none() {
-        world.note(world.live(&schedule).await);
+    if world.finding.is_none() {
+        world.finding.note(world.live(&schedule).await);
     }
-    Some(Outcome {
-        violations: world.violation.get().cloned().into_iter().collect(),
-        seconds: world.trace.seconds(),
-        stem_seconds,
-        lines: world.trace.lines(),
-    })
+    Some(world.finding.outcome(stem_seconds))
 }
 
 impl World {
@@ -82,7 +68,7 @@ impl World {
             user: User::new(lab.clone())?,
             checker: Mutex::new(Checker::new(trace.clone())),
             trace: trace.clone(),
-            violation: OnceLock::new(),
+            finding: Finding::new(trace.clone()),
             created: AtomicU32::new(1),
         });
         for cluster in CLUSTERS {
@@ -91,11 +77,11 @@ impl World {
                 .expect("the engine is Embedded")
                 .observe(move |commit| {
                     world.trace.changed(cluster, commit);
-                    world.note(
-                        world
-                            .checker()
-                            .changed(cluster, commit.object, commit.deleted),
-                    );
+                    world.finding.note(world.checker().changed(
+                        cluster,
+                        commit.object,
+                        commit.deleted,
+                    ));
                 });
         }
         lab.faults().listen(move |traffic| trace.passed(traffic));
@@ -138,18 +124,6 @@ impl World {
         }
     }
 
-    fn note(&self, kept: Result<(), Broken>) {
-        if let Err((invariant, how)) = kept {
-            self.violation.get_or_init(|| {
-                self.trace.did(&format!("VIOLATION of {invariant}: {how}"));
-                Violation {
-                    invariant: invariant.into(),
-                    text: format!("{:.4} {how}", self.trace.seconds()),
-                }
-            });
-        }
-    }
-
     /// Waits until `look` is true, or a promise is broken. It asks the checker: a server would work on each look.
     async fn until(&self, what: &str, look: impl Fn() -> bool) -> Result<(), Broken> {
         let limit = Instant::now() + PATIENCE;
@@ -158,7 +132,7 @@ impl World {
                 .promises_kept()
                 .map_err(|how| ("oracle", how.to_string()))?;
             promise!(
-                self.violation.get().is_none() && Instant::now() < limit,
+                self.finding.is_none() && Instant::now() < limit,
                 "converges",
                 "{what} did not come within {PATIENCE:?}: {}",
                 self.instance()["message"]
@@ -191,11 +165,11 @@ impl World {
     }
 
     async fn play(self: &Arc<Self>, scene: &Scene, schedule: &Schedule) -> Result<(), Broken> {
-        self.checker().drop_cues();
+        self.checker().cues.end();
         let faults = self.arm(&scene.faults, schedule.branch_seed()).await;
         let ended = self.act(scene.action, schedule.seed).await?;
         self.trace.did(ENDED);
-        let missed = self.checker().drop_cues();
+        let missed = self.checker().cues.end();
         promise!(
             !schedule.enumerated || missed.is_empty(),
             "moment",

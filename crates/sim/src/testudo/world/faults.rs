@@ -25,15 +25,10 @@ impl World {
         let primary = self.primary();
         let tasks = faults.iter().cloned().map(|fault| {
             let world = self.clone();
-            let cue = fault.at.as_ref().map(|state| self.checker().cue(state));
+            let cue = self.checker().cues.cue(fault.at.as_deref(), fault.after_ms);
             // A task of its own is woken by the commit, before the writer hears the answer.
             tokio::spawn(async move {
-                if let Some(cue) = cue {
-                    cue.await.ok()?;
-                }
-                if fault.after_ms > 0 {
-                    sleep(Duration::from_millis(fault.after_ms)).await;
-                }
+                cue.await.then_some(())?;
                 world.strike(&fault, primary, seed).await
             })
         });
@@ -69,9 +64,12 @@ impl World {
             }
             What::Restart(process) => {
                 let killed = self.user.fault(&format!("restart {process}")).await;
-                self.note(killed.map(drop).map_err(|why| ("starts", why.to_string())));
+                self.finding
+                    .note(killed.map(drop).map_err(|why| ("starts", why.to_string())));
             }
-            What::Cancel => self.note(self.ask(OperationType::Cancel, false).await.map(drop)),
+            What::Cancel => self
+                .finding
+                .note(self.ask(OperationType::Cancel, false).await.map(drop)),
             What::Lost(place) => {
                 self.power(name(place), false).await;
                 return Some(name(place));

@@ -7,11 +7,11 @@ use farshore_api::testudo::operation::OperationType;
 use farshore_lab::objects::{items, text};
 use farshore_lab::testudo::state_of;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::{LOOK, PATIENCE, World};
+use super::World;
 use crate::schedule::other;
-use crate::testudo::checker::{Broken, promise};
+use crate::stage::{Broken, insist, promise};
 use crate::testudo::schedule::Action;
 use crate::testudo::{COPY, SHOP, SYNCS};
 
@@ -181,18 +181,4 @@ impl World {
         insist(|| scale(0)).await?;
         Ok(status)
     }
-}
-
-/// Repeats a request while its server is down.
-pub(super) async fn insist<T, E, F>(request: impl Fn() -> F) -> Result<(), Broken>
-where
-    E: std::fmt::Display,
-    F: Future<Output = Result<T, E>>,
-{
-    let limit = Instant::now() + PATIENCE;
-    while let Err(error) = request().await {
-        promise!(Instant::now() < limit, "converges", "{error:#}");
-        sleep(LOOK).await;
-    }
-    Ok(())
 }

@@ -8,10 +8,9 @@ use farshore_lab::objects::{name_of, namespace_of, text};
 use farshore_lab::testudo::{SITES, state_of};
 use farshore_lab::wire::STORE;
 
-use super::person::insist;
 use super::{World, completed};
 use crate::schedule::other;
-use crate::testudo::checker::Broken;
+use crate::stage::{Broken, insist};
 use crate::testudo::schedule::Action;
 use crate::testudo::{COPY, SHOP, SYNCS};
 
