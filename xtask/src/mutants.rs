@@ -1,6 +1,6 @@
 //! Deliberate faults: each patch of `tests/mutations` breaks one decision, and the simulation must
 //! notice. A simulation that lets them pass would let a real one pass, too. A patch whose name begins with `testudo-`
-//! meets Testudo's histories.
+//! or `ramen-` meets the histories of that story.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -69,10 +69,9 @@ pub fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         if !built.success() {
             bail!("with {name} the tree does not build; make the patch anew");
         }
-        let story = if name.starts_with("testudo-") {
-            "testudo"
-        } else {
-            "site-recovery"
+        let story = match name.split_once('-') {
+            Some((story @ ("testudo" | "ramen"), _)) => story,
+            _ => "site-recovery",
         };
         let output = Command::new(target.join(PROFILE).join("farshore-sim"))
             .args(["--story", story])

@@ -9,6 +9,7 @@ pub mod histories;
 pub mod model;
 pub mod moments;
 pub mod outcome;
+pub mod ramen;
 pub mod schedule;
 pub mod script;
 pub mod serve;

@@ -12,7 +12,7 @@ use farshore_sim::histories::{Histories, SERVE};
 use farshore_sim::outcome::{Outcome, Violation};
 use farshore_sim::schedule::Schedule;
 use farshore_sim::script::Script;
-use farshore_sim::{draw, moments, serve, shrink, stage, testudo, trace, world};
+use farshore_sim::{draw, moments, ramen, serve, shrink, stage, testudo, trace, world};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -38,7 +38,8 @@ struct Cli {
     threads: usize,
     /// In place of seeds, disturb a protection, a planned and an unplanned failover and a test of one at every moment:
     /// each process dies at each of its writes, the link and each API server go away in each state. For Testudo: syncs,
-    /// failovers, a reprotect, an undo and a drill; either site and the object store go away.
+    /// failovers, a reprotect, an undo and a drill; either site and the object store go away. For Ramen: each
+    /// flow of a global group on both transports; each cluster goes away.
     #[arg(long, conflicts_with = "schedule")]
     every_moment: bool,
     /// In each history, a site loses power and is left by an unplanned failover.
@@ -74,6 +75,7 @@ struct Cli {
 enum Story {
     SiteRecovery,
     Testudo,
+    Ramen,
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -96,6 +98,7 @@ fn main() -> ExitCode {
         return match cli.story {
             Story::SiteRecovery => serve::serve(world::history),
             Story::Testudo => serve::serve(testudo::world::history),
+            Story::Ramen => serve::serve(ramen::world::history),
         };
     }
     match run(&cli) {
@@ -118,8 +121,8 @@ fn run(cli: &Cli) -> anyhow::Result<bool> {
             judge(cli, &program, seeds.map(draw::with_a_lost_site))
         }
         (Story::SiteRecovery, None) => judge(cli, &program, seeds.map(draw::schedule)),
-        (Story::Testudo, _) if cli.lost_sites => {
-            bail!("--lost-sites is for Site Recovery; Testudo's seeds lose sites without it")
+        (_, _) if cli.lost_sites => {
+            bail!("--lost-sites is for Site Recovery; the other stories lose sites without it")
         }
         (Story::Testudo, Some(file)) => replay::<testudo::schedule::Schedule>(cli, &program, file),
         (Story::Testudo, None) if cli.every_moment => {
@@ -127,6 +130,12 @@ fn run(cli: &Cli) -> anyhow::Result<bool> {
             every_scene(cli, &program, stories(), disturbed, |s| &mut s.seed)
         }
         (Story::Testudo, None) => judge(cli, &program, seeds.map(testudo::draw::schedule)),
+        (Story::Ramen, Some(file)) => replay::<ramen::schedule::Schedule>(cli, &program, file),
+        (Story::Ramen, None) if cli.every_moment => {
+            use ramen::moments::{disturbed, stories};
+            every_scene(cli, &program, stories(), disturbed, |s| &mut s.seed)
+        }
+        (Story::Ramen, None) => judge(cli, &program, seeds.map(ramen::draw::schedule)),
     }
 }
 

@@ -132,6 +132,22 @@ fn digest(object: &Value) -> String {
         }
         "AppRestore" => &["/status/status", "/status/message"],
         "Backup" | "Restore" | "PodVolumeBackup" | "PodVolumeRestore" => &["/status/phase"],
+        "DRPlacementControl" => &[
+            "/spec/action",
+            "/status/primary/cluster",
+            "/status/primary/stage",
+            "/status/phase",
+            "/status/progression",
+            "/status/conditions/0/message",
+        ],
+        "VolumeReplicationGroup" | "VolumeGroupReplication" | "VolumeReplication" => &[
+            "/spec/replicationState",
+            "/spec/action",
+            "/status/state",
+            "/metadata/deletionTimestamp",
+            "/status/conditions/0/message",
+        ],
+        "PlacementDecision" | "PlacementRule" => &["/status/decisions"],
         "Event" => &["/reason", "/note"],
         _ => &[],
     };
@@ -151,7 +167,11 @@ fn digest(object: &Value) -> String {
 
 /// The lines worth reading: what was done, and changes of what matters.
 pub fn story(lines: &[String]) -> Vec<&String> {
-    const KINDS: [&str; 11] = [
+    const KINDS: [&str; 15] = [
+        " DRPlacementControl ",
+        " PlacementDecision ",
+        "Replication ",
+        " VolumeReplicationGroup ",
         " Disaster",
         "Sync ",
         "Restore ",

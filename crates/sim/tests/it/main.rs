@@ -2,5 +2,6 @@
 
 mod judge;
 mod kept;
+mod ramen;
 mod repeats;
 mod testudo;

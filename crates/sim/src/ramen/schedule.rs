@@ -1,0 +1,244 @@
+//! What users of Ramen do and what goes wrong meanwhile, as data. Applications are counted from 0.
+
+use farshore_lab::faults::What as Wire;
+use serde::{Deserialize, Serialize};
+
+use crate::script::Script;
+use crate::stage::leave_out;
+
+/// Everything that a history is a function of.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Schedule {
+    /// How the world comes about.
+    pub stem: Stem,
+    /// Number of the history and, unless it is enumerated, seed of all that is random after the stem.
+    pub seed: u64,
+    /// It repeats an undisturbed history up to its fault, whose moment must come, and must end well without help.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub enumerated: bool,
+    /// One after the other.
+    pub scenes: Vec<Scene>,
+}
+
+/// The beginning of a history, which nothing disturbs.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Stem {
+    /// Seed of names and of the order of things.
+    pub seed: u64,
+    /// Whether the hub reaches the sites by kubeconfigs, without Open Cluster Management.
+    pub direct: bool,
+    /// Whether the vendor reports conditions and generations for the interval `0m`, too.
+    pub talkative: bool,
+    /// The applications that can be enabled.
+    pub apps: Vec<App>,
+    /// What is done first.
+    pub actions: Vec<Action>,
+}
+
+/// An application.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct App {
+    /// The StorageClass of its claims.
+    pub class: String,
+    /// How many it has.
+    pub claims: usize,
+    /// Its DRPolicy.
+    pub policy: String,
+    /// Whether a PlacementRule places it.
+    pub rule: bool,
+}
+
+/// One action, awaited for a while. Its faults are mended before the next.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Scene {
+    /// What people do.
+    pub action: Action,
+    /// Milliseconds from their edit of one DRPC to that of the next.
+    pub apart_ms: u64,
+    /// What goes wrong meanwhile.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<Fault>,
+}
+
+/// What people do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Action {
+    /// Deploy and protect the first so many applications, where the others are.
+    Enable(usize),
+    /// Move all to the other site.
+    Move(How),
+    /// Fail over from a site that has lost its power, and bring it back.
+    Disaster,
+    /// Delete the DRPC of one.
+    Disable(usize),
+    /// Delete that of the first and, when its claims are released, all.
+    DisableAll,
+}
+
+/// The action of a DRPC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum How {
+    /// Without waiting for the source.
+    Failover,
+    /// Without loss.
+    Relocate,
+}
+
+/// Something that goes wrong.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Fault {
+    /// The state at which it strikes, as the log names it; without one, before the action.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
+    /// Milliseconds after that.
+    pub after_ms: u64,
+    /// Milliseconds until it is mended.
+    pub for_ms: u64,
+    /// What.
+    pub what: What,
+}
+
+/// What can go wrong.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum What {
+    /// The operator of a cluster dies after its n-th write from now, counted from 1.
+    KillAtWrite(Place, u32),
+    /// A cluster has no power.
+    Down(Place),
+    /// Its API server is down; the nodes go on.
+    Api(Place),
+    /// The object store of a site is down.
+    Store(Place),
+    /// The storage does not replicate.
+    Link,
+    /// The operators' requests to a cluster, or else to the stores, suffer.
+    Wire(Option<Place>, Wire),
+    /// The storage's controller on a site misbehaves.
+    Vendor(Place, Pitfall),
+    /// ManifestWorks are applied so many milliseconds late.
+    SlowWorks(u64),
+    /// ManagedClusterViews are so many milliseconds behind.
+    SlowViews(u64),
+    /// GitOps removes an application nowhere.
+    SlowGitOps(usize),
+    /// People change their mind, and ask this of all DRPCs.
+    Ask(How, Place),
+    /// Somebody asks it of one.
+    AskOne(usize, How, Place),
+    /// Somebody enables the first so many applications.
+    Enable(usize),
+    /// Somebody deletes a DRPC.
+    Disable(usize),
+    /// All DRPCs lose their status.
+    StatusLost,
+    /// All DRPCs get the spec that they had when the scene began, and that status or none.
+    OldBackup(bool),
+}
+
+/// Where a fault strikes. Roles are those at the beginning of the scene.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Place {
+    /// The cluster of the DRPCs.
+    Hub,
+    /// Where the applications were last asked to be.
+    Primary,
+    /// The other site.
+    Secondary,
+}
+
+/// Knobs of the storage's controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Pitfall {
+    /// It does nothing.
+    Paused,
+    /// It acts late, and resyncs slowly.
+    Slow,
+    /// Promotions fail.
+    PromotionFails,
+    /// Demotions fail.
+    DemotionFails,
+    /// Promotions are not tried.
+    Invalid,
+    /// It makes no second primary.
+    OnePrimary,
+    /// It activates no MaintenanceMode.
+    NoMaintenance,
+}
+
+impl Place {
+    /// All of them.
+    pub const ALL: [Self; 3] = [Self::Hub, Self::Primary, Self::Secondary];
+
+    /// Its cluster.
+    pub fn cluster(self, primary: &'static str) -> &'static str {
+        match self {
+            Self::Hub => "hub",
+            Self::Primary => primary,
+            Self::Secondary => farshore_lab::ramen::peer_of(primary),
+        }
+    }
+}
+
+impl App {
+    /// One with one claim, placed by a Placement.
+    pub fn new(class: &str, policy: &str) -> Self {
+        Self {
+            class: class.into(),
+            claims: 1,
+            policy: policy.into(),
+            rule: false,
+        }
+    }
+}
+
+impl Fault {
+    /// One without delay.
+    pub fn new(at: Option<&str>, for_ms: u64, what: What) -> Self {
+        Self {
+            at: at.map(Into::into),
+            after_ms: 0,
+            for_ms,
+            what,
+        }
+    }
+}
+
+impl Script for Schedule {
+    const STORY: &str = "ramen";
+    type Stem = Stem;
+
+    fn stem(&self) -> &Stem {
+        &self.stem
+    }
+
+    fn stem_seed(&self) -> u64 {
+        self.stem.seed
+    }
+
+    fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    fn branch_seed(&self) -> u64 {
+        if self.enumerated { u64::MAX } else { self.seed }
+    }
+
+    fn size(&self) -> usize {
+        self.scenes.iter().map(|s| s.faults.len() + 1).sum()
+    }
+
+    fn without(&self, at: usize) -> Self {
+        let mut shorter = self.clone();
+        leave_out(&mut shorter.scenes, at, |scene| &mut scene.faults);
+        shorter
+    }
+}

@@ -1,0 +1,191 @@
+//! A world in which nothing is broken any more gets well, if need be with the help that its conditions ask for. Then it is
+//! quiet, and has its data.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use farshore_lab::lab::CLUSTERS;
+use farshore_lab::objects::{condition, name_of, text};
+use farshore_lab::ramen::{DRPC, SITES, VGR, VR, VRG};
+use serde_json::{Value, json};
+
+use super::World;
+use crate::ramen::checker::{holds, message, wish};
+use crate::ramen::schedule::How;
+use crate::stage::{Broken, insist, promise};
+
+/// How long a person waits before they help, or help again.
+const WAIT: Duration = Duration::from_secs(40);
+/// How often they do. Together that is longer than the interval of a sync.
+const HELP: usize = 10;
+
+const ACCEPT: &str = "ramendr.openshift.io/accept-data-loss";
+const LEAVE: &str = "ramendr.openshift.io/leave-global-group";
+
+impl World {
+    /// What is not well yet.
+    pub(super) fn ailment(&self) -> Option<String> {
+        let enabled = self.state().enabled.clone();
+        let of_one = enabled.into_iter().find_map(|n| {
+            let disabled = self.state().disabled.get(&n).copied();
+            let why = match disabled {
+                Some(at_rest) => self.ailment_of_disabled(n, at_rest),
+                None => self.ailment_of_protected(n),
+            };
+            Some(format!("{} {}", self.apps[n].name, why?))
+        });
+        of_one.or_else(|| {
+            let checker = self.checker();
+            let first = |site, kind| checker.model().all(site, kind).next();
+            SITES.into_iter().find_map(|site| {
+                let left = first(site, VGR).or(first(site, VR));
+                let left = left.filter(|_| first(site, VRG).is_none())?;
+                Some(format!("{} is left on {site}", name_of(left)))
+            })
+        })
+    }
+
+    fn ailment_of_protected(&self, n: usize) -> Option<String> {
+        let (home, places) = (self.home(), self.user.places(&self.apps[n]));
+        self.look("hub", DRPC, n, |drpc| {
+            let conditions = ["Available", "PeerReady", "Protected"];
+            match conditions.into_iter().find(|kind| !holds(drpc, kind)) {
+                Some(kind) => Some(format!("is not {kind}: {}", message(drpc, kind))),
+                None if drpc["status"]["progression"] != "Completed" => {
+                    Some("is not Completed".into())
+                }
+                None => (places != [home]).then(|| format!("runs on {places:?}, not on {home}")),
+            }
+        })
+    }
+
+    /// One that was disabled in the middle of a move may be stopped.
+    fn ailment_of_disabled(&self, n: usize, at_rest: bool) -> Option<String> {
+        let places = self.user.places(&self.apps[n]);
+        let stays = |drpc: &Value| {
+            drpc.is_object()
+                .then(|| format!("is not deleted: {}", message(drpc, "Available")))
+        };
+        if let Some(why) = self.look("hub", DRPC, n, stays) {
+            Some(why)
+        } else if SITES
+            .iter()
+            .any(|site| self.look(site, VRG, n, Value::is_object))
+        {
+            Some("has left a VRG".into())
+        } else if !self.is_released(n) {
+            Some("has a PVC that is still held".into())
+        } else {
+            (places.len() > 1 || (at_rest && places.is_empty()))
+                .then(|| format!("runs on {places:?}"))
+        }
+    }
+
+    pub(super) async fn gets_well_by_itself(&self) -> Result<(), Broken> {
+        self.within(3 * WAIT, || self.ailment().is_none()).await?;
+        self.ailment().map_or(Ok(()), |why| Err(("completes", why)))
+    }
+
+    pub(super) async fn recover(&self) -> Result<(), Broken> {
+        for _ in 0..HELP {
+            if self.within(WAIT, || self.ailment().is_none()).await? {
+                return Ok(());
+            }
+            for n in 0..self.apps.len() {
+                self.help(n).await?;
+            }
+        }
+        let all = (0..self.apps.len()).filter_map(|n| {
+            let why = self
+                .ailment_of_protected(n)
+                .filter(|_| self.drpc(n).is_object())?;
+            Some(format!("\n    {} {why}", self.apps[n].name))
+        });
+        let all: String = all.collect();
+        self.ailment()
+            .map_or(Ok(()), |why| Err(("converges", why + &all)))
+    }
+
+    /// Does what a DRPC's condition Available says. Nobody accepts empty volumes, or touches anything on a site.
+    async fn help(&self, n: usize) -> Result<(), Broken> {
+        let (app, drpc, home) = (&self.apps[n], self.drpc(n), self.home());
+        let (said, reason) = (
+            message(&drpc, "Available"),
+            &condition(&drpc, "Available")["reason"],
+        );
+        let drpcs = self.user.objects("hub", DRPC, &app.namespace);
+        let patch = async |patch: Value| {
+            self.trace.did(&format!("help for {}: {patch}", app.name));
+            insist(|| drpcs.patch(&app.name, patch.clone())).await
+        };
+        let annotation =
+            |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
+        let no_action = json!({"spec": {"action": null}});
+        let wanted = self.state().wish;
+        if said.contains(LEAVE) {
+            patch(annotation(LEAVE, "true")).await
+        } else if !self.protected().contains(&n) {
+            Ok(())
+        } else if reason == "WrongCluster" {
+            self.disable(n).await
+        } else if said.contains("remove spec.action") {
+            patch(no_action).await
+        } else if reason == "Paused" {
+            let (how, site) = wanted.unwrap_or((How::Failover, home));
+            patch(no_action).await?;
+            self.ask(n, how, site).await
+        } else if let Some((how, site)) = wanted
+            && wish(&drpc) != (&format!("{how:?}"), site)
+        {
+            self.ask(n, how, site).await
+        } else if said.contains("not a valid Secondary target") && said.contains(ACCEPT) {
+            patch(annotation(ACCEPT, text(&drpc["spec"]["failoverCluster"]))).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Soon the operators write nothing. With `anew` they are started again first, and so look at every object. The storage
+    /// tells of a sync every five minutes, which is news.
+    pub(super) async fn quiet(&self, anew: bool) -> Result<(), Broken> {
+        let listen = Duration::from_secs(if anew { 25 } else { 5 });
+        self.within(Duration::from_secs(3), || false).await?;
+        for _ in 0..HELP {
+            self.state().writes.clear();
+            for cluster in CLUSTERS.into_iter().filter(|_| anew) {
+                self.kill(cluster);
+            }
+            self.within(listen, || false).await?;
+            if self.state().writes.is_empty() {
+                return self.ailment().map_or(Ok(()), |why| Err(("quiet", why)));
+            }
+        }
+        Err(("quiet", format!("still: {:?}", self.state().writes)))
+    }
+
+    /// Each claim is on the volume that it began on, which holds what its last start found. The oracle has judged that.
+    pub(super) fn has_its_data(&self) -> Result<(), Broken> {
+        let array = &self.user.ramen.array;
+        let mut claims = BTreeMap::new();
+        for start in array.starts(0) {
+            let (_, last) = claims
+                .entry(start.claim.clone())
+                .or_insert_with(|| (start.handle.clone(), start.clone()));
+            *last = start;
+        }
+        for (claim, (own, last)) in claims {
+            let holds_it = |site: &&str| {
+                let records = array.records(site, &own);
+                records.is_some_and(|now| now.count() > 0 && last.found.missing_in(&now) == 0)
+            };
+            // An application that is stopped has its data on either site.
+            let places = array.places(&last.namespace, &last.app);
+            promise!(
+                last.handle == own && places.iter().all(holds_it) && SITES.iter().any(holds_it),
+                "data",
+                "{claim} has lost the records of its volume {own}"
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,119 @@
+//! Ramen's checker sees each of its rules broken in a forged history, and a seed keeps every promise twice alike.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::path::Path;
+
+use farshore_lab::ramen::{DRPC, GLOBAL_VGR, GROUP, NAMESPACE, VGR, VRG};
+use farshore_sim::court::compare;
+use farshore_sim::histories::Histories;
+use farshore_sim::ramen::checker::Checker;
+use farshore_sim::ramen::draw;
+use farshore_sim::ramen::schedule::Schedule;
+use serde_json::{Value, json};
+
+/// A cluster, and an object that is written there.
+type Change = (&'static str, Value);
+
+fn object(kind: &str, generation: u32, spec: Value, status: Value) -> Value {
+    let metadata = json!({
+        "namespace": "shop", "name": "shop", "generation": generation,
+        "labels": {GLOBAL_VGR: GROUP}, "annotations": {"ramendr.openshift.io/epoch": "7"},
+    });
+    json!({"kind": kind, "metadata": metadata, "spec": spec, "status": status})
+}
+
+fn says(kind: &str, generation: u32) -> Value {
+    json!([{"type": kind, "status": "True", "message": "Ready", "observedGeneration": generation}])
+}
+
+/// A VRG of the second generation that says Secondary, of a PVC that was ready in this one.
+fn secondary(generation: u32) -> Value {
+    let status = json!({
+        "state": "Secondary", "observedGeneration": 2, "conditions": says("DataReady", 2),
+        "protectedPVCs": [{"conditions": says("DataReady", generation)}],
+    });
+    object(VRG, 2, json!({"replicationState": "secondary"}), status)
+}
+
+fn drpc(stage: &str, conditions: Value) -> Change {
+    let spec = json!({"action": "Relocate", "preferredCluster": "west"});
+    let primary = json!({"cluster": "east", "epoch": 7, "stage": stage});
+    let status = json!({"primary": primary, "conditions": conditions});
+    ("hub", object(DRPC, 2, spec, status))
+}
+
+fn broken(history: &[Change]) -> Option<&'static str> {
+    let mut checker = Checker::default();
+    let mut changes = history.iter();
+    let kept = changes.try_for_each(|(cluster, object)| checker.changed(cluster, object, false));
+    Some(kept.err()?.0)
+}
+
+#[test]
+fn a_vrg_that_repeats_what_it_knew_of_an_older_spec_is_seen() {
+    let vgr = |role: &str| {
+        let metadata = json!({"namespace": NAMESPACE, "name": GROUP});
+        (
+            "west",
+            json!({"kind": VGR, "metadata": metadata, "spec": {"replicationState": role}}),
+        )
+    };
+    let after = |role, generation| broken(&[vgr(role), ("west", secondary(generation))]);
+    assert_eq!(after("secondary", 2), None);
+    assert_eq!(after("secondary", 1), Some("evaluated"));
+    assert_eq!(after("primary", 2), Some("evaluated"));
+}
+
+#[test]
+fn a_drpc_that_says_or_begins_what_no_vrg_has_told_it_is_seen() {
+    let history = [
+        ("west", secondary(2)),
+        drpc("Placed", says("Available", 1)),
+        drpc("Vacating", json!([])),
+    ];
+    assert_eq!(broken(&history), None);
+    assert_eq!(broken(&history[1..]), Some("peer-clean"));
+    let peer_ready = drpc("Placed", says("PeerReady", 2));
+    assert_eq!(broken(&[history[0].clone(), peer_ready.clone()]), None);
+    assert_eq!(broken(&[peer_ready]), Some("evaluated"));
+    assert_eq!(
+        broken(&[drpc("Placed", says("Available", 2))]),
+        Some("evaluated")
+    );
+}
+
+#[test]
+fn silence_that_is_taken_for_absence_is_seen() {
+    let policy = |classes: Value| {
+        let status = json!({"async": {"peerClasses": classes}});
+        ("hub", object("DRPolicy", 1, json!({}), status))
+    };
+    let (none, one) = (policy(json!([])), policy(json!([{}])));
+    assert_eq!(broken(&[none.clone(), one.clone()]), None);
+    assert_eq!(broken(&[one, none]), Some("unknown"));
+
+    let (mut checker, (hub, gone)) = (Checker::default(), drpc("Placed", json!([])));
+    checker.changed(hub, &gone, true).unwrap();
+    checker.changed("west", &secondary(2), false).unwrap();
+    assert_eq!(checker.changed(hub, &gone, true).unwrap_err().0, "unknown");
+}
+
+#[test]
+fn a_schedule_reads_back_as_printed() {
+    for schedule in (0..100).map(draw::schedule) {
+        let read: Schedule = serde_json::from_value(json!(schedule)).unwrap();
+        assert_eq!(read, schedule);
+    }
+}
+
+#[test]
+fn a_seed_of_each_transport_keeps_every_promise_and_repeats_itself() {
+    let program = Path::new(env!("CARGO_BIN_EXE_farshore-sim"));
+    for schedule in [0, 10].map(draw::schedule) {
+        let mut histories = Histories::of(program, schedule.stem.clone()).unwrap();
+        let outcome = histories.run(&schedule);
+        assert_eq!(outcome.violations, []);
+        assert_eq!(compare(program, &schedule, &outcome).unwrap(), None);
+    }
+}
