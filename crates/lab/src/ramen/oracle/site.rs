@@ -20,6 +20,12 @@ impl Court {
         let (vrg, mut broken) = (commit.object(), Vec::new());
         let key = (namespace_of(vrg).to_owned(), name_of(vrg).to_owned());
         let place = (commit.cluster, key.0.clone(), key.1.clone());
+        if commit.began(|vrg| asks(vrg, "primary")) {
+            match vrg["spec"]["action"] == "Failover" {
+                true => self.forced.insert(place.clone()),
+                false => self.forced.remove(&place),
+            };
+        }
         if !asks(commit.after, "primary") {
             self.primaries.remove(&place);
         } else if vrg["status"]["state"] == "Primary"
@@ -140,8 +146,10 @@ impl Court {
             .find(|vrg| covers(vrg, claim))
             .unwrap_or(&Value::Null);
         let metro = asks(vrg, "secondary") && vrg["spec"]["sync"].is_object();
-        let moving =
-            is_deleting(claim) || asks(vrg, "secondary") || vrg["spec"]["action"].is_string();
+        let moving = is_deleting(claim)
+            || asks(vrg, "secondary")
+            || vrg["spec"]["action"].is_string()
+            || vrg["spec"]["prepareForFinalSync"] == true;
         // The old claim makes way for a restored one, which needs its volume.
         let replaced =
             is_deleting(claim) && asks(vrg, "primary") && !is_freshly_true(vrg, "ClusterDataReady");
