@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use farshore_lab::lab::CLUSTERS;
 use farshore_lab::objects::{condition, name_of, text};
-use farshore_lab::ramen::{DRPC, SITES, VGR, VR, VRG};
+use farshore_lab::ramen::{DRPC, PVC, SITES, VGR, VR, VRG};
 use serde_json::{Value, json};
 
 use super::World;
@@ -106,7 +106,7 @@ impl World {
             .map_or(Ok(()), |why| Err(("converges", why + &all)))
     }
 
-    /// Does what a DRPC's condition Available says. Nobody accepts empty volumes, or touches anything on a site.
+    /// Does what a DRPC's conditions say. Nobody accepts empty volumes.
     async fn help(&self, n: usize) -> Result<(), Broken> {
         let (app, drpc, home) = (&self.apps[n], self.drpc(n), self.home());
         let (said, reason) = (
@@ -140,6 +140,13 @@ impl World {
             self.ask(n, how, site).await
         } else if said.contains("not a valid Secondary target") && said.contains(ACCEPT) {
             patch(annotation(ACCEPT, text(&drpc["spec"]["failoverCluster"]))).await
+        } else if let Some((_, command)) = message(&drpc, "Protected").split_once("--context ")
+            && let [site, "-n", namespace, "delete", "pvc", name] =
+                Vec::from_iter(command.split(' '))[..]
+        {
+            self.trace.did(&format!("help for {}: {command}", app.name));
+            let claims = self.user.objects(site, PVC, namespace);
+            insist(|| claims.delete(name)).await
         } else {
             Ok(())
         }
