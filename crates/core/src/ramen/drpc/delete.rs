@@ -31,17 +31,14 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     if let Some((kind, placement)) = o.placement.object().filter(|(_, placement)| {
         has_finalizer(placement, finalizers::DRPC) && !checks::is_taken(o, placement)
     }) {
-        // Nobody would ever end a retained entry.
+        // Nobody would ever end a retained entry. The placement knows where the application is; the status may be lost.
         let entries = o.placement.entries();
-        let last: Vec<Entry> = entries
-            .iter()
-            .filter(|entry| entry.cluster == pass.last_placed())
-            .map(|entry| Entry {
+        if entries.iter().any(|entry| entry.retained) {
+            let last = entries.iter().min_by_key(|entry| entry.retained);
+            let last = Vec::from_iter(last.map(|entry| Entry {
                 retained: false,
                 ..entry.clone()
-            })
-            .collect();
-        if entries.iter().any(|entry| entry.retained) && !last.is_empty() {
+            }));
             pass.steps
                 .extend(o.placement.towards(&last).map(Step::Write));
         }
