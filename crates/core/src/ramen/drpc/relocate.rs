@@ -10,6 +10,7 @@ use super::wish::{self, Want};
 use super::{Outcome, Pass, Site, Step, at, failover, gate, refused, settle, wait};
 
 const GOES_ON: &str = "It goes on by itself; to call it off, set spec.preferredCluster back";
+const BY_GITOPS: &str = "It goes on when GitOps has removed the application; a PVC that it leaves behind you must delete. To call it off, set spec.preferredCluster back";
 const BY_HAND: &str = "It goes on when you have removed the application and its PVCs from the cluster that it leaves; to call it off, set spec.preferredCluster back";
 
 pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
@@ -171,7 +172,7 @@ fn demote(pass: &mut Pass, primary: &Primary, site: &Site, action: Action) -> Ou
     let (progression, next) = if settle::is_by_hand(pass.o) {
         (Progression::WaitOnUserToCleanUp, BY_HAND)
     } else {
-        (Progression::EnsuringVolumesAreSecondary, GOES_ON)
+        (Progression::EnsuringVolumesAreSecondary, BY_GITOPS)
     };
     let by = site.unready();
     at(
