@@ -218,6 +218,7 @@ impl Volume {
     pub fn delete(&mut self, site: &'static str) -> bool {
         if self.role(site) != Some(Role::Secondary) {
             self.disable(site);
+            self.visited.remove(site);
             self.copies
                 .retain(|place, _| *place != site && *place != BOTH);
         }
