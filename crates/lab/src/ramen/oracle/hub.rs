@@ -14,6 +14,8 @@ pub(super) struct Control {
     pub deleting: bool,
     /// The last action that it had, if it ever had one.
     pub last_action: Option<String>,
+    /// The one that it had when it last decided to place the application, which may start after it was edited.
+    pub placed_by: Option<String>,
     pub action: String,
     pub target: String,
     /// Its global group, or `""`.
@@ -72,6 +74,11 @@ impl Court {
             control.last_action = Some(action.into());
         } else if control.home.is_empty() {
             control.home = target.into();
+        }
+        if commit.began(|drpc| drpc["status"]["primary"]["stage"] == "Placed")
+            || control.placed_by.is_none()
+        {
+            control.placed_by.clone_from(&control.last_action);
         }
         control.announced |= is_freshly_true(drpc, "GlobalAction");
         (control.group, control.deleting, control.placement) =

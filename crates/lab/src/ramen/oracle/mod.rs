@@ -30,8 +30,6 @@ struct Court {
     placements: BTreeMap<(String, String), (String, String)>,
     /// VRGs, by cluster, namespace and name, that have reported Primary since they were last asked to be.
     primaries: BTreeSet<(&'static str, String, String)>,
-    /// Those that were last made primary by a failover, whatever their DRPC has been asked since.
-    forced: BTreeSet<(&'static str, String, String)>,
     /// The volume on which each claim last ran.
     handles: BTreeMap<(String, String), String>,
     /// How many of the array's starts were judged.
@@ -73,7 +71,6 @@ impl Oracle {
             controls: BTreeMap::new(),
             placements: BTreeMap::new(),
             primaries: BTreeSet::new(),
-            forced: BTreeSet::new(),
             handles: BTreeMap::new(),
             starts: 0,
             compared: 0,
@@ -170,17 +167,11 @@ impl Court {
                 .take_while(|(key, _)| key.0 == *namespace)
                 .map(|(_, control)| control);
             let control = here.find(|control| control.placement == start.app && !control.deleting);
-            let (Some(own), Some(action)) = (own, control.and_then(|c| c.last_action.as_deref()))
+            let (Some(own), Some(action)) = (own, control.and_then(|c| c.placed_by.as_deref()))
             else {
                 continue;
             };
             self.compared += 1;
-            let vrg = (start.site, namespace.clone(), start.app.clone());
-            let action = if self.forced.contains(&vrg) {
-                "Failover"
-            } else {
-                action
-            };
             let (owed, which) = match action {
                 "Relocate" => (&start.acknowledged, "acknowledged"),
                 _ => (&start.replicated, "replicated"),

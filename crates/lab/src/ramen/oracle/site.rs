@@ -20,12 +20,6 @@ impl Court {
         let (vrg, mut broken) = (commit.object(), Vec::new());
         let key = (namespace_of(vrg).to_owned(), name_of(vrg).to_owned());
         let place = (commit.cluster, key.0.clone(), key.1.clone());
-        if commit.began(|vrg| asks(vrg, "primary")) {
-            match vrg["spec"]["action"] == "Failover" {
-                true => self.forced.insert(place.clone()),
-                false => self.forced.remove(&place),
-            };
-        }
         if !asks(commit.after, "primary") {
             self.primaries.remove(&place);
         } else if vrg["status"]["state"] == "Primary"
