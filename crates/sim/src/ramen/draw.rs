@@ -72,12 +72,13 @@ fn stem(seed: u64) -> Stem {
             ..App::new(class, policy)
         }
     };
-    let apps = (0..count).map(app).collect();
+    let apps: Vec<App> = (0..count).map(app).collect();
     let first = Enable(count - usize::from(count > 2));
     Stem {
         seed,
         direct: seed % 2 == 1,
-        talkative: draw.chance(30),
+        // A state alone counts only in a global group.
+        talkative: draw.chance(30) || apps.iter().any(|app| app.class == OFFLOADED),
         apps,
         actions: match seed % 7 {
             // Both sites have been primary, and have a VGR.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_lab::lab::CLUSTERS;
-use farshore_lab::objects::{condition, name_of, text};
-use farshore_lab::ramen::{DRPC, PVC, SITES, VGR, VR, VRG};
+use farshore_lab::objects::{condition, name_of, namespace_of, text};
+use farshore_lab::ramen::{DRPC, PVC, SITES, VGR, VR, VRG, peer_of};
 use serde_json::{Value, json};
 
 use super::World;
@@ -20,6 +20,7 @@ const WAIT: Duration = Duration::from_secs(40);
 const HELP: usize = 10;
 
 const ACCEPT: &str = "ramendr.openshift.io/accept-data-loss";
+const NOT_DELETED: &str = ": unable to transition to Secondary as PVC is not deleted";
 const LEAVE: &str = "ramendr.openshift.io/leave-global-group";
 
 impl World {
@@ -86,9 +87,23 @@ impl World {
         self.ailment().map_or(Ok(()), |why| Err(("completes", why)))
     }
 
+    /// A PVC that is still on the other site, whose resync may yet end in a complaint.
+    fn leftover(&self) -> Option<String> {
+        let (away, protected) = (peer_of(self.home()), self.protected());
+        let checker = self.checker();
+        let is_ours = |claim: &&Value| {
+            protected
+                .iter()
+                .any(|n| self.apps[*n].namespace == namespace_of(claim))
+        };
+        let claim = checker.model().all(away, PVC).find(is_ours)?;
+        Some(format!("PVC {} is left on {away}", name_of(claim)))
+    }
+
     pub(super) async fn recover(&self) -> Result<(), Broken> {
+        let ailment = || self.ailment().or_else(|| self.leftover());
         for _ in 0..HELP {
-            if self.within(WAIT, || self.ailment().is_none()).await? {
+            if self.within(WAIT, || ailment().is_none()).await? {
                 return Ok(());
             }
             for n in 0..self.apps.len() {
@@ -102,8 +117,7 @@ impl World {
             Some(format!("\n    {} {why}", self.apps[n].name))
         });
         let all: String = all.collect();
-        self.ailment()
-            .map_or(Ok(()), |why| Err(("converges", why + &all)))
+        ailment().map_or(Ok(()), |why| Err(("converges", why + &all)))
     }
 
     /// Does what a DRPC's conditions say. Nobody accepts empty volumes.
@@ -120,6 +134,12 @@ impl World {
         };
         let annotation =
             |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
+        let delete = async |site: &str, name: &str| {
+            self.trace
+                .did(&format!("help: PVC {name} on {site} is deleted"));
+            let claims = self.user.objects(site, PVC, &app.namespace);
+            insist(|| claims.delete(name)).await
+        };
         let no_action = json!({"spec": {"action": null}});
         let wanted = self.state().wish;
         if said.contains(LEAVE) {
@@ -130,6 +150,8 @@ impl World {
             self.disable(n).await
         } else if said.contains("remove spec.action") {
             patch(no_action).await
+        } else if said.contains("Set the action to Failover again") {
+            self.ask_all(How::Failover, home, 0).await
         } else if reason == "Paused" {
             let (how, site) = wanted.unwrap_or((How::Failover, home));
             patch(no_action).await?;
@@ -141,12 +163,16 @@ impl World {
         } else if said.contains("not a valid Secondary target") && said.contains(ACCEPT) {
             patch(annotation(ACCEPT, text(&drpc["spec"]["failoverCluster"]))).await
         } else if let Some((_, command)) = message(&drpc, "Protected").split_once("--context ")
-            && let [site, "-n", namespace, "delete", "pvc", name] =
-                Vec::from_iter(command.split(' '))[..]
+            && let [site, "-n", _, "delete", "pvc", name] = Vec::from_iter(command.split(' '))[..]
         {
-            self.trace.did(&format!("help for {}: {command}", app.name));
-            let claims = self.user.objects(site, PVC, namespace);
-            insist(|| claims.delete(name)).await
+            delete(site, name).await
+        } else if let Some((before, _)) = said.split_once(NOT_DELETED)
+            && let Some((_, name)) = before.rsplit_once('/')
+            && let Some(site) = SITES
+                .iter()
+                .find(|site| before.contains(&format!(" on {site} says")))
+        {
+            delete(site, name).await
         } else {
             Ok(())
         }
