@@ -328,6 +328,14 @@ impl Pass<'_> {
             action,
             stage: Stage::Promoting,
         });
+        self.reopen();
+    }
+
+    /// The record has changed, so an action that an older one took for complete is not.
+    fn reopen(&mut self) {
+        if !std::mem::take(&mut self.status.action_duration).is_empty() {
+            self.status.action_start_time = Some(Time(whole_second(self.report.now)));
+        }
     }
 
     /// The cluster that has the application's newest data.

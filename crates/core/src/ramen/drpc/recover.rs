@@ -269,6 +269,7 @@ fn adopt(pass: &mut Pass) -> Outcome {
         },
         stage,
     });
+    pass.reopen();
     pass.status.preferred_decision = Some(PreferredDecision {
         cluster_name: site.name.clone(),
         cluster_namespace: site.name.clone(),
