@@ -179,7 +179,12 @@ impl Court {
         {
             broken.extend(self.lacks_consent(&key));
         }
-        let moves = control.last_action.is_some();
+        // A DRPC that is deleted in mid-failover leaves the application where it was retained.
+        let retained = |cluster: &str| {
+            items(&commit.before["status"]["decisions"]).any(|d| d["clusterName"] == cluster)
+        };
+        let stays = control.deleting && after.iter().all(|cluster| retained(cluster));
+        let moves = control.last_action.is_some() && !stays;
         for cluster in after.iter().filter(|cluster| !before.contains(cluster)) {
             let site = self
                 .clusters
