@@ -48,8 +48,18 @@ pub fn schedule(seed: u64) -> Schedule {
             .map(|_| fault(draw, action, apps))
             .collect(),
     };
+    let mut scenes: Vec<Scene> = actions.into_iter().map(scene).collect();
+    for scene in &mut scenes {
+        // People want to go back before the source is cleaned up.
+        if scene.action == Move(Failover) && draw.chance(20) {
+            let back = What::Ask(Relocate, Primary);
+            scene
+                .faults
+                .push(Fault::new(Some("app-1 Cleaning Up"), 0, back));
+        }
+    }
     Schedule {
-        scenes: actions.into_iter().map(scene).collect(),
+        scenes,
         stem,
         seed,
         enumerated: false,
