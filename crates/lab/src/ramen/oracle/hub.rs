@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{Commit, Court, is_freshly_true};
 use crate::objects::{annotation, is_deleting, items, label, name_of, namespace_of, text};
 use crate::ramen::sim::gitops::PLACEMENT;
-use crate::ramen::{GLOBAL_VGR, VRG, peer_of};
+use crate::ramen::{GLOBAL_VGR, NAMESPACE, VGR, VRG, peer_of};
 
 /// What is known of a DRPC.
 #[derive(Default)]
@@ -131,7 +131,13 @@ impl Court {
             .clusters
             .get(control.target.as_str())?
             .get(VRG, &key.0, &key.1);
+        // A hub from a backup may have overwritten the spec of that VRG.
+        let holds = |site: &str| {
+            let vgr = self.clusters[site].get(VGR, NAMESPACE, &control.group);
+            vgr["spec"]["replicationState"] == "primary"
+        };
         let free = control.group.is_empty()
+            || (holds(&control.target) && !holds(peer_of(&control.target)))
             || control.action.is_empty()
             || control.deleting
             || control.target == control.home
