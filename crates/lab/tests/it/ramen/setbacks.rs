@@ -221,7 +221,8 @@ async fn no_application_is_started_without_what_the_stores_held(
     )
     .await?;
     user.runs(app, "west").await?;
-    user.hears(app, "Protected", "True", &[]).await?;
+    user.hears(app, "Protected", "Unknown", &["second copy", "east"])
+        .await?;
     assert_eq!(user.keys("west"), keys);
     Ok(())
 }
