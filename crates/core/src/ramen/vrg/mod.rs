@@ -365,7 +365,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         .filter(|_| is(DATA_READY) && synced)
         .map_or(State::Unknown, Role::achieved);
     status.state = Some(state);
-    if state != State::Unknown && old.state != status.state {
+    if state != State::Unknown && old.state != status.state && !o.is_deleted() {
         notes.push(Note::normal(
             state.as_str(),
             format!("The volumes are {}", spec.replication_state),
