@@ -249,9 +249,15 @@ fn adopt(pass: &mut Pass) -> Outcome {
             .status()
             .is_none_or(|status| status.state != Some(State::Primary))
         && !o.placement.active().contains(&site.name);
+    // A failover that had not placed the application yet: it still runs, and writes, where it is retained.
+    let entries = o.placement.entries();
+    let source = match &entries[..] {
+        [only] if only.retained && only.cluster != site.name => Some(&only.cluster),
+        _ => None,
+    };
     let stage = if vacating {
         Stage::Vacating
-    } else if rising {
+    } else if rising || source.is_some() {
         Stage::Promoting
     } else {
         Stage::Placed
@@ -270,9 +276,10 @@ fn adopt(pass: &mut Pass) -> Outcome {
         stage,
     });
     pass.reopen();
+    let placed = source.unwrap_or(&site.name);
     pass.status.preferred_decision = Some(PreferredDecision {
-        cluster_name: site.name.clone(),
-        cluster_namespace: site.name.clone(),
+        cluster_name: placed.clone(),
+        cluster_namespace: placed.clone(),
     });
     let kept = stored::newest(&o.stores).and_then(|stored| stored.vrg.as_ref());
     if let Some(vrg) = site.view.present().or(kept) {
