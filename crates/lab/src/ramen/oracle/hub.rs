@@ -75,9 +75,11 @@ impl Court {
         } else if control.home.is_empty() {
             control.home = target.into();
         }
-        if commit.began(|drpc| drpc["status"]["primary"]["stage"] == "Placed")
-            || control.placed_by.is_none()
-        {
+        let primary = &drpc["status"]["primary"];
+        let was = &commit.before["status"]["primary"];
+        let placed = primary["stage"] == "Placed"
+            && (was["stage"] != "Placed" || was["epoch"] != primary["epoch"]);
+        if placed || control.placed_by.is_none() {
             control.placed_by.clone_from(&control.last_action);
         }
         control.announced |= is_freshly_true(drpc, "GlobalAction");
