@@ -82,6 +82,10 @@ impl Court {
         if placed || control.placed_by.is_none() {
             control.placed_by.clone_from(&control.last_action);
         }
+        // A move that is carried to its end while the way back waits for the group.
+        if placed && primary["cluster"] != target {
+            control.placed_by = primary["action"].as_str().map(Into::into);
+        }
         control.announced |= is_freshly_true(drpc, "GlobalAction");
         (control.group, control.deleting, control.placement) =
             (group.into(), is_deleting(drpc), placement.1.clone());
