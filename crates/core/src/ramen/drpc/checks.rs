@@ -118,18 +118,16 @@ fn mark(pass: &mut Pass) {
     let (namespace, name) = place(meta);
     let mut marks = json!({});
     // No owner reference: after a restore it would name a UID that is gone, and the DRPC would be collected.
-
-    if let Some((kind, placement)) = o.placement.object() {
-        if !has_finalizer(placement, finalizers::DRPC)
-            || object::annotation(placement, annotations::DRPC_NAME) != name
-        {
-            let patch = json!({"metadata": {
-                "annotations": {annotations::DRPC_NAME: name, annotations::DRPC_NAMESPACE: namespace},
-                "finalizers": write::finalizers(placement, finalizers::DRPC, true),
-            }});
-            pass.steps
-                .push(Step::Write(Write::patch(kind, placement, patch)));
-        }
+    if let Some((kind, placement)) = o.placement.object()
+        && (!has_finalizer(placement, finalizers::DRPC)
+            || object::annotation(placement, annotations::DRPC_NAME) != name)
+    {
+        let patch = json!({"metadata": {
+            "annotations": {annotations::DRPC_NAME: name, annotations::DRPC_NAMESPACE: namespace},
+            "finalizers": write::finalizers(placement, finalizers::DRPC, true),
+        }});
+        pass.steps
+            .push(Step::Write(Write::patch(kind, placement, patch)));
     }
     if annotation(meta, annotations::APP_NAMESPACE).is_empty() {
         let by_argo = o

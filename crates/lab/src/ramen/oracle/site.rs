@@ -147,12 +147,8 @@ impl Court {
         // The old claim makes way for a restored one, which needs its volume.
         let replaced =
             is_deleting(claim) && asks(vrg, "primary") && !is_freshly_true(vrg, "ClusterDataReady");
-        if retains(volume)
-            && !annotation(volume, RETAINED).is_empty()
-            && !metro
-            && !replaced
-            && !(is_deleting(vrg) && moving)
-        {
+        let excused = metro || replaced || (is_deleting(vrg) && moving);
+        if retains(volume) && !annotation(volume, RETAINED).is_empty() && !excused {
             broken.push("was released before its volume had its reclaim policy back".into());
         }
         let role = self
