@@ -3,7 +3,7 @@
 //! The spec may be as old as the backup. So the hub goes on by itself only where spec and clusters tell the same story, and
 //! otherwise changes nothing until a person has set the action anew.
 
-use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY};
+use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY, READY_TO_MOVE};
 use farshore_api::ramen::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
 use farshore_api::ramen::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
 use farshore_api::ramen::vrg::{Role, State};
@@ -41,9 +41,19 @@ pub(super) fn latest_epoch(o: &Observed) -> i64 {
         .unwrap_or(0)
 }
 
+fn is_vacated(vrg: &VolumeReplicationGroup) -> bool {
+    vrg.spec.role() == Some(Role::Secondary) || vrg.spec.prepare_for_final_sync
+}
+
 pub(super) fn is_needed(o: &Observed) -> bool {
     match o.primary() {
-        Some(primary) => primary.epoch < latest_epoch(o),
+        Some(primary) => {
+            // A relocation begins within an epoch, so a record from just before it is told by the VRG alone.
+            let vrg = o.site(&primary.cluster).and_then(Site::vrg);
+            let left =
+                vrg.is_some_and(|vrg| epoch(&vrg.metadata) == primary.epoch && is_vacated(vrg));
+            primary.epoch < latest_epoch(o) || (primary.stage == Stage::Placed && left)
+        }
         None => o
             .status()
             .is_none_or(|status| status.refused_by_group.is_empty()),
@@ -174,6 +184,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     };
     pass.steps
         .extend(o.sites.iter().filter_map(|site| wish::adopt(o, site)));
+    pass.report.drop(READY_TO_MOVE);
     let answering = o.sites.iter().filter(|site| site.view.unknown().is_none());
     let best = last_primary(o)
         .filter(|site| site.view.unknown().is_none())
@@ -241,9 +252,7 @@ fn adopt(pass: &mut Pass) -> Outcome {
     };
     let vrg = known(o, site);
     let overwritten = vrg.is_some_and(|vrg| epoch(&vrg.metadata) < latest_epoch(o));
-    let vacating = vrg.filter(|_| !overwritten).is_some_and(|vrg| {
-        vrg.spec.role() == Some(Role::Secondary) || vrg.spec.prepare_for_final_sync
-    });
+    let vacating = !overwritten && vrg.is_some_and(is_vacated);
     let rising = site.view.present().is_some()
         && site
             .status()

@@ -506,3 +506,21 @@ fn a_selector_that_matches_no_pvc_protects_nothing() {
     world.step();
     assert!(world.says(PROTECTED).starts_with("False NoPVCs"));
 }
+
+#[test]
+fn a_hub_from_just_before_a_relocation_places_nothing_on_volumes_that_are_not_primary() {
+    for moment in 1..7 {
+        let mut world = World::deployed();
+        let backup = world.o.drpc.clone();
+        world.ask(RELOCATE, "west");
+        for _ in 0..moment {
+            world.answer();
+            world.step();
+        }
+        let placed = world.o.placement.active();
+        world.o.drpc = backup;
+        world.deaf = vec!["east", "west"];
+        world.run();
+        assert_eq!(world.o.placement.active(), placed, "{moment}");
+    }
+}
