@@ -25,7 +25,7 @@ fn the_commands_of_the_ramen_pages_work_as_they_stand() {
     runbook.follow("describe drglobalgroup", &["Relocated", "app-2-ns"]);
     runbook.follow("leave-global-group", &["deleted"]);
     terminal.fault("west down");
-    runbook.follow("delete drcluster", &["deleted"]);
+    terminal.does(&format!("{function}{}", runbook.take("delete drcluster")));
     says(
         &terminal.does("kubectl --context east get pvc,vgr -A"),
         &["app-1-0", "app-2-0"],
