@@ -5,8 +5,8 @@ use std::sync::Arc;
 use gotmpl::{FuncMap, TemplateError, Value};
 
 /// Their names, and those of Go's own functions that the charts use.
-pub const OFFERED: [&str; 7] = [
-    "default", "include", "nindent", "printf", "quote", "required", "toYaml",
+pub const OFFERED: [&str; 8] = [
+    "default", "eq", "include", "nindent", "printf", "quote", "required", "toYaml",
 ];
 
 /// All but `include`, which needs the templates themselves.

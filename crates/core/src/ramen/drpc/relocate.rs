@@ -10,7 +10,7 @@ use super::wish::{self, Want};
 use super::{Outcome, Pass, Site, Step, at, failover, gate, refused, settle, wait};
 
 const GOES_ON: &str = "It goes on by itself; to call it off, set spec.preferredCluster back";
-const BY_GITOPS: &str = "It goes on when GitOps has removed the application; a PVC that it leaves behind you must delete. To call it off, set spec.preferredCluster back";
+const BY_GITOPS: &str = "It goes on when the application and its PVCs are gone from there, and the storage has sent the last writes. A PVC that GitOps leaves behind you must delete. To call it off, set spec.preferredCluster back";
 const BY_HAND: &str = "It goes on when you have removed the application and its PVCs from the cluster that it leaves; to call it off, set spec.preferredCluster back";
 
 pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
