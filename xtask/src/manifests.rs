@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 
 use crate::crd_docs::root;
 
-/// The folders that hold generated files and nothing else.
+/// The folders that hold generated files and nothing else, in the order of their names.
 pub const FOLDERS: [&str; 5] = [
+    RAMEN_CLUSTER_CRDS,
+    RAMEN_HUB_CRDS,
     CRDS,
     TESTUDO_CRDS,
-    RAMEN_HUB_CRDS,
-    RAMEN_CLUSTER_CRDS,
     "deploy",
 ];
 /// Stands for the user's registry. The domain is reserved, so nothing is ever pulled from a stranger.
