@@ -3,6 +3,7 @@
 use farshore_api::ramen::Action;
 use farshore_api::ramen::conditions::{DATA_PROTECTED, FAILOVER_ACTIVATED};
 use farshore_api::ramen::drpc::{Phase, Progression};
+use farshore_api::ramen::meta::annotations;
 use farshore_api::ramen::vrg::{Role, State};
 
 use super::{Observed, Outcome, Pass, Site, at, gate, refused, wait, wish};
@@ -38,7 +39,7 @@ pub(super) fn sites<'a>(o: &'a Observed, field: &str) -> Outcome<(&'a Site, &'a 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     let sites = sites(o, "failoverCluster");
-    let own = sites.and_then(|(target, _)| is_valid(pass, target));
+    let own = sites.and_then(|(target, _)| has_a_copy(pass, target).and(is_valid(pass, target)));
     gate::pass(pass, Action::Failover, own)?;
     let (target, source) = self::sites(o, "failoverCluster")?;
     // Going back to where the application last ran takes nothing from anybody.
@@ -51,6 +52,32 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     }
     pass.promote(&target.name, Some(Action::Failover));
     Ok(())
+}
+
+/// With no PVC on record, nothing could tell that one is missing on the target: GitOps would make them all anew there, and
+/// then remove the only copy.
+pub(super) fn has_a_copy(pass: &Pass, target: &Site) -> Outcome {
+    let (o, name) = (pass.o, &target.name);
+    let known = pass.status.resource_conditions.as_ref();
+    if known.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
+        || pass.last_placed() == name
+        || o.accepts_loss_on(name)
+    {
+        return Ok(());
+    }
+    let consent = format!("{}={name}", annotations::ACCEPT_DATA_LOSS);
+    refused(
+        "Waiting",
+        wait(
+            format!("The application would start on {name} with empty volumes"),
+            "none of its PVCs is known to have been protected",
+            "It is left as it is; the action begins when one is. See the condition Protected",
+            format!(
+                "If it has no data to keep, move it with: {}",
+                o.kubectl("annotate", &consent)
+            ),
+        ),
+    )
 }
 
 /// Whether the target has the application's data, as far as that was replicated.

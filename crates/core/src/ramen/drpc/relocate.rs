@@ -109,7 +109,7 @@ fn may_begin(pass: &Pass, primary: &Primary, target: &Site, source: &Site) -> Ou
             target,
         );
     }
-    Ok(())
+    failover::has_a_copy(pass, target)
 }
 
 /// Has GitOps remove the application, between two words to its VRG: that the deletion of its PVCs will be no loss, and that

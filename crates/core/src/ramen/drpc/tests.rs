@@ -12,6 +12,8 @@ struct World {
     o: Observed,
     now: Timestamp,
     deaf: Vec<&'static str>,
+    /// What the selector matches on a primary.
+    claims: &'static [&'static str],
     /// What was sent and placed, in order.
     log: Vec<String>,
 }
@@ -27,6 +29,16 @@ fn condition(type_: &str, generation: i64) -> Value {
 impl World {
     /// An application that is deployed on east.
     fn deployed() -> Self {
+        let mut world = Self::declared();
+        assert_eq!(
+            world.run(),
+            ["east primary", "west secondary", "place east"]
+        );
+        world
+    }
+
+    /// One of which nothing exists but its DRPC.
+    fn declared() -> Self {
         let class =
             json!({"storageClassName": "sc", "storageID": ["a", "b"], "replicationID": "r"});
         let site = |name: &str| Site {
@@ -57,17 +69,13 @@ impl World {
             peers: Arc::default(),
             trouble: None,
         };
-        let mut world = Self {
+        Self {
             o,
             now: "2026-01-01T00:00:00Z".parse().unwrap(),
             deaf: Vec::new(),
+            claims: &["data"],
             log: Vec::new(),
-        };
-        assert_eq!(
-            world.run(),
-            ["east primary", "west secondary", "place east"]
-        );
-        world
+        }
     }
 
     fn site(&mut self, name: &str) -> &mut Site {
@@ -114,6 +122,8 @@ impl World {
                 continue;
             };
             let (spec, primary) = (&vrg.spec, vrg.spec.role() == Some(Role::Primary));
+            let claims = self.claims.iter().filter(|_| primary);
+            let claims = Vec::from_iter(claims.map(|name| json!({"name": name})));
             let all = [
                 "DataReady",
                 "DataProtected",
@@ -123,7 +133,7 @@ impl World {
             ];
             vrg.status = Some(of(json!({
                 "state": spec.role().unwrap().achieved(), "observedGeneration": 1, "observedEpoch": crate::ramen::epoch(&vrg.metadata),
-                "conditions": all.map(|type_| condition(type_, 1)), "protectedPVCs": if primary { json!([{"name": "data"}]) } else { json!([]) },
+                "conditions": all.map(|type_| condition(type_, 1)), "protectedPVCs": claims,
                 "prepareForFinalSyncComplete": spec.prepare_for_final_sync, "finalSyncComplete": spec.run_final_sync,
             })));
             vrg.metadata.generation = Some(1);
@@ -334,6 +344,33 @@ fn an_application_is_not_started_without_a_pvc_that_it_had() {
             .says(AVAILABLE)
             .contains("PVC logs was protected and is in no store")
     );
+}
+
+#[test]
+fn an_application_of_which_no_pvc_was_ever_protected_moves_only_with_consent() {
+    for action in [FAILOVER, RELOCATE] {
+        let mut world = World::declared();
+        world.claims = &[];
+        world.run();
+        world.ask(action, "west");
+        assert_eq!(world.run(), NOTHING);
+        assert!(world.says(AVAILABLE).contains("with empty volumes"));
+        world.annotate(annotations::ACCEPT_DATA_LOSS, "west");
+        world.run();
+        assert_eq!(world.o.placement.active(), ["west"]);
+    }
+}
+
+#[test]
+fn a_failover_waits_for_the_first_deployment_and_then_begins_by_itself() {
+    let mut world = World::declared();
+    world.deaf.push("east");
+    world.run();
+    world.ask(FAILOVER, "west");
+    assert_eq!(world.run(), NOTHING);
+    assert!(world.says(AVAILABLE).contains("with empty volumes"));
+    world.deaf.clear();
+    assert_eq!(world.run()[..2], ["place east", "west primary"]);
 }
 
 #[test]

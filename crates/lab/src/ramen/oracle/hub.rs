@@ -66,10 +66,12 @@ impl Court {
             || control.group != group
             || control.deleting != is_deleting(drpc)
             || commit.after.is_null();
-        if changed_mind {
-            (control.action, control.target) = (action.into(), target.into());
+        // The steps of a move that was recorded with consent may land after it has been given another name.
+        let begun = control.target == target && drpc["status"]["primary"]["cluster"] == target;
+        if changed_mind && !begun {
             (control.unanimous, control.announced) = (false, false);
         }
+        (control.action, control.target) = (action.into(), target.into());
         if !action.is_empty() {
             control.last_action = Some(action.into());
         } else if control.home.is_empty() {
