@@ -102,6 +102,8 @@ pub mod taints {
     ];
 }
 
+/// Lease of the zone controller, in its namespace.
+pub const CONTROLLER_LEASE: &str = "protectionzone-controller";
 /// Lease of a zone's manager, in the zone's namespace on the hub.
 pub const MANAGER_LEASE: &str = "tsr-manager";
 /// Namespace of the product on each workload cluster [S1].
@@ -156,6 +158,8 @@ pub mod images {
     pub const TSR_MANAGER: &str = "farshore/tsr-manager";
     pub const WORKLOAD_MANAGER: &str = "farshore/workload-manager";
     pub const DRBD_NODE_AGENT: &str = "farshore/drbd-node-agent";
+    /// The web console: its back end, with the front end inside.
+    pub const CONSOLE: &str = "farshore/console";
     /// The anchor pod's container, which only sleeps.
     pub const ANCHOR: &str = "farshore/anchor";
 }

@@ -6,8 +6,8 @@ use anyhow::{Context, bail};
 use farshore_api::meta::{MANAGER_LEASE, labels};
 use farshore_api::zone::ZoneCluster;
 use farshore_api::{DRBDResource, ProtectionZone};
-use farshore_core::Seen;
 use farshore_core::explain::{Site, World};
+use farshore_core::{Seen, lease};
 use farshore_runtime::Connector;
 use farshore_runtime::remote::{Clusters, LOOK_LIMIT, look_list};
 use futures::future::join_all;
@@ -49,7 +49,7 @@ pub async fn zone(
     let lease = leases.get_opt(MANAGER_LEASE).await;
     let lease = lease.with_context(|| format!("reading Lease {namespace}/{MANAGER_LEASE}"))?;
     Ok(World {
-        manager_silent: lease.and_then(|lease| expired(&lease, now)),
+        manager_silent: lease.and_then(|lease| lease::expired(&lease, now)),
         zones,
         groups: groups?,
         requests: requests?,
@@ -58,14 +58,6 @@ pub async fn zone(
         replication: replication?,
         sites: BTreeMap::from_iter(names.zip(sites)),
     })
-}
-
-/// When a Lease was renewed last, if its time is over since.
-pub fn expired(lease: &Lease, now: Timestamp) -> Option<Timestamp> {
-    let spec = lease.spec.as_ref()?;
-    let renewed = spec.renew_time.as_ref()?.0;
-    let seconds = spec.lease_duration_seconds.unwrap_or_default();
-    (now.duration_since(renewed).as_secs() > seconds.into()).then_some(renewed)
 }
 
 async fn all<K>(hub: &Client, namespace: &str) -> anyhow::Result<Vec<K>>

@@ -11,6 +11,7 @@ pub mod explain;
 pub mod failover;
 pub mod group;
 pub mod kind;
+pub mod lease;
 pub mod needs;
 pub mod note;
 pub mod object;

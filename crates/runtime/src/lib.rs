@@ -5,15 +5,17 @@
 //! and used from everywhere returns a boxed future here and in the other crates: it is compiled once.
 
 pub mod apply;
+mod certificate;
 mod clock;
 mod connect;
 pub mod controller;
 mod door;
+pub mod dry_run;
 pub mod events;
 pub mod frame;
 pub mod leader;
 pub mod list;
-mod listening;
+pub mod listening;
 pub mod metrics;
 pub mod node_report;
 mod patience;

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,15 +15,17 @@ use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
 use tower::BoxError;
 
+use crate::certificate::Certificate;
 use crate::door::Told;
-use crate::{CancellationToken, Process, ProcessError};
+use crate::{CancellationToken, ProcessError};
 
 /// Connections at a time. Who calls keeps theirs, and there are few.
 const MOST: usize = 256;
 /// Time for a handshake, and for the head of a request.
-pub(crate) const GREETING: Duration = Duration::from_secs(5);
+const GREETING: Duration = Duration::from_secs(5);
 /// Pause after a connection that could not be accepted.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -45,15 +48,14 @@ pub async fn beside<Done>(
     }
 }
 
-/// Listens at `address`, the value of `variable`, for what `serves` names; tells where that is.
-pub(crate) async fn bind(
-    process: &Process,
+/// The process `name` listens at `address`, the value of `variable`, for what `serves` names; tells where that is.
+pub async fn bind(
+    name: &str,
     serves: &str,
     (variable, address): (&str, &str),
     told: Option<&Told>,
 ) -> Result<TcpListener, ProcessError> {
     let fault = |why: String| {
-        let name = &process.name;
         ProcessError::new(format!(
             "{name} cannot serve its {serves} at {variable}={address}: {why}"
         ))
@@ -71,8 +73,46 @@ pub(crate) async fn bind(
     Ok(listener)
 }
 
+/// Answers requests until the end; over TLS if `certificate` names a directory with `tls.crt` and `tls.key`.
+pub async fn serve<A, F, B>(
+    listener: TcpListener,
+    certificate: Option<PathBuf>,
+    shutdown: CancellationToken,
+    answer: A,
+) where
+    A: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
+    F: Future<Output = Response<B>> + Send + 'static,
+    B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+{
+    let certificate = certificate.map(Certificate::at);
+    // One look at once: what is missing shall be in the log before somebody needs it.
+    certificate.as_ref().and_then(Certificate::current);
+    accept(listener, shutdown, |stream| {
+        let (tls, answer) = (
+            certificate.as_ref().map(Certificate::current),
+            answer.clone(),
+        );
+        let spoken = async move {
+            match tls {
+                None => speak(stream, answer).await,
+                Some(None) => Err("there is no certificate".into()),
+                Some(Some(config)) => {
+                    let handshake = TlsAcceptor::from(config).accept(stream);
+                    speak(tokio::time::timeout(GREETING, handshake).await??, answer).await
+                }
+            }
+        };
+        async move {
+            if let Err(error) = spoken.await {
+                tracing::debug!(error, "a connection ended");
+            }
+        }
+    })
+    .await;
+}
+
 /// Accepts connections until the end.
-pub(crate) async fn accept<F>(
+async fn accept<F>(
     listener: TcpListener,
     shutdown: CancellationToken,
     answer: impl Fn(TcpStream) -> F,
@@ -101,13 +141,14 @@ pub(crate) async fn accept<F>(
 }
 
 /// Answers the HTTP requests of one connection.
-pub(crate) async fn speak<IO, F>(
+async fn speak<IO, F, B>(
     stream: IO,
     answer: impl Fn(Request<Incoming>) -> F,
 ) -> Result<(), BoxError>
 where
     IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    F: Future<Output = Response<Full<Bytes>>> + Send + 'static,
+    F: Future<Output = Response<B>> + Send + 'static,
+    B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let service = hyper::service::service_fn(|request| {
         let answered = answer(request);

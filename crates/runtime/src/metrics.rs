@@ -174,20 +174,12 @@ pub async fn serve(process: &Process, metrics: Metrics) -> Result<(), ProcessErr
         shutdown.cancelled().await;
         return Ok(());
     };
-    let listener = listening::bind(process, "metrics", (ADDRESS, address), told).await?;
-    listening::accept(listener, shutdown, |stream| {
+    let listener = listening::bind(&process.name, "metrics", (ADDRESS, address), told).await?;
+    let answer = move |request| {
         let metrics = metrics.clone();
-        async move {
-            let answer = |request| {
-                let metrics = metrics.clone();
-                async move { metrics.answer(request).await }
-            };
-            if let Err(error) = listening::speak(stream, answer).await {
-                tracing::debug!(error, "a connection to the metrics ended");
-            }
-        }
-    })
-    .await;
+        async move { metrics.answer(request).await }
+    };
+    listening::serve(listener, None, shutdown, answer).await;
     Ok(())
 }
 

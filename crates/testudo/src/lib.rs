@@ -33,7 +33,7 @@ use futures::future::BoxFuture;
 use context::{Context, Velero};
 
 /// Lease of the process in its own namespace.
-const LEASE: &str = "testudo-operator";
+const LEASE: &str = farshore_api::testudo::meta::LEASE;
 
 type Result<T, E = ReconcileError> = std::result::Result<T, E>;
 

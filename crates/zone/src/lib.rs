@@ -29,7 +29,7 @@ use kube::Api;
 use kube::runtime::watcher;
 
 /// Reporting component of this process's events, and its Lease.
-const CONTROLLER: &str = "protectionzone-controller";
+const CONTROLLER: &str = farshore_api::meta::CONTROLLER_LEASE;
 /// Field manager of all that this process writes [S1].
 const MANAGER: &str = managers::ZONE;
 /// Zones that are reconciled at the same time: one with a dead cluster must not hold up the others.

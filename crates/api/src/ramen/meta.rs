@@ -4,6 +4,8 @@
 pub const NAMESPACE: &str = "ramen-system";
 /// Image of the hub's operator.
 pub const HUB_IMAGE: &str = "farshore/ramen-hub";
+/// Lease of the hub's operator, in its namespace.
+pub const HUB_LEASE: &str = "ramen-hub";
 /// Image of a workload cluster's operator.
 pub const CLUSTER_IMAGE: &str = "farshore/ramen-dr-cluster";
 /// The S3 profile that stands for no store.

@@ -4,6 +4,8 @@
 pub const NAMESPACE: &str = "disaster-system";
 /// Field manager of everything that the operator writes, and value of the `managed-by` labels.
 pub const MANAGER: &str = "disaster-operator";
+/// Lease of the operator, in its namespace.
+pub const LEASE: &str = "testudo-operator";
 /// The operator's image, without a tag.
 pub const IMAGE: &str = "farshore/testudo-operator";
 

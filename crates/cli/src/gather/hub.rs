@@ -175,7 +175,7 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
         .flatten()
         .find(|lease| name(lease) == MANAGER_LEASE);
     let lease = lease.and_then(|lease| serde_json::from_value(lease).ok());
-    let silent = lease.and_then(|lease| crate::look::expired(&lease, hub.bundle.now()));
+    let silent = lease.and_then(|lease| farshore_core::lease::expired(&lease, hub.bundle.now()));
     hub.copy_list(&url(CORE, "events"), &file("events.yaml"))
         .await;
     hub.copy(

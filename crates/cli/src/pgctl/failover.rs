@@ -5,7 +5,7 @@ use std::time::Duration;
 use farshore_api::conditions::failover::TARGET_RUNNING;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
-use farshore_core::failover::plan::{UNDECIDED, WHOLE};
+use farshore_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_core::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
@@ -19,9 +19,6 @@ use crate::{plan, time};
 
 /// Annotation of a request that `failback` made: a second `failback` must not move the group away again.
 const FAILBACK: &str = "siterecovery.trilio.io/failback";
-/// How a plan begins the line that says that the failover would end badly, or would wait.
-const ENDS: &str = "It ends ";
-const WAITS: &str = "It waits in ";
 
 #[derive(clap::Args)]
 pub struct Plan {

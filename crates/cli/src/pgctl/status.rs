@@ -10,7 +10,7 @@ use farshore_api::protection_group::CurrentState;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
-use farshore_core::{conditions, words};
+use farshore_core::{conditions, lease, words};
 use farshore_runtime::Clock;
 use kube::ResourceExt;
 use serde::Serialize;
@@ -19,7 +19,7 @@ use super::session::{Session, Waiting, met};
 use super::{group, protect, zone};
 use crate::cluster::name;
 use crate::exit::Exit;
-use crate::look;
+
 use crate::output::{self, Format};
 use crate::table::{cell, table};
 use crate::wait::{self, Progress, Screen};
@@ -256,7 +256,7 @@ impl Status {
                 problems.push("Whether this is up to date is not known: you may not read the Lease of the zone's manager.".into());
                 None
             }
-            lease => lease?.and_then(|lease| look::expired(&lease, Clock::system().now())),
+            lease => lease?.and_then(|lease| lease::expired(&lease, Clock::system().now())),
         };
         problems.extend(silent.map(|since| {
             format!("This may be out of date: the zone's manager has been silent since {}. Look with: kubectl -n {} get pods", words::moment(since), session.namespace)

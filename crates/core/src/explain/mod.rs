@@ -4,7 +4,7 @@
 //! ([`part`]). The last one of a chain is what a person has to mend.
 
 mod part;
-mod trouble;
+pub mod trouble;
 mod world;
 
 #[cfg(test)]
@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::words::{self, moment};
 use part::Part;
-pub use world::{Site, World};
+pub use world::{Site, World, missed_since};
 
 /// What can be asked about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -20,9 +20,10 @@ pub(super) const UNTOUCHED: &str = "Untouched";
 
 /// What is wrong with an object.
 #[derive(Default)]
-pub(super) struct Trouble {
+pub struct Trouble {
     /// Reason of the condition that says so: it tells where to look further.
     pub reason: String,
+    /// The same for a person.
     pub what: String,
     /// Since when, where known.
     pub since: Option<Timestamp>,
@@ -67,14 +68,16 @@ fn untouched(meta: &ObjectMeta, by: &str) -> Option<Trouble> {
     })
 }
 
-pub(super) fn zone(o: &ProtectionZone) -> Option<Trouble> {
+/// What is wrong with a zone, if anything.
+pub fn zone(o: &ProtectionZone) -> Option<Trouble> {
     match o.status.as_ref().filter(|s| !s.conditions.is_empty()) {
         None => untouched(&o.metadata, "the zone controller"),
         Some(status) => first(&status.conditions, &[zone::READY]),
     }
 }
 
-pub(super) fn group(o: &ProtectionGroup) -> Option<Trouble> {
+/// What is wrong with a group, if anything.
+pub fn group(o: &ProtectionGroup) -> Option<Trouble> {
     let Some(status) = &o.status else {
         return untouched(&o.metadata, "the zone's manager");
     };
@@ -89,7 +92,8 @@ pub(super) fn group(o: &ProtectionGroup) -> Option<Trouble> {
     first(&status.conditions, &[group::READY]).or_else(idle)
 }
 
-pub(super) fn request(o: &ProtectionRequest) -> Option<Trouble> {
+/// What is wrong with a VM's protection, if anything.
+pub fn request(o: &ProtectionRequest) -> Option<Trouble> {
     let Some(status) = o.status.as_ref().filter(|s| !s.conditions.is_empty()) else {
         return untouched(&o.metadata, "the zone's manager");
     };
@@ -144,7 +148,8 @@ pub(super) fn test(o: &TestFailover) -> Option<Trouble> {
     })
 }
 
-pub(super) fn replication(o: &ReplicationGroupStatus) -> Option<Trouble> {
+/// What is wrong with a group's replication, if anything.
+pub fn replication(o: &ReplicationGroupStatus) -> Option<Trouble> {
     match &o.status {
         None => untouched(&o.metadata, "the zone's manager"),
         Some(status) => first(

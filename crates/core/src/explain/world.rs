@@ -116,29 +116,8 @@ impl World {
         sites.filter_map(|(name, site)| Some((name.as_str(), site.unknown()?)))
     }
 
-    /// Since when the hub has had no answer from a cluster, if it has none.
     fn missed_since(&self, cluster: &str) -> Option<Timestamp> {
-        let zones = self.zones.iter().filter_map(|z| z.status.as_ref());
-        let by_zones = zones
-            .flat_map(|s| &s.clusters)
-            .filter(|c| c.name == cluster && !c.reachable)
-            .filter_map(|c| c.last_probe_time.as_ref());
-        let groups = self.groups.iter().filter_map(|g| g.status.as_ref());
-        let by_groups = groups
-            .flat_map(|s| &s.clusters)
-            .filter(|c| c.cluster == cluster)
-            .filter_map(|c| c.unreachable_since.as_ref());
-        // The monitor asks most often. A watch outlives a revoked token, so it is the first to be refused.
-        let monitors = self.replication.iter().filter_map(|r| r.status.as_ref());
-        let by_monitors = monitors
-            .filter_map(|s| conditions::get(&s.conditions, REACHABLE))
-            .filter(|c| c.status == "False" && c.message.contains(&format!("cluster {cluster} (")))
-            .map(|c| &c.last_transition_time);
-        by_zones
-            .chain(by_groups)
-            .chain(by_monitors)
-            .map(|t| t.0)
-            .min()
+        missed_since(cluster, &self.zones, &self.groups, &self.replication)
     }
 
     /// The node of one side of a pair: Absent when its cluster answers and does not have it.
@@ -207,6 +186,36 @@ impl World {
             (waits, made, &f.metadata.name)
         })
     }
+}
+
+/// Since when the hub has had no answer from a cluster, by the objects of its zone; None if it answers.
+pub fn missed_since<'a>(
+    cluster: &str,
+    zones: impl IntoIterator<Item = &'a ProtectionZone>,
+    groups: impl IntoIterator<Item = &'a ProtectionGroup>,
+    monitors: impl IntoIterator<Item = &'a ReplicationGroupStatus>,
+) -> Option<Timestamp> {
+    let zones = zones.into_iter().filter_map(|z| z.status.as_ref());
+    let by_zones = zones
+        .flat_map(|s| &s.clusters)
+        .filter(|c| c.name == cluster && !c.reachable)
+        .filter_map(|c| c.last_probe_time.as_ref());
+    let groups = groups.into_iter().filter_map(|g| g.status.as_ref());
+    let by_groups = groups
+        .flat_map(|s| &s.clusters)
+        .filter(|c| c.cluster == cluster)
+        .filter_map(|c| c.unreachable_since.as_ref());
+    // The monitor asks most often. A watch outlives a revoked token, so it is the first to be refused.
+    let monitors = monitors.into_iter().filter_map(|r| r.status.as_ref());
+    let by_monitors = monitors
+        .filter_map(|s| conditions::get(&s.conditions, REACHABLE))
+        .filter(|c| c.status == "False" && c.message.contains(&format!("cluster {cluster} (")))
+        .map(|c| &c.last_transition_time);
+    by_zones
+        .chain(by_groups)
+        .chain(by_monitors)
+        .map(|t| t.0)
+        .min()
 }
 
 fn named<'a, T>(all: &'a [T], name: &str, meta: impl Fn(&T) -> &ObjectMeta) -> Option<&'a T> {

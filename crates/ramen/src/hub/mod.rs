@@ -26,7 +26,7 @@ use crate::store::{Buckets, Store};
 use transport::Transport;
 
 /// Field manager of the process, and its Lease.
-const NAME: &str = "ramen-hub";
+const NAME: &str = farshore_api::ramen::meta::HUB_LEASE;
 /// Shortest time between two looks at a DRCluster, each of which reads all DRPCs.
 const CLUSTER_PACE: Duration = Duration::from_secs(2);
 

@@ -23,6 +23,16 @@ const ROUNDS: usize = 100;
 pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
 /// How a plan begins that holds only if a silent source turns out to be lost.
 pub const UNDECIDED: &str = "Whether cluster";
+/// How the line begins that says that the failover would end badly.
+pub const ENDS: &str = "It ends ";
+/// How the line begins that says that it would wait.
+pub const WAITS: &str = "It waits in ";
+/// How the line about the downtime begins.
+pub const DOWNTIME: &str = "Expected downtime: ";
+/// How the line begins that says that no data would be lost.
+pub const NO_RISK: &str = "Data at risk: none";
+/// How the lines begin that tell of data that would be lost, or may.
+pub const RISKS: [&str; 2] = ["Not on cluster ", "Cluster "];
 /// Characters that are told whole. An API server cuts every warning when they have more than 4096 together, and others
 /// warn too.
 const ROOM: usize = 3800;
@@ -132,20 +142,20 @@ seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.
         let (source, target) = (&seen.source.cluster, &seen.target.cluster);
         let queues = seen.request.spec.queue;
         let how = if self.ends.is_terminal(queues) {
-            "It ends"
+            ENDS
         } else {
-            "It waits in"
+            WAITS
         };
         let obstacle = self.obstacle.iter();
         let mut lines: Vec<String> = obstacle
-            .map(|why| format!("{how} {}: {why}", self.ends))
+            .map(|why| format!("{how}{}: {why}", self.ends))
             .collect();
         if self.ends == FailoverState::Completed {
             lines.push(match &self.downtime {
                 Some((name, seconds)) => format!(
-                    "Expected downtime: {seconds} s, as in {name}, the group's last move."
+                    "{DOWNTIME}{seconds} s, as in {name}, the group's last move."
                 ),
-                None => "Expected downtime: not known, because no move of the group has completed yet; at most the budget.".into(),
+                None => format!("{DOWNTIME}not known, because no move of the group has completed yet; at most the budget."),
             });
         }
         if !self.missing.is_empty() {
@@ -161,7 +171,7 @@ seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.
         let known = self.ends == FailoverState::Completed && self.unknown.is_empty();
         if known && self.missing.is_empty() && self.uncopied.is_empty() {
             lines.push(format!(
-                "Data at risk: none; cluster {target} held everything that was written when this was planned."
+                "{NO_RISK}; cluster {target} held everything that was written when this was planned."
             ));
         }
         if !self.uncopied.is_empty() {

@@ -74,7 +74,7 @@ pub(super) fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -
 
 /// Whether an operation may begin. It goes by the lock rather than the state: a disaster makes an instance `Failed` or
 /// `ConfigError`, and that must not keep it from failing over.
-pub(super) fn allows(instance: &DisasterInstanceStatus, operation: OperationType) -> bool {
+pub fn allows(instance: &DisasterInstanceStatus, operation: OperationType) -> bool {
     let lock = instance.standby_lock;
     let failed = instance.fsm_state == Some(FsmState::Failed);
     instance.primary_cluster.is_some()
