@@ -5,10 +5,17 @@
 # The builder's C library must not be newer than that of the base.
 ARG BUILDER=rust:1.95-bookworm
 ARG BASE=debian:bookworm-slim
+ARG NODE=node:22-bookworm-slim
+
+FROM ${NODE} AS pages
+WORKDIR /ui
+COPY ui/ .
+RUN npm ci && npm run build
 
 FROM ${BUILDER} AS build
 WORKDIR /src
 COPY . .
+COPY --from=pages /ui/dist ui/dist
 RUN cargo build --release --locked -p farshore-operator -p farshore-cli
 
 # `--build-context programs=target/release` takes programs that are built already.
@@ -21,12 +28,12 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 COPY LICENSE /licenses/LICENSE
 LABEL org.opencontainers.image.licenses=Apache-2.0
 
-# One program, in one layer that five images share. It is the process whose name it is called by.
+# One program, in one layer that most images share. It is the process whose name it is called by.
 FROM base AS operator
 # Huge pages and freed memory that is kept would count against the pod's limit.
 ENV MIMALLOC_ALLOW_THP=0 MIMALLOC_PURGE_DELAY=0
 COPY --from=programs /farshore-operator /usr/bin/farshore-operator
-RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator ramen-hub ramen-dr-cluster; do ln -s /usr/bin/farshore-operator "/$name"; done
+RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator ramen-hub ramen-dr-cluster site-recovery-backend; do ln -s /usr/bin/farshore-operator "/$name"; done
 
 # Users are numbers, so that a kubelet can check runAsNonRoot. Any other user works too, as OpenShift needs.
 FROM operator AS protectionzone
@@ -52,6 +59,10 @@ ENTRYPOINT ["/ramen-hub"]
 FROM operator AS ramen-dr-cluster
 USER 65532:65532
 ENTRYPOINT ["/ramen-dr-cluster"]
+
+FROM operator AS console
+USER 65532:65532
+ENTRYPOINT ["/site-recovery-backend"]
 
 # The tools only: the kernel module is the node's.
 FROM operator AS drbd-node-agent

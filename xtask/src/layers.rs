@@ -25,6 +25,7 @@ const LAYERS: [&[&str]; 7] = [
         "farshore-cli",
         "farshore-testudo",
         "farshore-ramen",
+        "farshore-console",
     ],
     &["farshore-lab", "farshore-operator", "farshore-e2e-drbd"],
     &["farshore-sim"],

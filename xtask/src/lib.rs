@@ -5,3 +5,4 @@ pub mod fuzz;
 pub mod layers;
 pub mod manifests;
 pub mod mutants;
+pub mod openapi;

@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 
 const USAGE: &str = "\
 usage: cargo xtask <task>
-  docs    write docs/reference/crds.md from the API types
+  docs    write docs/reference/crds.md from the API types, and openapi.json beside it from the console's routes
   manifests
           write the CRDs of the controller's chart from the API types, and deploy/ from that chart
   layers  check that dependencies between the crates only point down
@@ -25,7 +25,8 @@ fn main() -> anyhow::Result<()> {
             let path = xtask::crd_docs::path();
             std::fs::write(&path, xtask::crd_docs::render()?)
                 .with_context(|| format!("writing {}", path.display()))?;
-            println!("wrote docs/reference/crds.md");
+            std::fs::write(xtask::openapi::path(), xtask::openapi::render()?)?;
+            println!("wrote crds.md and openapi.json in docs/reference");
         }
         Some("manifests") => {
             xtask::manifests::write()?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::{Context, bail};
-use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release};
+use farshore_chart::{CONSOLE, Chart, PROTECTIONZONE_CONTROLLER, Release};
 use serde_json::{Value, json};
 
 use crate::crd_docs::root;
@@ -21,13 +21,14 @@ pub const FOLDERS: [&str; 5] = [
 /// Stands for the user's registry. The domain is reserved, so nothing is ever pulled from a stranger.
 pub const REGISTRY: &str = "registry.example/farshore";
 /// The targets of the Containerfile that run in a cluster.
-pub const IMAGES: [&str; 6] = [
+pub const IMAGES: [&str; 7] = [
     "protectionzone",
     "tsr-manager",
     "workload-manager",
     "drbd-node-agent",
     "anchor",
     "must-gather",
+    "console",
 ];
 
 const CRDS: &str = "charts/site-recovery-protectionzone-controller/crds";
@@ -74,17 +75,21 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
     }
     let namespace =
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
-    let objects = without_helm()?;
+    let objects = without_helm(PROTECTIONZONE_CONTROLLER, json!({}))?;
     files.insert(
         "deploy/site-recovery.yaml".into(),
         yaml([&namespace].into_iter().chain(&objects))?,
     );
 
-    let (mut install, mut policy) = (json!({}), Vec::new());
-    for object in &objects {
+    // OLM installs the console too [S1]. What differs from cluster to cluster has placeholders.
+    let openshift = json!({"openshift": {"appsDomain": "apps.example"}, "login": {"clientSecret": "CLIENT_SECRET"}});
+    let console = without_helm(CONSOLE, openshift)?;
+    let (mut install, mut deployments, mut policy, mut entrance) =
+        (json!({}), Vec::new(), Vec::new(), Vec::new());
+    for object in objects.iter().chain(&console) {
         match object["kind"].as_str().unwrap_or_default() {
             "Deployment" => {
-                install["deployments"] = json!([{"name": name(object), "label": object["metadata"]["labels"], "spec": object["spec"]}]);
+                deployments.push(json!({"name": name(object), "label": object["metadata"]["labels"], "spec": object["spec"]}));
             }
             "ClusterRole" => match objects
                 .iter()
@@ -100,6 +105,20 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
                     );
                 }
             },
+            "Service" => {
+                files.insert(
+                    format!("deploy/olm/manifests/{}.service.yaml", name(object)),
+                    yaml([object])?,
+                );
+            }
+            "Secret" | "Route" | "OAuthClient" => entrance.push(object),
+            // No permission names it, so OLM would not make it.
+            "ServiceAccount" if console.contains(object) => {
+                files.insert(
+                    format!("deploy/olm/manifests/{}.serviceaccount.yaml", name(object)),
+                    yaml([object])?,
+                );
+            }
             // OLM makes these itself.
             "ServiceAccount" | "ClusterRoleBinding" => {}
             // A bundle cannot hold these.
@@ -109,6 +128,8 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
             ),
         }
     }
+    install["deployments"] = deployments.into();
+    files.insert("deploy/console-openshift.yaml".into(), yaml(entrance)?);
     files.insert("deploy/force-policy.yaml".into(), yaml(policy)?);
     files.insert(
         format!("deploy/olm/manifests/{PACKAGE}.clusterserviceversion.yaml"),
@@ -140,14 +161,14 @@ pub fn bundle_labels() -> BTreeMap<String, &'static str> {
     .into()
 }
 
-/// The objects of the chart, without the marks by which Helm would take them for its own.
-fn without_helm() -> anyhow::Result<Vec<Value>> {
+/// The objects of a chart, without the marks by which Helm would take them for its own.
+fn without_helm(chart: &str, mut values: Value) -> anyhow::Result<Vec<Value>> {
     let release = Release {
         name: "site-recovery".into(),
         namespace: NAMESPACE.into(),
     };
-    let values = json!({"image": {"registry": REGISTRY}});
-    let mut objects = Chart::embedded(PROTECTIONZONE_CONTROLLER)?.render(&release, &values)?;
+    values["image"] = json!({"registry": REGISTRY});
+    let mut objects = Chart::embedded(chart)?.render(&release, &values)?;
     for object in &mut objects {
         for place in [
             "/metadata/labels",

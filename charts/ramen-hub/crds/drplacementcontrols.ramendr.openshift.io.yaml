@@ -45,6 +45,14 @@ spec:
       name: peer ready
       priority: 2
       type: string
+    - jsonPath: .status.preferredDecision.clusterName
+      name: placed on
+      priority: 2
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: reason
+      priority: 2
+      type: string
     name: v1alpha1
     schema:
       openAPIV3Schema:

@@ -30,6 +30,9 @@
 - apiGroups: ["siterecovery.trilio.io"]
   resources: ["testfailovers"]
   verbs: ["create", "patch", "delete"]
+- apiGroups: [""]
+  resources: ["events"]
+  verbs: ["create"]
 {{- end }}
 
 {{- define "site-recovery.admin" -}}

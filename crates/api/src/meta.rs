@@ -70,6 +70,8 @@ pub mod annotations {
     pub const ROLE_EPOCH: &str = "siterecovery.trilio.io/role-epoch";
     /// On what was copied for a VM from the other side: `<cluster>/<uid>/<resourceVersion>` of the original.
     pub const COPIED_FROM: &str = "siterecovery.trilio.io/copied-from";
+    /// "true" on a FailoverRequest that is a failback: a second failback must not move the group away again.
+    pub const FAILBACK: &str = "siterecovery.trilio.io/failback";
     /// On a ProtectionRequest: name of the standby's node that will not come back. Its disks are made anew on another.
     pub const REPLACE_NODE: &str = "siterecovery.trilio.io/replace-node";
     /// On a DRBDResource in split brain: name of the cluster whose data is kept. The other side's

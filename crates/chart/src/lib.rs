@@ -21,6 +21,8 @@ pub const PROTECTIONZONE_CONTROLLER: &str = "site-recovery-protectionzone-contro
 pub const MANAGER_CONTROL_PLANE: &str = "site-recovery-manager-control-plane";
 /// Installed on each workload cluster by the zone controller.
 pub const WORKLOAD_CONTROL_PLANE: &str = "site-recovery-workload-control-plane";
+/// Installed on the hub by its operator: the web console.
+pub const CONSOLE: &str = "site-recovery-console";
 
 #[derive(rust_embed::RustEmbed)]
 #[folder = "../../charts"]

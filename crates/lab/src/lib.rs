@@ -27,4 +27,5 @@ pub mod storage;
 pub mod story;
 pub mod testudo;
 mod timeline;
+pub mod web_console;
 pub mod wire;

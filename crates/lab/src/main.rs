@@ -11,7 +11,7 @@ use farshore_lab::engine::Engine;
 use farshore_lab::faults::Words;
 use farshore_lab::lab::{Lab, LabOptions};
 use farshore_lab::{
-    bench, bench_api, bench_memory, control, demo, drbd, logs, ramen, sim, testudo,
+    bench, bench_api, bench_memory, control, demo, drbd, logs, ramen, sim, testudo, web_console,
 };
 use farshore_runtime::Clock;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -56,6 +56,9 @@ enum Command {
         /// Leave the zone controller or the operators of Testudo or Ramen out, to install them yourself as docs/install.md says.
         #[arg(long)]
         bare: bool,
+        /// Serve the web console on this loopback port, and print a token to log in with.
+        #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true, default_missing_value = "8480")]
+        console: Option<u16>,
     },
     /// Tell a story: protect a workload, move it to the other site, move it back.
     Demo {
@@ -191,13 +194,14 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             testudo,
             ramen,
             bare,
+            console,
         } => {
             let story = match (testudo, ramen) {
                 (true, _) => Story::Testudo,
                 (_, true) => Story::Ramen,
                 _ => Story::SiteRecovery,
             };
-            up(place, story, bare).await
+            up(place, story, bare, console).await
         }
         Command::Demo { place, story } => {
             let begun = tokio::time::Instant::now();
@@ -251,10 +255,24 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-async fn up(place: Place, story: Story, bare: bool) -> anyhow::Result<ExitCode> {
+async fn up(
+    place: Place,
+    story: Story,
+    bare: bool,
+    console: Option<u16>,
+) -> anyhow::Result<ExitCode> {
     let begun = tokio::time::Instant::now();
     let mut interrupts = Interrupts::listen()?;
     let lab = start(&place, story, bare, &mut interrupts).await?;
+    if let Some(port) = console {
+        let url = web_console::install(&lab, port)
+            .await
+            .inspect_err(|_| end(&place, &lab))?;
+        say(&format!(
+            "console: {url}\n  login token: {}",
+            lab.cluster("hub").token
+        ));
+    }
     let next = match story {
         Story::Testudo => format!(
             "apply -f {}",

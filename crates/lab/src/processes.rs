@@ -27,7 +27,7 @@ use crate::sim::{Sim, SimError};
 use crate::wire::Wire;
 
 /// Images that are processes of ours.
-pub(crate) const OURS: [&str; 7] = [
+pub(crate) const OURS: [&str; 8] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
@@ -35,6 +35,7 @@ pub(crate) const OURS: [&str; 7] = [
     TESTUDO_OPERATOR,
     RAMEN_HUB,
     RAMEN_DR_CLUSTER,
+    images::CONSOLE,
 ];
 /// Longest pause before a process that ended is started again.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(10);
@@ -389,6 +390,15 @@ async fn run(
         TESTUDO_OPERATOR => farshore_testudo::run(process).await,
         RAMEN_HUB => Box::pin(farshore_ramen::hub(process)).await,
         RAMEN_DR_CLUSTER => Box::pin(farshore_ramen::dr_cluster(process)).await,
+        images::CONSOLE => {
+            farshore_console::run(
+                process.env,
+                process.connector,
+                process.clock,
+                process.shutdown,
+            )
+            .await
+        }
         other => Err(ProcessError::new(format!(
             "the lab has no program for the image {other}"
         ))),

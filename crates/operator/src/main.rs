@@ -17,7 +17,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The images whose process is in here.
-const IMAGES: [&str; 7] = [
+const IMAGES: [&str; 8] = [
     images::PROTECTIONZONE,
     images::TSR_MANAGER,
     images::WORKLOAD_MANAGER,
@@ -25,6 +25,7 @@ const IMAGES: [&str; 7] = [
     testudo::meta::IMAGE,
     ramen::meta::HUB_IMAGE,
     ramen::meta::CLUSTER_IMAGE,
+    images::CONSOLE,
 ];
 
 fn main() -> ExitCode {
@@ -33,7 +34,10 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().collect();
     let own = arguments.first().map(Path::new).and_then(Path::file_name);
     let own = own.and_then(|n| n.to_str()).unwrap_or_default();
-    let name = |image: &'static str| image.rsplit('/').next().unwrap_or(image);
+    let name = |image: &'static str| match image {
+        images::CONSOLE => farshore_console::NAME,
+        _ => image.rsplit('/').next().unwrap_or(image),
+    };
     let image_of = |called: &str| IMAGES.into_iter().find(|image| name(image) == called);
     let (image, rest) = match image_of(own) {
         Some(image) => (Some(image), 1),
@@ -57,10 +61,30 @@ fn main() -> ExitCode {
 
 #[tokio::main(flavor = "current_thread")]
 async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
+    let env: std::collections::BTreeMap<String, String> = std::env::vars().collect();
+    let unable = |e| {
+        ProcessError::new(format!(
+            "{image} does not start: no signal can be heard: {e}"
+        ))
+    };
+    let mut terminate = signal(SignalKind::terminate()).map_err(unable)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(unable)?;
+    let shutdown = CancellationToken::new();
+    let end = shutdown.clone();
+    tokio::spawn(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        end.cancel();
+    });
+    // It has no credential of its own.
+    if image == images::CONSOLE {
+        return farshore_console::run(env, Connector::network(), Clock::system(), shutdown).await;
+    }
     let client = farshore_runtime::own_cluster(image)
         .await
         .map_err(|e| ProcessError::new(format!("{image} does not start: {e}")))?;
-    let env: std::collections::BTreeMap<String, String> = std::env::vars().collect();
     let variable = |name: &str| env.get(name).cloned();
     let process = Process {
         name: image.into(),
@@ -73,24 +97,9 @@ async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
         webhooks: Default::default(),
         metrics: Default::default(),
         clock: Clock::system(),
-        shutdown: CancellationToken::new(),
+        shutdown,
         env,
     };
-    let unable = |e| {
-        ProcessError::new(format!(
-            "{image} does not start: no signal can be heard: {e}"
-        ))
-    };
-    let mut terminate = signal(SignalKind::terminate()).map_err(unable)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(unable)?;
-    let shutdown = process.shutdown.clone();
-    tokio::spawn(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-        shutdown.cancel();
-    });
     match image {
         images::PROTECTIONZONE => farshore_zone::run(process).await,
         images::TSR_MANAGER => farshore_manager::run(process).await,

@@ -435,6 +435,87 @@ spec:
                 key: node.kubernetes.io/unreachable
                 operator: Exists
                 tolerationSeconds: 30
+      - label:
+          app.kubernetes.io/component: console
+          app.kubernetes.io/instance: site-recovery
+          app.kubernetes.io/name: site-recovery-console
+          app.kubernetes.io/part-of: site-recovery
+          app.kubernetes.io/version: "0.1.0"
+        name: site-recovery-backend
+        spec:
+          replicas: 1
+          selector:
+            matchLabels:
+              app.kubernetes.io/component: console
+              app.kubernetes.io/instance: site-recovery
+          template:
+            metadata:
+              annotations:
+                farshore/settings: apps.example;;;site-recovery-console;
+              labels:
+                app.kubernetes.io/component: console
+                app.kubernetes.io/instance: site-recovery
+                app.kubernetes.io/name: site-recovery-console
+                app.kubernetes.io/part-of: site-recovery
+                app.kubernetes.io/version: "0.1.0"
+            spec:
+              automountServiceAccountToken: false
+              containers:
+              - env:
+                - name: RUST_LOG
+                  value: warn,audit=info
+                - name: HUB_AUTHORITY
+                  valueFrom:
+                    configMapKeyRef:
+                      key: ca.crt
+                      name: kube-root-ca.crt
+                envFrom:
+                - secretRef:
+                    name: site-recovery-console
+                    optional: true
+                image: registry.example/farshore/console:0.1.0
+                imagePullPolicy: IfNotPresent
+                name: site-recovery-backend
+                ports:
+                - containerPort: 8443
+                  name: console
+                  protocol: TCP
+                readinessProbe:
+                  tcpSocket:
+                    port: console
+                resources:
+                  requests:
+                    cpu: 20m
+                    memory: 128Mi
+                securityContext:
+                  allowPrivilegeEscalation: false
+                  capabilities:
+                    drop:
+                    - ALL
+                  readOnlyRootFilesystem: true
+                volumeMounts:
+                - mountPath: /certificate
+                  name: certificate
+                  readOnly: true
+              securityContext:
+                runAsNonRoot: true
+                seccompProfile:
+                  type: RuntimeDefault
+              serviceAccountName: site-recovery-backend
+              tolerations:
+              - effect: NoExecute
+                key: node.kubernetes.io/not-ready
+                operator: Exists
+                tolerationSeconds: 30
+              - effect: NoExecute
+                key: node.kubernetes.io/unreachable
+                operator: Exists
+                tolerationSeconds: 30
+              volumes:
+              - name: certificate
+                secret:
+                  optional: true
+                  secretName: site-recovery-console-tls
     strategy: deployment
   installModes:
   - supported: false
@@ -466,4 +547,6 @@ spec:
     name: anchor
   - image: registry.example/farshore/must-gather:0.1.0
     name: must-gather
+  - image: registry.example/farshore/console:0.1.0
+    name: console
   version: "0.1.0"

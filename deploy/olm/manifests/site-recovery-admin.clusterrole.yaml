@@ -65,6 +65,12 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - ""
+  resources:
+  - events
+  verbs:
+  - create
+- apiGroups:
   - siterecovery.trilio.io
   resources:
   - failoverrequests

@@ -74,11 +74,19 @@ fn each_container_of_the_charts_has_an_image_that_starts_its_process_as_the_righ
             } else {
                 65532
             };
+            let process = if name == "console" {
+                farshore_console::NAME
+            } else {
+                name
+            };
             assert!(
-                target(name).contains(&format!("USER {user}:{user}\nENTRYPOINT [\"/{name}\"]")),
+                target(name).contains(&format!("USER {user}:{user}\nENTRYPOINT [\"/{process}\"]")),
                 "{name}"
             );
-            assert!(target("operator").contains(&format!(" {name}")), "{name}");
+            assert!(
+                target("operator").contains(&format!(" {process}")),
+                "{name}"
+            );
         }
     }
     assert_eq!(rest, ["anchor", "must-gather"].into());

@@ -18,6 +18,15 @@ fn the_reference_of_kinds_is_in_step_with_the_types() {
 }
 
 #[test]
+fn the_description_of_the_consoles_api_is_in_step_with_its_routes() {
+    let written = std::fs::read_to_string(xtask::openapi::path()).unwrap();
+    assert!(
+        written == xtask::openapi::render().unwrap(),
+        "run `cargo xtask docs`, then `npm --prefix ui run types`"
+    );
+}
+
+#[test]
 fn every_deliberate_fault_still_applies() {
     let patches = xtask::mutants::patches().unwrap();
     assert!(patches.len() >= 5);

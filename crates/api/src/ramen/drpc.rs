@@ -59,6 +59,18 @@ use super::{Action, Opaque};
         type_ = "string",
         json_path = ".status.conditions[1].status",
         priority = 2
+    ),
+    printcolumn(
+        name = "placed on",
+        type_ = "string",
+        json_path = ".status.preferredDecision.clusterName",
+        priority = 2
+    ),
+    printcolumn(
+        name = "reason",
+        type_ = "string",
+        json_path = ".status.conditions[0].reason",
+        priority = 2
     )
 )]
 #[serde(rename_all = "camelCase")]

@@ -19,6 +19,7 @@ fn the_program_contains_the_documented_charts() {
         [
             "ramen-dr-cluster",
             "ramen-hub",
+            farshore_chart::CONSOLE,
             farshore_chart::MANAGER_CONTROL_PLANE,
             farshore_chart::PROTECTIONZONE_CONTROLLER,
             farshore_chart::WORKLOAD_CONTROL_PLANE,

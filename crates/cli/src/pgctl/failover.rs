@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use farshore_api::conditions::failover::TARGET_RUNNING;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
+use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
 use farshore_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_core::{conditions, words};
@@ -16,9 +17,6 @@ use crate::cluster::name;
 use crate::exit::{Exit, advise};
 use crate::output::{self, Consent};
 use crate::{plan, time};
-
-/// Annotation of a request that `failback` made: a second `failback` must not move the group away again.
-const FAILBACK: &str = "siterecovery.trilio.io/failback";
 
 #[derive(clap::Args)]
 pub struct Plan {

@@ -1,0 +1,53 @@
+{{- /* Roles for people; the chart binds none. Testudo's Clusters are left out: one can hold a credential. */}}
+{{- define "console.viewer" -}}
+- apiGroups: ["siterecovery.trilio.io"]
+  resources: ["protectionzones", "protectionrequests", "protectiongroups", "failoverrequests", "testfailovers", "replicationgroupstatuses", "rpoevents"]
+  verbs: ["get", "list", "watch"]
+- apiGroups: ["testudo.softcdata.com"]
+  resources: ["disasterconfigs", "disasterinstances", "disastergroups", "datasyncs", "disasteroperations", "disasterdrills"]
+  verbs: ["get", "list", "watch"]
+- apiGroups: ["ramendr.openshift.io"]
+  resources: ["drclusters", "drpolicies", "drplacementcontrols"]
+  verbs: ["get", "list", "watch"]
+- apiGroups: ["coordination.k8s.io"]
+  resources: ["leases"]
+  resourceNames: ["protectionzone-controller", "tsr-manager", "testudo-operator", "ramen-hub"]
+  verbs: ["list", "watch"]
+- apiGroups: [""]
+  resources: ["events"]
+  verbs: ["list", "watch"]
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: farshore-console-viewer
+  labels:
+    {{- include "console.labels" . | nindent 4 }}
+rules:
+  {{- include "console.viewer" . | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: farshore-console-operator
+  labels:
+    {{- include "console.labels" . | nindent 4 }}
+rules:
+  {{- include "console.viewer" . | nindent 2 }}
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["failoverrequests", "testfailovers"]
+    verbs: ["create", "patch"]
+  - apiGroups: ["testudo.softcdata.com"]
+    resources: ["disasteroperations"]
+    verbs: ["create"]
+  - apiGroups: ["testudo.softcdata.com"]
+    resources: ["disasterdrills"]
+    verbs: ["create", "patch"]
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drplacementcontrols"]
+    verbs: ["patch"]
+  # The console's audit Events are made with the user's token too.
+  - apiGroups: [""]
+    resources: ["events"]
+    verbs: ["create"]

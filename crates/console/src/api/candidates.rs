@@ -1,0 +1,91 @@
+//! The VMs that could be protected. This is the one place where the console calls a workload cluster, with the zone's kubeconfig,
+//! for a user who may read that Secret anyway.
+//!
+//! Whoever writes a kubeconfig chooses an address. So the console opens only the very version of the Secret that the zone
+//! controller has found to lead to the zone's cluster, asks for one fixed path, and repeats no error of the other end.
+
+use farshore_api::ProtectionZone;
+use farshore_api::conditions::zone::CLUSTERS_VALIDATED;
+use farshore_api::meta::{annotations, labels};
+use farshore_core::conditions;
+use farshore_core::object::{annotation, items, label, name, namespace, text};
+use k8s_openapi::api::core::v1::Secret;
+use serde_json::Value;
+
+use super::Call;
+use crate::NAME;
+use crate::board::rows::sent;
+use crate::problem::{Problem, Result};
+
+const MACHINES: &str = "/apis/kubevirt.io/v1/virtualmachines";
+
+sent! {
+    /// A VirtualMachine of a workload cluster.
+    pub struct Candidate {
+        namespace: String,
+        name: String,
+        /// As KubeVirt prints it.
+        state: String,
+    }
+}
+
+pub async fn list(call: Call) -> Result<Vec<Candidate>> {
+    let (hub, cluster) = (call.hub(), call.name("cluster"));
+    let zone: ProtectionZone = hub.get(&call.namespace(), call.name("zone")).await?;
+    let listed = zone
+        .spec
+        .clusters
+        .iter()
+        .find(|known| known.name == cluster);
+    let key = &listed
+        .ok_or_else(|| Problem::not_found(format!("The zone has no cluster {cluster}.")))?
+        .kubeconfig_secret_ref;
+    let secret: Secret = hub.get(&call.namespace(), &key.name).await?;
+    let kubeconfig = secret.data.as_ref().and_then(|data| data.get(&key.key));
+    let Some(kubeconfig) = kubeconfig.filter(|_| is_validated(&zone, cluster, &secret)) else {
+        return Err(Problem::conflict(format!(
+            "The zone controller has not validated the present kubeconfig of {cluster}, so the console does not use it."
+        )));
+    };
+    let silent = || Problem::unavailable(format!("Cluster {cluster} does not list its VMs."));
+    let client = call
+        .console
+        .connector
+        .connect(&kubeconfig.0, NAME)
+        .await
+        .map_err(|_| silent())?;
+    let request = http::Request::get(MACHINES)
+        .body(Vec::new())
+        .map_err(|_| silent())?;
+    let machines: Value = client.request(request).await.map_err(|_| silent())?;
+    let is_ours = |vm: &&Value| {
+        let marks = [
+            annotation(vm, annotations::PROTECTED_BY),
+            annotation(vm, annotations::CREATED_BY),
+            label(vm, labels::TEST_FAILOVER),
+        ];
+        !marks[0].is_empty()
+            || !marks[2].is_empty()
+            || (!marks[1].is_empty() && farshore_core::vm::is_halted(vm))
+    };
+    let candidate = |vm: &Value| Candidate {
+        namespace: namespace(vm).into(),
+        name: name(vm).into(),
+        state: text(&vm["status"]["printableStatus"]).into(),
+    };
+    Ok(items(&machines["items"])
+        .filter(|vm| !is_ours(vm))
+        .map(candidate)
+        .collect())
+}
+
+fn is_validated(zone: &ProtectionZone, cluster: &str, secret: &Secret) -> bool {
+    zone.status.as_ref().is_some_and(|status| {
+        let version = secret.metadata.resource_version.as_ref();
+        status.observed_generation == zone.metadata.generation
+            && conditions::is_true(&status.conditions, CLUSTERS_VALIDATED)
+            && status.credentials.iter().any(|used| {
+                used.cluster == cluster && used.secret_resource_version.as_ref() == version
+            })
+    })
+}

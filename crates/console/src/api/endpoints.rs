@@ -1,0 +1,305 @@
+//! Makes a route and its description out of one handler, so that the two cannot differ. Every change passes the rate limit and
+//! the audit here.
+
+use std::any::TypeId;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use axum::routing::{MethodFilter, on};
+use farshore_core::object::{name, namespace, text};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use http::{Method, StatusCode};
+use schemars::generate::SchemaSettings;
+use schemars::{JsonSchema, SchemaGenerator};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{Call, body};
+use crate::problem::{Problem, Result, json};
+use crate::{Console, audit};
+
+const PREFIX: &str = "/api/v1";
+
+/// What a change has written. The operators carry it out afterwards.
+#[derive(Serialize, JsonSchema)]
+struct Accepted {
+    /// Name of the first object.
+    name: String,
+    /// Its id on the board.
+    id: String,
+}
+
+/// The objects that a change has written, as the hub answered.
+pub type Written = Vec<Value>;
+
+type Handler = Arc<dyn Fn(Call, Body) -> BoxFuture<'static, Result<Response>> + Send + Sync>;
+
+pub struct Endpoints {
+    router: Router<Arc<Console>>,
+    paths: Value,
+    /// Of what is taken, where a field with a default may be left out.
+    taken: SchemaGenerator,
+    /// Of what is sent, where every field is there.
+    sent: SchemaGenerator,
+}
+
+impl Default for Endpoints {
+    fn default() -> Self {
+        let settings = SchemaSettings::draft2020_12()
+            .with(|s| s.definitions_path = "/components/schemas".into());
+        Self {
+            router: Router::new(),
+            paths: json!({}),
+            taken: settings.clone().for_deserialize().into_generator(),
+            sent: settings.for_serialize().into_generator(),
+        }
+    }
+}
+
+impl Endpoints {
+    /// A GET. Behind a `?`, the path lists its query parameters.
+    pub fn read<T, F>(&mut self, path: &str, summary: &str, handler: fn(Call) -> F)
+    where
+        T: Serialize + JsonSchema + 'static,
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        self.elsewhere::<(), T>(Method::GET, path, summary);
+        self.route(
+            Method::GET,
+            path,
+            Arc::new(move |call, _| {
+                handler(call)
+                    .map(|found| Ok(json(StatusCode::OK, &found?)))
+                    .boxed()
+            }),
+        );
+    }
+
+    /// A GET that is not answered in JSON.
+    pub fn raw<F>(&mut self, path: &str, summary: &str, content: &str, handler: fn(Call) -> F)
+    where
+        F: Future<Output = Result<Response>> + Send + 'static,
+    {
+        self.describe(
+            &Method::GET,
+            path,
+            summary,
+            None,
+            json!({"200": {"description": summary, "content": {content: {}}}}),
+        );
+        self.route(
+            Method::GET,
+            path,
+            Arc::new(move |call, _| handler(call).boxed()),
+        );
+    }
+
+    /// A POST that changes nothing.
+    pub fn ask<B, T, F>(&mut self, path: &str, summary: &str, handler: fn(Call, B) -> F)
+    where
+        B: DeserializeOwned + JsonSchema + Send + 'static,
+        T: Serialize + JsonSchema + 'static,
+        F: Future<Output = Result<T>> + Send + 'static,
+    {
+        self.elsewhere::<B, T>(Method::POST, path, summary);
+        let answer = move |call: Call, bytes| async move {
+            let asked = body(&call.request, bytes).await?;
+            Ok(json(StatusCode::OK, &handler(call, asked).await?))
+        };
+        self.route(
+            Method::POST,
+            path,
+            Arc::new(move |call, bytes| answer(call, bytes).boxed()),
+        );
+    }
+
+    /// A change with a body.
+    pub fn change<B, F>(
+        &mut self,
+        method: Method,
+        path: &str,
+        action: &'static str,
+        handler: fn(Call, B) -> F,
+    ) where
+        B: DeserializeOwned + JsonSchema + Send + 'static,
+        F: Future<Output = Result<Written>> + Send + 'static,
+    {
+        let taken = self.taken.subschema_for::<B>().into();
+        let write = move |call: Call, bytes| async move {
+            let asked = body(&call.request, bytes).await?;
+            handler(call, asked).await
+        };
+        self.audited(
+            method,
+            path,
+            action,
+            Some(taken),
+            Arc::new(move |call, bytes| write(call, bytes).boxed()),
+        );
+    }
+
+    /// A DELETE.
+    pub fn remove<F>(&mut self, path: &str, action: &'static str, handler: fn(Call) -> F)
+    where
+        F: Future<Output = Result<Written>> + Send + 'static,
+    {
+        self.audited(
+            Method::DELETE,
+            path,
+            action,
+            None,
+            Arc::new(move |call, _| handler(call).boxed()),
+        );
+    }
+
+    /// Describes what is routed elsewhere. `()` stands for no body.
+    pub fn elsewhere<B: JsonSchema + 'static, T: JsonSchema>(
+        &mut self,
+        method: Method,
+        path: &str,
+        summary: &str,
+    ) {
+        let taken = (TypeId::of::<B>() != TypeId::of::<()>())
+            .then(|| self.taken.subschema_for::<B>().into());
+        let answers = json!({"200": self.answer::<T>(summary)});
+        self.describe(&method, path, summary, taken, answers);
+    }
+
+    fn audited(
+        &mut self,
+        method: Method,
+        path: &str,
+        action: &'static str,
+        taken: Option<Value>,
+        write: Write,
+    ) {
+        let code = match method {
+            Method::POST => StatusCode::CREATED,
+            _ => StatusCode::ACCEPTED,
+        };
+        let answers = json!({code.as_str(): self.answer::<Accepted>("The hub has taken it")});
+        self.describe(&method, path, action, taken, answers);
+        let answer = move |call: Call, bytes| {
+            // On a task of its own: a browser that goes away must not leave a change half done, or unrecorded.
+            let done = tokio::spawn(record(call, bytes, action, write.clone()));
+            async move {
+                Ok(json(
+                    code,
+                    &done
+                        .await
+                        .map_err(|why| Problem::unavailable(why.to_string()))??,
+                ))
+            }
+            .boxed()
+        };
+        self.route(method, path, Arc::new(answer));
+    }
+
+    fn answer<T: JsonSchema>(&mut self, description: &str) -> Value {
+        json!({"description": description, "content": {"application/json": {"schema": self.sent.subschema_for::<T>()}}})
+    }
+
+    fn describe(
+        &mut self,
+        method: &Method,
+        path: &str,
+        summary: &str,
+        taken: Option<Value>,
+        mut answers: Value,
+    ) {
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
+        let named = path
+            .split('/')
+            .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+        let named = named.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}}));
+        let filters = super::read::FILTERS
+            .into_iter()
+            .filter(|(name, _)| query.split('&').any(|listed| listed == *name));
+        let filters = filters.map(|(name, values)| json!({"name": name, "in": "query", "schema": {"type": "string", "enum": values}}));
+        answers["default"] = self.answer::<Problem>("Why not");
+        let mut operation = json!({"summary": summary, "parameters": Value::from_iter(named.chain(filters)), "responses": answers});
+        if let Some(schema) = taken {
+            operation["requestBody"] =
+                json!({"required": true, "content": {"application/json": {"schema": schema}}});
+        }
+        self.paths[path][method.as_str().to_lowercase()] = operation;
+    }
+
+    fn route(&mut self, method: Method, path: &str, handler: Handler) {
+        let answer = async move |State(console): State<Arc<Console>>, request: Request| {
+            let (request, bytes) = request.into_parts();
+            let attempt =
+                (!request.method.is_safe()).then(|| (request.method.clone(), request.uri.clone()));
+            let call = Call::of(console, request).await;
+            if let (Err(problem), Some((method, uri))) = (&call, attempt) {
+                audit::log("", method.as_str(), uri.path(), Some(problem));
+            }
+            handler(call?, bytes).await
+        };
+        let filter = MethodFilter::try_from(method).expect("the table has only usual methods");
+        let path = format!("{PREFIX}{}", path.split('?').next().unwrap_or(path));
+        self.router = std::mem::take(&mut self.router).route(
+            &path,
+            on(filter, move |console, request| {
+                let answer = answer.clone();
+                async move { answer(console, request).await }
+            }),
+        );
+    }
+
+    pub fn finish(mut self) -> (Router<Arc<Console>>, Value) {
+        let mut schemas = self.taken.take_definitions(true);
+        schemas.extend(self.sent.take_definitions(true));
+        let document = json!({
+            "openapi": "3.1.0",
+            "info": {"title": "Farshore console", "version": env!("CARGO_PKG_VERSION"), "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"}},
+            "servers": [{"url": PREFIX}],
+            "security": [{"token": []}],
+            "paths": self.paths,
+            "components": {
+                "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "description": "A token of the hub. Its RBAC decides."}},
+                "schemas": schemas,
+            },
+        });
+        (self.router, document)
+    }
+}
+
+type Write = Arc<dyn Fn(Call, Body) -> BoxFuture<'static, Result<Written>> + Send + Sync>;
+
+async fn record(call: Call, bytes: Body, action: &str, write: Write) -> Result<Accepted> {
+    let (console, hub, uri) = (
+        call.console.clone(),
+        call.hub().clone(),
+        call.request.uri.clone(),
+    );
+    let written = async {
+        console
+            .limit
+            .admit(&hub.user)
+            .map(|()| write(call, bytes))?
+            .await
+    }
+    .await;
+    audit::log(&hub.user, action, uri.path(), written.as_ref().err());
+    let written = written?;
+    let first = written.first().unwrap_or(&Value::Null);
+    // Every kind that is written has a regular plural.
+    let plural = text(&first["kind"]).to_lowercase() + "s";
+    let accepted = Accepted {
+        name: name(first).into(),
+        id: format!("{plural}/{}/{}", namespace(first), name(first)),
+    };
+    let action = action.to_owned();
+    tokio::spawn(async move {
+        for object in &written {
+            audit::event(&console, &hub, &action, object).await;
+        }
+    });
+    Ok(accepted)
+}

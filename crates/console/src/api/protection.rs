@@ -1,0 +1,160 @@
+//! Putting VMs under protection, and into groups.
+
+use farshore_api::protection_request::SyncMode;
+use farshore_api::{ProtectionGroup, ProtectionRequest, names};
+use http::StatusCode;
+use kube::ResourceExt;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Call;
+use super::endpoints::Written;
+use crate::problem::{Problem, Result};
+
+/// A VM to protect.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Protection {
+    vm_namespace: String,
+    vm_name: String,
+    /// The cluster that runs it.
+    source_cluster: String,
+    sync_mode: SyncMode,
+    /// Also copies the Secrets, ConfigMaps and instance types that it refers to.
+    #[serde(default)]
+    copy_dependencies: bool,
+}
+
+/// A group to create.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct NewGroup {
+    name: String,
+    members: Vec<Place>,
+    rpo_target_seconds: i64,
+}
+
+/// What a group shall be. Its hooks and the rest stay as they are.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct GroupChange {
+    /// Of the group that this is a change of. It is refused if somebody else was faster.
+    generation: i64,
+    members: Vec<Place>,
+    rpo_target_seconds: i64,
+}
+
+/// A VM's place in a group.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Place {
+    /// Name of its ProtectionRequest.
+    request: String,
+    start_order: i32,
+    start_delay_seconds: i32,
+}
+
+fn spec(members: &[Place], rpo_target_seconds: i64) -> Value {
+    let member = |place: &Place| json!({"protectionRequestRef": place.request, "startOrder": place.start_order, "startDelaySeconds": place.start_delay_seconds});
+    json!({"members": Value::from_iter(members.iter().map(member)), "sla": {"rpoTargetSeconds": rpo_target_seconds}})
+}
+
+/// The request is named as pgctl names it.
+pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
+    let (namespace, vm) = (
+        call.namespace(),
+        format!("{}/{}", asked.vm_namespace, asked.vm_name),
+    );
+    let all: Vec<ProtectionRequest> = call.hub().list(Some(&namespace), "").await?;
+    if let Some(there) = all.iter().find(|request| request.vm().to_string() == vm) {
+        return Err(Problem::conflict(format!(
+            "VM {vm} has the ProtectionRequest {} already.",
+            there.name_any()
+        )));
+    }
+    let wished = [asked.vm_name.clone(), vm.replace('/', "-")];
+    let free = wished.iter().find(|name| {
+        names::fits_label(name) && all.iter().all(|request| request.name_any() != **name)
+    });
+    let mut metadata = call.metadata("vm");
+    if let Some(name) = free {
+        (metadata["name"], metadata["generateName"]) = (json!(name), Value::Null);
+    }
+    let spec = json!({
+        "vmNamespace": asked.vm_namespace, "vmName": asked.vm_name, "sourceCluster": asked.source_cluster,
+        "syncMode": asked.sync_mode, "copyDependencies": asked.copy_dependencies,
+    });
+    Ok(vec![
+        call.hub()
+            .create::<ProtectionRequest>(&namespace, json!({"metadata": metadata, "spec": spec}))
+            .await?,
+    ])
+}
+
+pub async fn unprotect(call: Call) -> Result<Written> {
+    let (namespace, name) = (call.namespace(), call.name("name"));
+    let request: ProtectionRequest = call.hub().get(&namespace, name).await?;
+    let groups: Vec<ProtectionGroup> = call.hub().list(Some(&namespace), "").await?;
+    let has_it = |group: &&ProtectionGroup| {
+        let (members, _) =
+            farshore_core::failover::resolve_members(group, std::slice::from_ref(&request));
+        group.metadata.deletion_timestamp.is_none() && !members.is_empty()
+    };
+    if let Some(group) = groups.iter().find(has_it) {
+        let message = format!(
+            "VM {} is in the group {}, which could not fail over any more. Take it out of that first.",
+            request.vm(),
+            group.name_any()
+        );
+        return Err(Problem::conflict(message));
+    }
+    Ok(vec![
+        call.hub()
+            .delete::<ProtectionRequest>(&namespace, name)
+            .await?,
+    ])
+}
+
+pub async fn create_group(call: Call, asked: NewGroup) -> Result<Written> {
+    let group = json!({"metadata": {"name": asked.name}, "spec": spec(&asked.members, asked.rpo_target_seconds)});
+    Ok(vec![
+        call.hub()
+            .create::<ProtectionGroup>(&call.namespace(), group)
+            .await?,
+    ])
+}
+
+pub async fn change_group(call: Call, asked: GroupChange) -> Result<Written> {
+    let (namespace, name) = (call.namespace(), call.name("group"));
+    let changed = || {
+        Problem::conflict(format!(
+            "Somebody has changed the group {name} meanwhile. Look at it again."
+        ))
+    };
+    // A new status changes the resourceVersion too.
+    for _ in 0..3 {
+        let group: ProtectionGroup = call.hub().get(&namespace, name).await?;
+        if group.metadata.generation != Some(asked.generation) {
+            break;
+        }
+        let patch = json!({"metadata": {"resourceVersion": group.resource_version()}, "spec": spec(&asked.members, asked.rpo_target_seconds)});
+        match call
+            .hub()
+            .patch::<ProtectionGroup>(&namespace, name, &patch)
+            .await
+        {
+            Err(problem) if problem.is(StatusCode::CONFLICT) => {}
+            written => return Ok(vec![written?]),
+        }
+    }
+    Err(changed())
+}
+
+pub async fn delete_group(call: Call) -> Result<Written> {
+    Ok(vec![
+        call.hub()
+            .delete::<ProtectionGroup>(&call.namespace(), call.name("group"))
+            .await?,
+    ])
+}

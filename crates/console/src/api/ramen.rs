@@ -1,0 +1,238 @@
+//! Failovers and relocations of Ramen. A global group moves only when all of its members ask, so they are asked together.
+
+use farshore_api::ramen::conditions::{PEER_READY, PROTECTED};
+use farshore_api::ramen::meta::labels;
+use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_core::ramen::{path, place};
+use farshore_core::words::{list, moment};
+use futures::{StreamExt, TryStreamExt, stream};
+use http::{Method, StatusCode};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Call;
+use super::endpoints::Written;
+use super::plan::{Plan, Planned, downtime};
+use crate::board::operations::{RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION};
+use crate::board::ramen::group_of;
+use crate::board::world::id_of;
+use crate::board::{Health, unmet};
+use crate::hub;
+use crate::problem::{Problem, Result};
+
+/// Requests to the hub at a time.
+const ABREAST: usize = 8;
+/// Sentences of one sort in a plan; the others are counted.
+const TOLD: usize = 3;
+
+/// A move of an application and its group.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Move {
+    action: Action,
+    target_cluster: String,
+}
+
+/// A move of these applications, and of no other.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Moves {
+    action: Action,
+    target_cluster: String,
+    /// DRPlacementControls as `namespace/name`: those of the plan.
+    applications: Vec<String>,
+}
+
+pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
+    let drpc: DRPlacementControl = call.hub().get(&call.namespace(), call.name("name")).await?;
+    let (target, fails_over) = (&asked.target_cluster, asked.action == Action::Failover);
+    let mut plan = Plan {
+        destructive: fails_over,
+        downtime: Some(downtime(&call, &id_of(&drpc)).await),
+        ..Plan::default()
+    };
+    let mut members = vec![drpc.clone()];
+    if let Some(group) = group_of(&drpc) {
+        match call.hub().list::<DRPlacementControl>(None, &format!("{}={group}", labels::GLOBAL_VGR)).await {
+            Ok(all) => members.extend(all.into_iter().filter(|other| other.metadata.deletion_timestamp.is_none() && other.metadata.uid != drpc.metadata.uid)),
+            Err(problem) if problem.is(StatusCode::FORBIDDEN) => plan.cautions.push(format!(
+                "You may not list the other members of the group {group}. This application waits until each of them is asked for the same."
+            )),
+            Err(problem) => return Err(problem),
+        }
+    }
+    let snapshot = call.snapshot().await?;
+    let row = snapshot
+        .board
+        .applications
+        .iter()
+        .find(|row| row.subject.id == id_of(&drpc));
+    let sites = snapshot
+        .board
+        .pairs
+        .iter()
+        .filter(|pair| row.is_some_and(|row| row.subject.pair == pair.id))
+        .flat_map(|pair| &pair.sites);
+    for lost in sites.filter(|site| {
+        site.verdict.health == Health::Critical && (!fails_over || site.name == *target)
+    }) {
+        let way = if lost.name == *target {
+            "The target must answer."
+        } else {
+            "If it is lost, only a failover moves the application."
+        };
+        plan.blockers
+            .push(format!("Cluster {} does not answer. {way}", lost.name));
+    }
+    let is_there = |drpc: &DRPlacementControl| {
+        let placed = drpc
+            .status
+            .as_ref()
+            .and_then(|status| status.preferred_decision.as_ref());
+        placed.is_some_and(|placed| placed.cluster_name == *target)
+    };
+    let moving = || members.iter().filter(|drpc| !is_there(drpc));
+    let needed = if fails_over {
+        &[PEER_READY][..]
+    } else {
+        &[PEER_READY, PROTECTED]
+    };
+    let unready = moving().filter_map(|drpc| {
+        Some(format!(
+            "{} may wait: {}",
+            path(&drpc.metadata),
+            unmet(&drpc.status.as_ref()?.conditions, needed)?.message
+        ))
+    });
+    plan.cautions.extend(few(unready.collect()));
+    let lost = |drpc: &DRPlacementControl| match drpc
+        .status
+        .as_ref()
+        .and_then(|status| status.last_group_sync_time.as_ref())
+    {
+        Some(time) => format!(
+            "{} loses what was written after {}.",
+            path(&drpc.metadata),
+            moment(time.0)
+        ),
+        None => format!(
+            "{} loses what the storage has not replicated; it does not tell how much.",
+            path(&drpc.metadata)
+        ),
+    };
+    let steps = if fails_over {
+        plan.data_at_risk = few(moving().map(lost).collect());
+        plan.cautions.push("Nothing fences the old site. If it is only cut off, its applications run on, and what they write is discarded.".into());
+        [
+            format!("Make its volumes primary on {target}."),
+            "Start it there.".into(),
+            "Remove it from the old site when that answers.".into(),
+        ]
+    } else {
+        plan.data_at_risk
+            .push("None: the last writes are sent before the target is promoted.".into());
+        [
+            "Stop it, and send its last writes.".into(),
+            format!("Make its volumes primary on {target}."),
+            "Start it there.".into(),
+        ]
+    };
+    plan.steps.push(format!(
+        "Ask for {} to {target} in {}.",
+        asked.action,
+        farshore_core::words::count(members.len(), "DRPlacementControl")
+    ));
+    plan.steps.extend(
+        group_of(&drpc).map(|group| {
+            format!("Wait until every member of {group} asks for that, and can move.")
+        }),
+    );
+    plan.steps.push("Move each as is said below.".into());
+    let each = |drpc: &DRPlacementControl| Planned {
+        name: path(&drpc.metadata),
+        steps: if is_there(drpc) {
+            vec![format!("Run it on {target}, where it was placed last.")]
+        } else {
+            steps.to_vec()
+        },
+    };
+    plan.workloads = members.iter().map(each).collect();
+    Ok(plan)
+}
+
+fn few(mut sentences: Vec<String>) -> Vec<String> {
+    let more = sentences.len().saturating_sub(TOLD);
+    sentences.truncate(TOLD);
+    sentences.extend((more > 0).then(|| format!("The same holds for {more} more.")));
+    sentences
+}
+
+/// Every write is tried as a dry run first, so that a missing right leaves no group half asked.
+pub async fn start(call: Call, asked: Moves) -> Result<Written> {
+    if asked.applications.is_empty() {
+        return Err(Problem::invalid("applications: name at least one."));
+    }
+    let (call, asked) = (&call, &asked);
+    let prepared = stream::iter(0..asked.applications.len())
+        .map(|n| prepare(call, asked, &asked.applications[n]));
+    let prepared: Vec<(DRPlacementControl, Value)> =
+        prepared.buffered(ABREAST).try_collect().await?;
+    let write = |(drpc, patch): (DRPlacementControl, Value)| async move {
+        let (namespace, name) = place(&drpc.metadata);
+        call.hub()
+            .patch::<DRPlacementControl>(namespace, name, &patch)
+            .await
+    };
+    let written: Vec<Result<Value>> = stream::iter(prepared)
+        .map(write)
+        .buffered(ABREAST)
+        .collect()
+        .await;
+    let failed: Vec<&String> = asked
+        .applications
+        .iter()
+        .zip(&written)
+        .filter(|(_, written)| written.is_err())
+        .map(|(name, _)| name)
+        .collect();
+    let partly = |problem: Problem| Problem {
+        message: format!(
+            "{} could not be asked, and the others wait for that. Ask again. {}",
+            list(&failed),
+            problem.message
+        ),
+        ..problem
+    };
+    written.into_iter().collect::<Result<_>>().map_err(partly)
+}
+
+async fn prepare(
+    call: &Call,
+    asked: &Moves,
+    application: &str,
+) -> Result<(DRPlacementControl, Value)> {
+    let (namespace, name) = application
+        .split_once('/')
+        .ok_or_else(|| Problem::invalid("applications: write each as namespace/name."))?;
+    let drpc: DRPlacementControl = call.hub().get(namespace, name).await?;
+    let field = if asked.action == Action::Failover {
+        "failoverCluster"
+    } else {
+        "preferredCluster"
+    };
+    let mut patch = json!({"metadata": {"uid": drpc.metadata.uid}, "spec": {"action": asked.action, field: asked.target_cluster}});
+    // One that asks for this already keeps the record of who asked first.
+    if (drpc.spec.action, drpc.spec.target()) != (Some(asked.action), &asked.target_cluster) {
+        patch["metadata"]["annotations"] = json!({
+            REQUESTED_BY: &*call.hub().user,
+            REQUESTED_GENERATION: drpc.metadata.generation.map(|generation| (generation + 1).to_string()),
+            RECOVERY_POINT: drpc.status.as_ref().and_then(|status| status.last_group_sync_time.as_ref()),
+        });
+    }
+    let rehearsal = hub::path::<DRPlacementControl>(namespace, name)? + "?dryRun=All";
+    call.hub()
+        .send(Method::PATCH, &rehearsal, Some(&patch))
+        .await?;
+    Ok((drpc, patch))
+}

@@ -1,0 +1,227 @@
+//! What is read: lists from the board, details and histories from the hub.
+
+use axum::response::Response;
+use farshore_api::meta::labels;
+use farshore_api::replication_group_status::RpoStatus;
+use farshore_api::testudo::{DataSync, DisasterInstance};
+use farshore_api::{RPOEvent, ReplicationGroupStatus, names};
+use http::StatusCode;
+use kube::ResourceExt;
+
+use super::{Call, query};
+use crate::board::Board;
+use crate::board::history::{self, Stretch};
+use crate::board::operations::{Details, Operation, Sort};
+use crate::board::rows::{
+    Application, Cause, Component, Event, GlobalGroup, Group, Instance, Pair, Subject, Vm, Zone,
+};
+use crate::headers::takes_gzip;
+use crate::live::stream;
+use crate::problem::{Problem, Result};
+use crate::report::evidence::find;
+
+/// The query parameters of a list of operations.
+pub const FILTERS: [(&str, [&str; 2]); 2] = [
+    ("state", ["active", "completed"]),
+    ("type", ["failover", "test"]),
+];
+
+pub async fn board(call: Call) -> Result<Board> {
+    Ok(call.snapshot().await?.board.clone())
+}
+
+pub async fn stream(call: Call) -> Result<Response> {
+    let view = call
+        .console
+        .view(call.hub(), call.caller.namespaces.clone())?;
+    let gzip = takes_gzip(&call.request.headers);
+    Ok(stream::respond(
+        call.caller,
+        view,
+        call.console.clock.clone(),
+        gzip,
+    ))
+}
+
+/// A list has no place for gaps, so one that is old, or empty for want of a right, is an error.
+async fn rows<T: Clone>(call: &Call, pick: impl Fn(&Board) -> Vec<&T>) -> Result<Vec<T>> {
+    let snapshot = call.snapshot().await?;
+    let (board, zone) = (&snapshot.board, call.name("zone"));
+    let gap = |cause: Cause| {
+        board
+            .gaps
+            .iter()
+            .find(|gap| gap.cause == cause)
+            .map(|gap| &gap.message)
+    };
+    let found: Vec<T> = pick(board).into_iter().cloned().collect();
+    match (gap(Cause::Unreachable), gap(Cause::Forbidden)) {
+        (Some(why), _) => Err(Problem::unavailable(why)),
+        (_, Some(why)) if found.is_empty() && (zone.is_empty() || board.zones.is_empty()) => {
+            Err(Problem::forbidden(why))
+        }
+        _ if zone.is_empty() || board.zones.iter().any(|known| known.name == zone) => Ok(found),
+        _ => Err(Problem::not_found(format!(
+            "There is no zone {zone} that you may see. List them at /api/v1/zones."
+        ))),
+    }
+}
+
+pub async fn overview(call: Call) -> Result<Vec<Subject>> {
+    rows(&call, Board::subjects).await
+}
+
+pub async fn events(call: Call) -> Result<Vec<Event>> {
+    rows(&call, |board| board.events.iter().collect()).await
+}
+
+pub async fn clusters(call: Call) -> Result<Vec<Pair>> {
+    rows(&call, |board| board.pairs.iter().collect()).await
+}
+
+pub async fn components(call: Call) -> Result<Vec<Component>> {
+    rows(&call, |board| board.components.iter().collect()).await
+}
+
+pub async fn instances(call: Call) -> Result<Vec<Instance>> {
+    rows(&call, |board| board.instances.iter().collect()).await
+}
+
+pub async fn applications(call: Call) -> Result<Vec<Application>> {
+    rows(&call, |board| board.applications.iter().collect()).await
+}
+
+pub async fn global_groups(call: Call) -> Result<Vec<GlobalGroup>> {
+    rows(&call, |board| board.global_groups.iter().collect()).await
+}
+
+pub async fn zones(call: Call) -> Result<Vec<Zone>> {
+    rows(&call, |board| board.zones.iter().collect()).await
+}
+
+pub async fn zone(call: Call) -> Result<Zone> {
+    let found = rows(&call, |board| {
+        board
+            .zones
+            .iter()
+            .filter(|zone| zone.namespace == call.namespace())
+            .collect()
+    })
+    .await?;
+    found
+        .into_iter()
+        .next()
+        .ok_or_else(|| Problem::not_found("That zone is not in its own namespace, dr-<name>."))
+}
+
+pub async fn vms(call: Call) -> Result<Vec<Vm>> {
+    rows(&call, |board| {
+        board
+            .vms
+            .iter()
+            .filter(|vm| vm.zone == call.name("zone"))
+            .collect()
+    })
+    .await
+}
+
+pub async fn groups(call: Call) -> Result<Vec<Group>> {
+    rows(&call, |board| {
+        board
+            .groups
+            .iter()
+            .filter(|group| group.zone == call.name("zone"))
+            .collect()
+    })
+    .await
+}
+
+pub async fn group(call: Call) -> Result<Group> {
+    let name = call.name("group").to_owned();
+    let found = groups(call)
+        .await?
+        .into_iter()
+        .find(|group| group.subject.name == name);
+    found.ok_or_else(|| Problem::not_found(format!("The zone has no group {name}.")))
+}
+
+pub async fn operations(call: Call) -> Result<Vec<Operation>> {
+    let (asked, namespace) = (query(&call.request), call.namespace());
+    let [state, sort] = FILTERS.map(|(name, values)| {
+        let unknown = || Problem::invalid(format!("{name} is {} or {}.", values[0], values[1]));
+        asked
+            .get(name)
+            .map(|value| {
+                values
+                    .iter()
+                    .position(|known| known == value)
+                    .ok_or_else(unknown)
+            })
+            .transpose()
+    });
+    let (ended, sort) = (
+        state?.map(|n| n == 1),
+        sort?.map(|n| [Sort::Failover, Sort::Test][n]),
+    );
+    let fits = |operation: &&Operation| {
+        (namespace.is_empty() || operation.namespace == namespace)
+            && ended.is_none_or(|ended| operation.ended == ended)
+            && sort.is_none_or(|sort| operation.sort == sort)
+    };
+    rows(&call, |board| {
+        board.operations.iter().filter(fits).collect()
+    })
+    .await
+}
+
+pub async fn operation(call: Call) -> Result<Details> {
+    Ok(find(&call, call.name("kind")).await?.0)
+}
+
+pub async fn operation_of_zone(call: Call) -> Result<Details> {
+    let found = match find(&call, "failoverrequests").await {
+        Err(problem) if problem.is(StatusCode::NOT_FOUND) => find(&call, "testfailovers").await,
+        found => found,
+    };
+    Ok(found?.0)
+}
+
+pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {
+    let (hub, namespace, group) = (call.hub(), call.namespace(), call.name("group"));
+    let monitor: ReplicationGroupStatus = hub
+        .get(&namespace, &names::replication_status(group))
+        .await?;
+    let events: Vec<RPOEvent> = hub
+        .list(
+            Some(&namespace),
+            &format!("{}={group}", labels::PROTECTION_GROUP),
+        )
+        .await?;
+    // Records outlive their group, and the oldest are dropped.
+    let created = monitor.creation_timestamp();
+    let whole = events.len() < farshore_core::replication::KEPT;
+    let events: Vec<_> = events
+        .into_iter()
+        .map(|event| event.spec)
+        .filter(|event| Some(&event.timestamp) >= created.as_ref())
+        .collect();
+    let judged = !events.is_empty()
+        || monitor
+            .status
+            .is_some_and(|status| status.rpo_status == Some(RpoStatus::Compliant));
+    Ok(history::of_group(
+        events,
+        created.filter(|_| whole && judged),
+    ))
+}
+
+pub async fn rpo_of_instance(call: Call) -> Result<Vec<Stretch>> {
+    let instance: DisasterInstance = call.hub().get(&call.namespace(), call.name("name")).await?;
+    let Some(name) = instance.status.and_then(|status| status.data_sync_name) else {
+        return Ok(Vec::new());
+    };
+    let sync: DataSync = call.hub().get(&call.namespace(), &name).await?;
+    Ok(history::of_instance(
+        &sync.status.unwrap_or_default().history,
+    ))
+}

@@ -1,0 +1,62 @@
+//! What a user may do, so that a page can say so before a click. The hub decides again at the click.
+
+use farshore_api::{GROUP, ramen, testudo};
+use http::Method;
+use serde_json::json;
+
+use super::Call;
+use crate::board::rows::sent;
+use crate::problem::Result;
+
+sent! {
+    /// Each is null if it is allowed, and else says what is lacking.
+    pub struct Rights {
+        fail_over: Option<String>,
+        force: Option<String>,
+        test: Option<String>,
+        protect: Option<String>,
+        group: Option<String>,
+        operate: Option<String>,
+        drill: Option<String>,
+        place: Option<String>,
+    }
+}
+
+pub async fn of_namespace(call: Call) -> Result<Rights> {
+    let namespace = call.namespace();
+    let lacks = async |verb: &str, group: &str, resource: &str| {
+        let attributes =
+            json!({"namespace": namespace, "verb": verb, "group": group, "resource": resource});
+        let review = json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": {"resourceAttributes": attributes}});
+        let answer = call
+            .hub()
+            .send(
+                Method::POST,
+                "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
+                Some(&review),
+            )
+            .await?;
+        let why = || format!("You may not {verb} {resource} in the namespace {namespace}.");
+        Result::<_>::Ok((answer["status"]["allowed"] != true).then(why))
+    };
+    let (fail_over, force, test, protect, group, operate, drill, place) = futures::try_join!(
+        lacks("create", GROUP, "failoverrequests"),
+        lacks("force", GROUP, "failoverrequests"),
+        lacks("create", GROUP, "testfailovers"),
+        lacks("create", GROUP, "protectionrequests"),
+        lacks("create", GROUP, "protectiongroups"),
+        lacks("create", testudo::GROUP, "disasteroperations"),
+        lacks("create", testudo::GROUP, "disasterdrills"),
+        lacks("patch", ramen::GROUP, "drplacementcontrols"),
+    )?;
+    Ok(Rights {
+        fail_over,
+        force,
+        test,
+        protect,
+        group,
+        operate,
+        drill,
+        place,
+    })
+}

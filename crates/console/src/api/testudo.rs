@@ -1,0 +1,211 @@
+//! Operations and drills of Testudo.
+
+use std::collections::BTreeMap;
+
+use farshore_api::testudo::instance::FsmState;
+use farshore_api::testudo::operation::{OperationType, StepName};
+use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_core::testudo::operation::{self, turn};
+use farshore_core::words::moment;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Call;
+use super::endpoints::Written;
+use super::plan::{Plan, Planned, downtime};
+use crate::board::Health;
+use crate::board::world::id_of;
+use crate::problem::{Problem, Result};
+
+/// An operation on a DisasterInstance.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct InstanceOperation {
+    operation_type: OperationType,
+    /// The cluster that you take for the primary. An operation names no direction, so it is refused if the roles have changed.
+    primary_cluster: String,
+    /// Goes on when the cluster that the application leaves cannot be synced or stopped.
+    #[serde(default)]
+    force: bool,
+}
+
+/// A drill.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Drill {
+    /// Each protected namespace to one that does not exist yet.
+    namespace_mapping: BTreeMap<String, String>,
+}
+
+async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInstance> {
+    if matches!(
+        asked.operation_type,
+        OperationType::Drill | OperationType::DrillCleanup
+    ) {
+        return Err(Problem::invalid(
+            "operationType: start a drill at …/drills.",
+        ));
+    }
+    let instance: DisasterInstance = call.hub().get(&call.namespace(), call.name("name")).await?;
+    match instance.roles() {
+        Some((primary, _)) if primary == asked.primary_cluster => Ok(instance),
+        Some((primary, _)) => Err(Problem::conflict(format!(
+            "The primary cluster is {primary}, not {}. Look at the instance again.",
+            asked.primary_cluster
+        ))),
+        None => Err(Problem::conflict(
+            "The instance has no primary cluster yet.",
+        )),
+    }
+}
+
+pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
+    use OperationType::{Cancel, Failover, Reprotect, Reset, Resume, Undo};
+    let instance = instance(&call, &asked).await?;
+    let (status, what) = (
+        instance.status.clone().unwrap_or_default(),
+        asked.operation_type,
+    );
+    let (primary, secondary) = instance.roles().unwrap_or_default();
+    // An undo calls the former primary its source.
+    let (source, target) = if what == Undo {
+        (secondary, primary)
+    } else {
+        (primary, secondary)
+    };
+    let mut plan = Plan {
+        steps: operation::plan(what)
+            .iter()
+            .map(|step| sentence(*step, source, target, asked.force))
+            .collect(),
+        destructive: asked.force || matches!(what, Undo | Reprotect | Reset | Cancel),
+        ..Plan::default()
+    };
+    if !turn::allows(&status, what) {
+        plan.blockers.push(format!(
+            "An instance that is {} allows no {what}. {}",
+            instance.state(),
+            status.message.as_deref().unwrap_or_default()
+        ));
+    }
+    plan.cautions.extend(status.current_operation.map(|other| {
+        format!(
+            "The {} {} is at work. This one waits for it, replaces it or is refused.",
+            other.operation_type, other.name
+        )
+    }));
+    let point = status.rpo.map(|rpo| moment(rpo.recovery_point.0));
+    plan.data_at_risk.extend(match (what, &point) {
+        (Failover, None) => Some(format!("No sync has reached {target}, so there may be nothing to start on.")),
+        (Failover, Some(point)) if asked.force => Some(format!("If {source} cannot be synced once more, all that was written there after {point} is lost.")),
+        (Failover, _) => Some(format!("What is written between the final backup and the end of the pods stays on {source}. Stop the application's writers first.")),
+        (Undo, _) => Some(format!("All that was written on {primary} since the failover is lost.")),
+        (Reprotect | Reset, _) => Some("The data of the cluster that ends as the standby is overwritten.".into()),
+        (Cancel, _) => Some(format!("Whatever clients have written on {secondary} is given up.")),
+        (Resume, _) => Some(format!("The next sync overwrites the data on {secondary}.")),
+        _ => None,
+    });
+    if what == Failover {
+        let snapshot = call.snapshot().await?;
+        let row = snapshot
+            .board
+            .instances
+            .iter()
+            .find(|row| row.subject.id == id_of(&instance));
+        let sites = snapshot
+            .board
+            .pairs
+            .iter()
+            .filter(|pair| row.is_some_and(|row| row.subject.pair == pair.id))
+            .flat_map(|pair| &pair.sites);
+        for lost in sites.filter(|site| {
+            site.verdict.health == Health::Critical && !(asked.force && site.name == source)
+        }) {
+            let way = if lost.name == source {
+                "If it is lost, force the failover."
+            } else {
+                "The target must answer."
+            };
+            plan.blockers
+                .push(format!("Cluster {} does not answer. {way}", lost.name));
+        }
+        plan.cautions.extend(
+            status
+                .message
+                .filter(|_| instance.state() != FsmState::Protected && plan.blockers.is_empty()),
+        );
+        plan.downtime = Some(downtime(&call, &id_of(&instance)).await);
+        let steps = vec![
+            format!("Stop its workloads on {source}."),
+            format!("Start them on {target}."),
+        ];
+        plan.workloads = instance
+            .spec
+            .namespaces
+            .iter()
+            .map(|name| Planned {
+                name: name.clone(),
+                steps: steps.clone(),
+            })
+            .collect();
+    }
+    Ok(plan)
+}
+
+fn sentence(step: StepName, source: &str, target: &str, force: bool) -> String {
+    let unless = if force { ", if it answers" } else { "" };
+    match step {
+        StepName::PreCheck => format!("Check that {target} stands by."),
+        StepName::PauseSchedules => "Pause both syncs.".into(),
+        StepName::ResumeSchedules => "Let both syncs run on their schedules.".into(),
+        StepName::FinalSync => format!("Sync from {source} to {target}{unless}."),
+        StepName::Sync => format!("Sync from {source} to {target}."),
+        StepName::ScaleDownSource => format!("Stop the workloads on {source}{unless}."),
+        StepName::ScaleDownTarget => format!("Stop the workloads on {target}{unless}."),
+        StepName::ScaleUpSource => format!("Start the workloads on {source}."),
+        StepName::ScaleUpTarget => format!("Start the workloads on {target}."),
+        StepName::CheckReplicas => "Wait until their pods are ready.".into(),
+        StepName::SwitchRoles => "Make that cluster the primary.".into(),
+        StepName::ObserveRoles => {
+            "Make the cluster that alone runs the application the primary.".into()
+        }
+        StepName::RestoreResource
+        | StepName::RestoreData
+        | StepName::ScaleUp
+        | StepName::Cleanup => step.to_string(),
+    }
+}
+
+pub async fn start(call: Call, asked: InstanceOperation) -> Result<Written> {
+    instance(&call, &asked).await?;
+    let (name, what) = (call.name("name"), asked.operation_type);
+    let spec = json!({"instanceName": name, "operationType": what, "force": asked.force});
+    let operation = json!({"metadata": call.metadata(&format!("{name}-{what}")), "spec": spec});
+    Ok(vec![
+        call.hub()
+            .create::<DisasterOperation>(&call.namespace(), operation)
+            .await?,
+    ])
+}
+
+pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
+    let name = call.name("name");
+    let spec = json!({"instanceName": name, "namespaceMapping": asked.namespace_mapping, "confirmed": true});
+    let drill = json!({"metadata": call.metadata(&format!("{name}-drill")), "spec": spec});
+    Ok(vec![
+        call.hub()
+            .create::<DisasterDrill>(&call.namespace(), drill)
+            .await?,
+    ])
+}
+
+/// The object stays, for its report.
+pub async fn end_drill(call: Call) -> Result<Written> {
+    let patch = json!({"spec": {"cleanup": true}});
+    Ok(vec![
+        call.hub()
+            .patch::<DisasterDrill>(&call.namespace(), call.name("name"), &patch)
+            .await?,
+    ])
+}

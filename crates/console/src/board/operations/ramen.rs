@@ -1,0 +1,141 @@
+//! The last action of a DRPlacementControl: it keeps no record of earlier ones.
+
+use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
+use farshore_api::ramen::drpc::{Phase, Progression, Stage};
+use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_core::conditions;
+use farshore_core::ramen::{annotation, path};
+use farshore_core::words::moment;
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{
+    Details, Operation, RECOVERY_POINT, REQUESTED_GENERATION, Recorded, Sort, StepState, Workload,
+    facts, seconds, untimed,
+};
+use crate::board::ramen::group_of;
+use crate::board::rows::Engine;
+use crate::board::world::id_of;
+use crate::board::{Health, unmet};
+
+const FAILOVER: [&str; 3] = [
+    "Agree and check",
+    "Promote the target and start there",
+    "Clean up the source",
+];
+const RELOCATE: [&str; 4] = [
+    "Agree and check",
+    "Stop, and send the last writes",
+    "Promote the target and start there",
+    "See the source follow",
+];
+
+impl Recorded for DRPlacementControl {
+    fn details(&self) -> Option<Details> {
+        let (action, target) = (
+            self.spec
+                .action
+                .filter(|_| self.metadata.deletion_timestamp.is_none())?,
+            self.spec.target(),
+        );
+        // An older status tells of the action before.
+        let status = self
+            .status
+            .clone()
+            .filter(|status| status.observed_generation == self.metadata.generation)
+            .unwrap_or_default();
+        let (all, phase) = (
+            &status.conditions,
+            status.phase.unwrap_or(Phase::Initiating),
+        );
+        let ended = status.progression == Some(Progression::Completed);
+        let names = if action == Action::Failover {
+            &FAILOVER[..]
+        } else {
+            &RELOCATE[..]
+        };
+        let at = match &status.primary {
+            _ if ended => names.len(),
+            Some(primary) if primary.stage == Stage::Vacating => 1,
+            Some(primary) if primary.cluster == target && primary.stage == Stage::Placed => {
+                names.len() - 1
+            }
+            Some(primary) if primary.cluster == target => names.len() - 2,
+            _ => 0,
+        };
+        let verdict = match unmet(all, &[AVAILABLE, PEER_READY]) {
+            _ if ended => Health::Ok.is(phase),
+            Some(waits) => Health::Busy
+                .is(status
+                    .progression
+                    .map_or(phase.as_str(), Progression::as_str))
+                .by(waits),
+            None => Health::Busy.is(phase),
+        };
+        let start = status.action_start_time.as_ref();
+        let took = status.action_duration.parse::<SignedDuration>().ok();
+        let end = start
+            .zip(took)
+            .and_then(|(start, took)| start.0.checked_add(took).ok())
+            .map(Time);
+        // Available also changes when a site is lost later.
+        let placed = conditions::get(all, AVAILABLE)
+            .filter(|c| c.status == "True")
+            .map(|c| &c.last_transition_time);
+        let placed = placed.filter(|placed| {
+            Some(*placed) >= start && end.as_ref().is_none_or(|end| *placed <= end)
+        });
+        let ours = annotation(&self.metadata, REQUESTED_GENERATION)
+            .parse()
+            .ok()
+            == self.metadata.generation;
+        let point = annotation(&self.metadata, RECOVERY_POINT)
+            .parse()
+            .ok()
+            .filter(|_| ours)
+            .map(Time);
+        let (rpo_seconds, rpo_note) = match (action, &point) {
+            _ if at + 1 < names.len() => (None, None),
+            (Action::Relocate, _) => (Some(0), None),
+            (Action::Failover, Some(time)) => (
+                seconds(Some(time), start),
+                Some(format!(
+                    "The last sync that the hub knew of was at {}.",
+                    moment(time.0)
+                )),
+            ),
+            (Action::Failover, None) => (
+                None,
+                Some("The time of the last sync before it is not on record.".into()),
+            ),
+        };
+        let title = if action == Action::Failover {
+            "Failover"
+        } else {
+            "Relocation"
+        };
+        let operation = Operation::of(self, Engine::Ramen, Sort::Failover, title, id_of(self));
+        Some(Details {
+            steps: untimed(names, at, StepState::Running),
+            workloads: vec![Workload {
+                name: path(&self.metadata),
+                verdict: verdict.clone(),
+                rto_seconds: seconds(start, placed),
+                rpo_seconds,
+                rpo_note,
+            }],
+            facts: facts([("Global group", group_of(self).map(Into::into))]),
+            operation: Operation {
+                target_cluster: Some(target.into()),
+                verdict,
+                ended,
+                requested_by: operation.requested_by.clone().filter(|_| ours),
+                creation_time: start.cloned(),
+                start_time: start.cloned(),
+                end_time: end,
+                ..operation
+            },
+            checks: status.conditions,
+        })
+    }
+}

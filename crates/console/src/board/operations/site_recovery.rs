@@ -1,0 +1,245 @@
+//! FailoverRequests and TestFailovers.
+
+use farshore_api::conditions::{failover, test};
+use farshore_api::failover_request::{
+    self, FailoverState, FailoverType, FailoverVmStatus, VmFailoverPhase,
+};
+use farshore_api::meta::annotations::FAILBACK;
+use farshore_api::test_failover::TestPhase;
+use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover};
+use farshore_core::conditions;
+use farshore_core::words::{list, moment};
+use kube::ResourceExt;
+
+use super::{
+    Details, Operation, Recorded, Sort, Step, StepState, Workload, facts, seconds, untimed,
+};
+use crate::board::rows::Engine;
+use crate::board::world::{id, namespace_of};
+use crate::board::{Health, met, unmet};
+
+impl Recorded for FailoverRequest {
+    fn details(&self) -> Option<Details> {
+        let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
+        let state = status.state.unwrap_or(FailoverState::Pending);
+        let (ended, planned) = (
+            state.is_terminal(spec.queue),
+            spec.failover_type == FailoverType::Planned,
+        );
+        let health = match state {
+            FailoverState::Completed => Health::Ok,
+            FailoverState::Failed if status.rolled_back != Some(true) => Health::Critical,
+            FailoverState::Failed | FailoverState::Blocked | FailoverState::RollingBack => {
+                Health::Warning
+            }
+            _ => Health::Busy,
+        };
+        let title = match (planned, self.annotations().contains_key(FAILBACK)) {
+            (false, _) => "Unplanned failover",
+            (true, false) => "Planned failover",
+            (true, true) => "Failback",
+        };
+        let risk = conditions::get(&status.conditions, failover::DATA_AT_RISK);
+        let rpo = match risk {
+            Some(risk) => (
+                (risk.status == "False").then_some(0),
+                Some(risk.message.clone()),
+            ),
+            // A planned failover flips no role before the VMs are seen stopped and their disks equal.
+            None if planned => (Some(0), None),
+            None => (None, None),
+        };
+        let workload = |vm: &FailoverVmStatus| match vm.end_time {
+            Some(_) => Workload {
+                rpo_seconds: rpo.0,
+                rpo_note: rpo.1.clone(),
+                ..workload(vm)
+            },
+            None => workload(vm),
+        };
+        let lock = status.lock.as_ref().map(|lock| {
+            let held = conditions::is_true(&status.conditions, failover::LOCKED);
+            let now = if held { "held" } else { "released" };
+            format!(
+                "Lease {}, taken at {}, {now}",
+                lock.lease_name,
+                moment(lock.acquired_at.0)
+            )
+        });
+        let safety = status.safety_check.as_ref().map(|check| {
+            let outcome = match (check.conflicts.is_empty(), check.forced) {
+                (true, _) => "Passed".into(),
+                (false, true) => format!("Overridden by force, despite {}", list(&check.conflicts)),
+                (false, false) => format!("Failed on {}", list(&check.conflicts)),
+            };
+            let said = check.message.as_deref().unwrap_or_default();
+            format!(
+                "{outcome} at {} (scope {}). {said}",
+                moment(check.performed_at.0),
+                check.scope
+            )
+        });
+        let group = id::<ProtectionGroup>(namespace_of(self), &spec.protection_group_ref.name);
+        Some(Details {
+            steps: status.steps.iter().map(step).collect(),
+            workloads: status.vm_statuses.iter().map(workload).collect(),
+            facts: facts([
+                ("Reason", spec.reason.clone()),
+                ("Forced", spec.force.then(|| "Yes".into())),
+                (
+                    "Lock",
+                    lock.or(
+                        unmet(&status.conditions, &[failover::LOCKED]).map(|c| c.message.clone())
+                    ),
+                ),
+                ("Safety check", safety),
+                (
+                    "Deadline",
+                    status
+                        .deadline
+                        .filter(|_| !ended)
+                        .map(|time| moment(time.0)),
+                ),
+            ]),
+            operation: Operation {
+                source_cluster: status.source_cluster,
+                target_cluster: Some(spec.target_cluster.clone()),
+                verdict: health.is(state).because(status.message),
+                ended,
+                stoppable: !ended
+                    && !spec.abort
+                    && !state.is_past_flip()
+                    && state != FailoverState::RollingBack,
+                start_time: status.start_time,
+                end_time: status.completion_time,
+                ..Operation::of(self, Engine::SiteRecovery, Sort::Failover, title, group)
+            },
+            checks: status.conditions,
+        })
+    }
+}
+
+fn step(step: &failover_request::FailoverStep) -> Step {
+    Step {
+        name: step.name.to_string(),
+        state: match step.state {
+            failover_request::StepState::Running => StepState::Running,
+            failover_request::StepState::Done => StepState::Done,
+            failover_request::StepState::Failed => StepState::Failed,
+        },
+        start_time: Some(step.start_time.clone()),
+        end_time: step.end_time.clone(),
+        message: step.message.clone(),
+    }
+}
+
+fn workload(vm: &FailoverVmStatus) -> Workload {
+    let health = match vm.phase {
+        VmFailoverPhase::Failed => Health::Critical,
+        VmFailoverPhase::Running => Health::Ok,
+        _ if vm.end_time.is_some() => Health::Ok,
+        _ => Health::Busy,
+    };
+    Workload {
+        name: format!("{}/{}", vm.vm_namespace, vm.vm_name),
+        verdict: health.is(vm.phase).because(vm.message.clone()),
+        rto_seconds: seconds(vm.start_time.as_ref(), vm.end_time.as_ref()),
+        rpo_seconds: None,
+        rpo_note: None,
+    }
+}
+
+impl Recorded for TestFailover {
+    fn details(&self) -> Option<Details> {
+        use TestPhase::{
+            CleaningUp, Completed, Failed, Pending, Provisioning, Running, Snapshotting, Starting,
+            Verifying,
+        };
+        let status = self.status.clone().unwrap_or_default();
+        let (all, phase) = (&status.conditions, status.phase.unwrap_or(Pending));
+        let ended = matches!(phase, Completed | Failed);
+        let unverified = conditions::get(all, test::VERIFIED).filter(|c| c.status == "False");
+        let started = !status.vm_statuses.is_empty()
+            && status.vm_statuses.iter().all(|vm| vm.end_time.is_some());
+        let verdict = match (met(all, &[test::FAILED]).or(unverified), phase) {
+            (Some(fault), _) => Health::Warning.is(Failed).by(fault),
+            (None, Running | Completed) if started => Health::Ok.is(phase),
+            (None, Running | Completed | Failed) => Health::Warning
+                .is(phase)
+                .because("Not every copy was seen running.".to_owned()),
+            (None, _) => Health::Busy
+                .is(phase)
+                .because(unmet(all, &[test::STARTED, test::COMPLETE]).map(|c| c.message.clone())),
+        };
+        let order = [
+            Snapshotting,
+            Provisioning,
+            Starting,
+            Verifying,
+            Running,
+            CleaningUp,
+        ];
+        let verifies = self
+            .spec
+            .hooks
+            .as_ref()
+            .is_some_and(|hooks| !hooks.verify.is_empty());
+        let order: Vec<&str> = order
+            .into_iter()
+            .filter(|step| *step != Verifying || verifies)
+            .map(TestPhase::as_str)
+            .collect();
+        let steps = match order.iter().position(|step| *step == phase.as_str()) {
+            Some(at) if phase != CleaningUp || verdict.health == Health::Busy && started => {
+                untimed(&order, at, StepState::Running)
+            }
+            None if verdict.health == Health::Ok => untimed(&order, order.len(), StepState::Done),
+            // Where it broke off is not recorded.
+            _ => Vec::new(),
+        };
+        let copy = |vm| Workload {
+            rpo_note: Some("The copy starts from a snapshot of the standby's disks.".into()),
+            ..workload(vm)
+        };
+        let group = id::<ProtectionGroup>(namespace_of(self), &self.spec.protection_group_ref.name);
+        Some(Details {
+            steps,
+            workloads: status.vm_statuses.iter().map(copy).collect(),
+            facts: facts([
+                ("Namespace of the copies", status.test_namespace),
+                (
+                    "Network isolation",
+                    status.isolation.map(|word| word.to_string()),
+                ),
+                (
+                    "Cleaned up by itself at",
+                    status
+                        .expiry_time
+                        .filter(|_| !ended)
+                        .map(|time| moment(time.0)),
+                ),
+                (
+                    "Still to be removed",
+                    Some(list(&status.leftovers)).filter(|_| !status.leftovers.is_empty()),
+                ),
+            ]),
+            operation: Operation {
+                target_cluster: status.target_cluster,
+                verdict,
+                ended,
+                stoppable: !ended && !self.spec.cleanup,
+                start_time: status.start_time,
+                end_time: met(all, &[test::COMPLETE, test::FAILED])
+                    .map(|c| c.last_transition_time.clone()),
+                ..Operation::of(
+                    self,
+                    Engine::SiteRecovery,
+                    Sort::Test,
+                    "Test failover",
+                    group,
+                )
+            },
+            checks: status.conditions,
+        })
+    }
+}

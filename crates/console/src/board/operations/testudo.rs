@@ -1,0 +1,221 @@
+//! DisasterOperations and DisasterDrills.
+
+use farshore_api::testudo::drill::DrillState;
+use farshore_api::testudo::operation::{self, OperationState, OperationType, StepName, StepStatus};
+use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
+use farshore_core::words::{list, moment};
+
+use super::{Details, Operation, Recorded, Sort, Step, StepState, Workload, facts, seconds};
+use crate::board::Health;
+use crate::board::rows::Engine;
+use crate::board::world::{id, namespace_of};
+
+impl Recorded for DisasterOperation {
+    fn details(&self) -> Option<Details> {
+        use OperationType::*;
+        let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
+        let (sort, title) = match spec.operation_type {
+            // A drill tells of these itself.
+            Drill | DrillCleanup if self.metadata.owner_references.is_some() => return None,
+            Drill => (Sort::Test, "Drill"),
+            DrillCleanup => (Sort::Other, "Clean-up of a drill"),
+            Failover if spec.force => (Sort::Failover, "Forced failover"),
+            Failover => (Sort::Failover, "Failover"),
+            Undo => (Sort::Other, "Undo"),
+            Reprotect => (Sort::Other, "Reprotect"),
+            Cancel => (Sort::Other, "Cancel"),
+            Reset => (Sort::Other, "Reset"),
+            Pause => (Sort::Other, "Pause"),
+            Resume => (Sort::Other, "Resume"),
+            SyncOnce | SyncData | SyncResource => (Sort::Other, "Sync"),
+        };
+        let health = match self.state() {
+            OperationState::Completed => Health::Ok,
+            OperationState::Failed if status.manual_intervention_required => Health::Critical,
+            OperationState::Failed => Health::Warning,
+            _ => Health::Busy,
+        };
+        let of_step = |name| status.steps.iter().find(|step| step.name == name);
+        let stopped = of_step(StepName::ScaleDownSource).and_then(|step| step.start_time.as_ref());
+        let running = of_step(StepName::CheckReplicas)
+            .filter(|step| step.state == operation::StepState::Completed);
+        let point = status.recovery_point.as_ref();
+        let moved = spec
+            .instance_name
+            .iter()
+            .filter(|_| sort == Sort::Failover)
+            .map(|name| Workload {
+                name: name.clone(),
+                verdict: health.is(self.state()),
+                rto_seconds: seconds(
+                    stopped,
+                    running.and_then(|step| step.completion_time.as_ref()),
+                ),
+                rpo_seconds: seconds(point, stopped),
+                rpo_note: point.map(|time| {
+                    format!(
+                        "It started with what was written before {}.",
+                        moment(time.0)
+                    )
+                }),
+            });
+        let rollback = status.auto_cancel_steps.iter().map(|undone| Step {
+            name: format!("Rollback: {}", undone.name),
+            ..step(undone)
+        });
+        let levels = status
+            .group_status
+            .iter()
+            .flat_map(|group| &group.level_statuses)
+            .map(level);
+        Some(Details {
+            steps: status
+                .steps
+                .iter()
+                .map(step)
+                .chain(levels)
+                .chain(rollback)
+                .collect(),
+            workloads: moved.collect(),
+            facts: facts([
+                ("Recovery point", point.map(|time| moment(time.0))),
+                ("Rolled back because", status.auto_cancel_reason),
+            ]),
+            operation: Operation {
+                source_cluster: status.source_cluster,
+                target_cluster: status.target_cluster,
+                verdict: health.is(self.state()).because(status.message),
+                ended: self.has_ended(),
+                start_time: status.start_time,
+                end_time: status.completion_time,
+                ..Operation::of(
+                    self,
+                    Engine::Testudo,
+                    sort,
+                    title,
+                    subject(namespace_of(self), &spec.instance_name, &spec.group_name),
+                )
+            },
+            checks: status.conditions,
+        })
+    }
+}
+
+impl Recorded for DisasterDrill {
+    fn details(&self) -> Option<Details> {
+        let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
+        let state = status.state.unwrap_or(DrillState::Pending);
+        // A drill that was cleaned up keeps the reason of its failure.
+        let passed = status.completion_time.is_some() && status.reason.is_none();
+        let health = match state {
+            DrillState::Completed | DrillState::CleanedUp if passed => Health::Ok,
+            DrillState::Completed | DrillState::CleanedUp | DrillState::Failed => Health::Warning,
+            _ => Health::Busy,
+        };
+        let checked = status.validation_results.as_ref();
+        let synced = checked.and_then(|checked| checked.last_data_sync_time.as_ref());
+        let copy = spec.instance_name.iter().map(|name| Workload {
+            name: name.clone(),
+            verdict: health.is(state),
+            rto_seconds: seconds(
+                status.execution_time.as_ref(),
+                status.completion_time.as_ref(),
+            )
+            .filter(|_| passed),
+            rpo_seconds: None,
+            rpo_note: synced.map(|time| {
+                format!(
+                    "The copy starts from the backup of the sync that ended at {}.",
+                    moment(time.0)
+                )
+            }),
+        });
+        let mapping: Vec<String> = spec
+            .namespace_mapping
+            .iter()
+            .map(|(from, to)| format!("{from} as {to}"))
+            .collect();
+        let yes = |holds: bool| if holds { "Yes" } else { "No" }.to_owned();
+        let levels = status
+            .group_progress
+            .iter()
+            .flat_map(|group| &group.level_statuses)
+            .map(level);
+        Some(Details {
+            steps: status.steps.iter().map(step).chain(levels).collect(),
+            workloads: copy.collect(),
+            facts: facts([
+                (
+                    "Namespaces",
+                    Some(list(&mapping)).filter(|_| !mapping.is_empty()),
+                ),
+                (
+                    "Target cluster answered",
+                    checked.map(|checked| yes(checked.cluster_reachable)),
+                ),
+                (
+                    "Instance could be drilled",
+                    checked.map(|checked| yes(checked.instance_valid)),
+                ),
+                (
+                    "Backups were there",
+                    checked.map(|checked| yes(checked.backup_available)),
+                ),
+            ]),
+            operation: Operation {
+                target_cluster: status.target_cluster,
+                verdict: health.is(state).because(status.message),
+                ended: matches!(state, DrillState::CleanedUp | DrillState::Failed),
+                stoppable: !spec.cleanup,
+                start_time: status.start_time,
+                end_time: status.completion_time,
+                ..Operation::of(
+                    self,
+                    Engine::Testudo,
+                    Sort::Test,
+                    "Drill",
+                    subject(namespace_of(self), &spec.instance_name, &spec.group_name),
+                )
+            },
+            checks: Vec::new(),
+        })
+    }
+}
+
+fn subject(namespace: &str, instance: &Option<String>, group: &Option<String>) -> String {
+    match instance {
+        Some(name) => id::<DisasterInstance>(namespace, name),
+        None => id::<DisasterGroup>(namespace, group.as_deref().unwrap_or_default()),
+    }
+}
+
+fn step(step: &StepStatus) -> Step {
+    Step {
+        name: step.name.to_string(),
+        state: match step.state {
+            operation::StepState::Pending => StepState::Pending,
+            operation::StepState::Running => StepState::Running,
+            operation::StepState::Completed => StepState::Done,
+            operation::StepState::Failed => StepState::Failed,
+            operation::StepState::Skipped => StepState::Skipped,
+        },
+        start_time: step.start_time.clone(),
+        end_time: step.completion_time.clone(),
+        message: step.message.clone(),
+    }
+}
+
+fn level(level: &operation::LevelStatus) -> Step {
+    Step {
+        name: format!("Level {}", level.index),
+        state: match level.state {
+            OperationState::Pending => StepState::Pending,
+            OperationState::Running => StepState::Running,
+            OperationState::Completed => StepState::Done,
+            OperationState::Failed => StepState::Failed,
+        },
+        start_time: level.start_time.clone(),
+        end_time: level.completion_time.clone(),
+        message: Some(list(&level.instances)),
+    }
+}

@@ -1,0 +1,64 @@
+//! Whether the operators on the hub are alive.
+
+use farshore_api::meta::{CONTROLLER_LEASE, MANAGER_LEASE};
+use farshore_api::{ramen, testudo};
+use farshore_core::lease;
+use farshore_core::words::Wait;
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::ResourceExt;
+
+use super::rows::{Cause, Component, Engine};
+use super::world::{id_of, namespace_of};
+use super::{Health, World};
+
+/// The Leases of the processes.
+pub(crate) const LEASES: [(&str, Engine); 4] = [
+    (CONTROLLER_LEASE, Engine::SiteRecovery),
+    (MANAGER_LEASE, Engine::SiteRecovery),
+    (testudo::meta::LEASE, Engine::Testudo),
+    (ramen::meta::HUB_LEASE, Engine::Ramen),
+];
+
+pub(crate) fn components(world: &World, now: Timestamp) -> Vec<Component> {
+    // No renewal would be heard of.
+    let deaf = world.gaps.iter().any(|gap| gap.cause == Cause::Unreachable);
+    let row = |lease: &Lease| {
+        let (namespace, name) = (namespace_of(lease), lease.name_any());
+        let (_, engine) = LEASES.into_iter().find(|(known, _)| *known == name)?;
+        let verdict = match lease::expired(lease, now) {
+            _ if deaf => Health::Unknown.is("Not known"),
+            None => Health::Ok.is("Running"),
+            Some(since) => {
+                let wait = Wait {
+                    what: format!("Nothing that {name} does or reports goes on"),
+                    by: format!("Lease {namespace}/{name} has not been renewed"),
+                    since: Some(since),
+                    next: "What you ask of it begins when it is back",
+                    command: format!("kubectl -n {namespace} get pods -o wide"),
+                };
+                Health::Critical
+                    .is("Silent")
+                    .because(wait.to_string())
+                    .since(since)
+            }
+        };
+        Some(Component {
+            id: id_of(lease),
+            engine,
+            namespace: namespace.into(),
+            name,
+            verdict,
+        })
+    };
+    world.all().filter_map(row).collect()
+}
+
+impl Component {
+    /// Whether the status of an engine's objects in this namespace comes from it.
+    pub(super) fn writes_status(&self, engine: Engine, namespace: &str) -> bool {
+        self.engine == engine
+            && (engine != Engine::SiteRecovery
+                || (self.name == MANAGER_LEASE && self.namespace == namespace))
+    }
+}

@@ -1,0 +1,155 @@
+//! Testudo's instances, and the clusters that they live on.
+
+use farshore_api::testudo::cluster::ClusterPhase;
+use farshore_api::testudo::config::ConfigPhase;
+use farshore_api::testudo::instance::{FsmState, condition};
+use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
+use farshore_core::words;
+use kube::ResourceExt;
+
+use super::operations::{self, Sort};
+use super::rows::{Engine, Exposure, Instance, Pair, Site, Subject};
+use super::world::{id, id_of, namespace_of};
+use super::{Board, Health, Verdict, World, met, unmet};
+
+/// Reason of a Cluster whose API server does not answer.
+const SILENT: &str = "ClientError";
+
+pub(super) fn show(world: &World, board: &mut Board) {
+    board
+        .pairs
+        .extend(world.all().map(|config| pair(world, config)));
+    for instance in world.all::<DisasterInstance>() {
+        let status = instance.status.clone().unwrap_or_default();
+        let exposure = match &status.rpo {
+            Some(rpo) if !instance.standby_locked() => Exposure::Since {
+                time: rpo.recovery_point.clone(),
+            },
+            Some(_) if instance.state() == FsmState::FailingOver => Exposure::Unknown,
+            _ => Exposure::Everything,
+        };
+        board.instances.push(Instance {
+            subject: Subject {
+                id: id_of(instance),
+                engine: Engine::Testudo,
+                namespace: namespace_of(instance).into(),
+                name: instance.name_any(),
+                verdict: verdict(world, instance),
+                exposure,
+                pair: id::<DisasterConfig>("", &instance.spec.config),
+                active_cluster: status.primary_cluster,
+                standby_cluster: status.secondary_cluster,
+                contents: words::count(instance.spec.namespaces.len(), "namespace"),
+            },
+            namespaces: instance.spec.namespaces.clone(),
+            operations: status.available_operations,
+            last_data_sync: status.last_data_sync_time,
+            last_resource_sync: status.last_resource_sync_time,
+            tested: operations::last_good(&board.operations, &id_of(instance), Sort::Test)
+                .and_then(|drill| drill.start_time.clone()),
+            conditions: status.conditions,
+        });
+    }
+}
+
+fn verdict(world: &World, instance: &DisasterInstance) -> Verdict {
+    let (state, status) = (instance.state(), instance.status.as_ref());
+    let conditions = status.map_or(&[][..], |status| &status.conditions);
+    let home = instance
+        .roles()
+        .map(|(primary, _)| site(world, primary).verdict);
+    let lost = home.filter(|home| home.health == Health::Critical);
+    let health = match (state, lost, met(conditions, &[condition::ROLE_DRIFT])) {
+        (FsmState::FailingOver | FsmState::FailingBack, ..) => Health::Busy,
+        (_, Some(lost), _) => {
+            return Verdict {
+                state: "Site unreachable".into(),
+                ..lost
+            };
+        }
+        (_, _, Some(drift)) => return Health::Critical.is(&drift.reason).by(drift),
+        (FsmState::Protected, ..) => return Health::Ok.is(state),
+        (FsmState::Pending | FsmState::Initializing, ..) => Health::Busy,
+        (FsmState::Paused | FsmState::Active | FsmState::ConfigError | FsmState::Failed, ..) => {
+            Health::Warning
+        }
+    };
+    let since = unmet(conditions, &[condition::PROTECTED]).map(|c| c.last_transition_time.0);
+    health
+        .is(state)
+        .because(status.and_then(|status| status.message.clone()))
+        .since(since)
+}
+
+fn pair(world: &World, config: &DisasterConfig) -> Pair {
+    let status = config.status.clone().unwrap_or_default();
+    let through = format!("Through {}", config.spec.repository());
+    Pair {
+        id: id_of(config),
+        engine: Engine::Testudo,
+        name: config.name_any(),
+        sites: [&config.spec.source_cluster, &config.spec.target_cluster]
+            .map(|name| site(world, name))
+            .into(),
+        link: match status.status.unwrap_or(ConfigPhase::Pending) {
+            ConfigPhase::Ready => Health::Ok.is(through),
+            ConfigPhase::Pending => Health::Busy.is("Being checked"),
+            ConfigPhase::NotReady | ConfigPhase::Error => {
+                Health::Warning.is("No syncs").because(status.message)
+            }
+        },
+    }
+}
+
+/// A Cluster can hold a credential, so many may not read it. A config repeats what is wrong with the first of its two.
+fn by_configs(world: &World, name: &str) -> Verdict {
+    let of = |config: &DisasterConfig| {
+        let (spec, status) = (&config.spec, config.status.as_ref()?);
+        let blames = |name: &str| status.message.as_ref()?.strip_prefix(&format!("Cluster {name} cannot be used. "));
+        let since = unmet(&status.conditions, &["Ready"]).map(|c| c.last_transition_time.0);
+        match blames(name) {
+            Some(why) if why.starts_with("The probe failed") => Some(Health::Critical.is("Unreachable").because(why.to_owned()).since(since)),
+            Some(why) => Some(Health::Warning.is("Not usable").because(why.to_owned()).since(since)),
+            None if config.is_ready() => [&spec.source_cluster, &spec.target_cluster].iter().any(|own| *own == name).then(|| Health::Ok.is("Reachable")),
+            None => (spec.source_cluster == name && blames(&spec.target_cluster).is_some()).then(|| Health::Ok.is("Reachable")),
+        }
+    };
+    let unknown = || Health::Unknown.is("Not known").because(format!("Look with: kubectl describe clusters.testudo.softcdata.com {name}"));
+    world.all().filter_map(of).min_by_key(|verdict| verdict.health).unwrap_or_else(unknown)
+}
+
+fn site(world: &World, name: &str) -> Site {
+    let Some(status) = world
+        .find::<Cluster>("", name)
+        .and_then(|cluster| cluster.status.clone())
+    else {
+        let verdict = by_configs(world, name);
+return Site {
+            name: name.into(),
+            verdict,
+            facts: Vec::new(),
+        };
+    };
+    let verdict = match status.status.unwrap_or(ClusterPhase::Pending) {
+        ClusterPhase::Ready => Health::Ok.is("Reachable"),
+        ClusterPhase::NotReady if status.reason.as_deref() == Some(SILENT) => {
+            Health::Critical.is("Unreachable")
+        }
+        ClusterPhase::NotReady => Health::Warning.is("Not usable"),
+        phase => Health::Busy.is(phase),
+    };
+    let since = unmet(&status.conditions, &["Ready"]).map(|c| c.last_transition_time.0);
+    let facts = [
+        status
+            .k8s_version
+            .map(|version| format!("Kubernetes {version}")),
+        status
+            .velero_version
+            .map(|version| format!("Velero {version}")),
+    ];
+    Site {
+        name: name.into(),
+        verdict: verdict.because(status.message).since(since),
+        facts: facts.into_iter().flatten().collect(),
+    }
+}

@@ -1,0 +1,215 @@
+//! The hub, as one user reaches it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_runtime::frame::kubeconfig;
+use http::header::CONTENT_TYPE;
+use http::{Method, Request};
+use kube::{Client, Resource};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::problem::{Problem, Result};
+use crate::settings::Server;
+use crate::{Console, NAME};
+
+/// Time for the hub to say who somebody is, and so how soon its silence is noticed.
+const GREETING: Duration = Duration::from_secs(5);
+
+/// A kind that has a Rust type.
+pub trait Kind: Resource<DynamicType = ()> + DeserializeOwned {}
+impl<K: Resource<DynamicType = ()> + DeserializeOwned> Kind for K {}
+
+/// A client with a user's token, and who the hub has said that is.
+#[derive(Clone)]
+pub struct Hub {
+    pub client: Client,
+    pub user: Arc<str>,
+    /// SHA-256 of the token: what it may see is kept under this.
+    pub fingerprint: Vec<u8>,
+}
+
+/// Whether this can be the name of an object. It becomes part of a URL, where anything else could name another resource.
+pub fn is_name(text: &str) -> bool {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    text.len() <= 253
+        && text.starts_with(plain)
+        && text.ends_with(plain)
+        && text.chars().all(|c| plain(c) || "-.".contains(c))
+}
+
+pub fn sha256(bytes: impl AsRef<[u8]>) -> Vec<u8> {
+    aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes.as_ref())
+        .as_ref()
+        .into()
+}
+
+/// The path of a kind's objects in a namespace, or in all.
+pub fn collection<K: Kind>(namespace: Option<&str>) -> Result<String> {
+    namespace.map(checked).transpose()?;
+    Ok(K::url_path(&(), namespace))
+}
+
+/// The path of an object.
+pub fn path<K: Kind>(namespace: &str, name: &str) -> Result<String> {
+    Ok(format!(
+        "{}/{}",
+        collection::<K>(Some(namespace))?,
+        checked(name)?
+    ))
+}
+
+fn checked(name: &str) -> Result<&str> {
+    let refusal = || {
+        Problem::invalid("A name has lower-case letters and digits, with '-' or '.' between them.")
+    };
+    Some(name).filter(|name| is_name(name)).ok_or_else(refusal)
+}
+
+/// An object of the hub as its type.
+pub fn parse<T: DeserializeOwned>(object: Value) -> Result<T> {
+    serde_json::from_value(object).map_err(|why| {
+        Problem::new(http::StatusCode::BAD_GATEWAY, format!("An answer of the hub cannot be read ({why}). Run the console in the version of the operators."))
+    })
+}
+
+impl Console {
+    /// A client of a server that the administrator has named. It sends `token` if there is one, and nothing else.
+    pub async fn client(&self, server: &Server, token: Option<&str>) -> Result<Client> {
+        let authority = server
+            .authority
+            .as_ref()
+            .map(|pem| BASE64_STANDARD.encode(pem));
+        let cluster = json!({"server": server.url, "certificate-authority-data": authority});
+        let file = kubeconfig(&cluster, &json!({"token": token}));
+        let made = self.connector.connect(&file, NAME).await;
+        made.map_err(|why| {
+            Problem::unavailable(format!(
+                "The console's settings for {} cannot be used: {why}.",
+                server.url
+            ))
+        })
+    }
+
+    /// Fails unless the hub knows the token.
+    pub async fn hub_as(&self, token: &str) -> Result<Hub> {
+        // Without a token the hub would take the console for its anonymous user.
+        if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(Problem::logged_out(
+                "That is no token: it is one word of plain characters.",
+            ));
+        }
+        let client = self.client(&self.settings.hub, Some(token)).await?;
+        let mut hub = Hub {
+            client,
+            user: "".into(),
+            fingerprint: sha256(token),
+        };
+        hub.user = hub.who().await?.into();
+        Ok(hub)
+    }
+}
+
+impl Hub {
+    /// Asks the hub whose token this is. Every user may.
+    pub async fn who(&self) -> Result<String> {
+        let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
+        let asked = self.send(
+            Method::POST,
+            "/apis/authentication.k8s.io/v1/selfsubjectreviews",
+            Some(&review),
+        );
+        let late = |_| {
+            Problem::unavailable(format!(
+                "The hub does not answer (nothing within {} s).",
+                GREETING.as_secs()
+            ))
+        };
+        let answer = tokio::time::timeout(GREETING, asked)
+            .await
+            .map_err(late)??;
+        let name = answer["status"]["userInfo"]["username"].as_str();
+        name.map(Into::into)
+            .ok_or_else(|| Problem::logged_out("The hub names no user for this token."))
+    }
+
+    /// One request. A PATCH is a merge patch.
+    pub async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
+        let content = if method == Method::PATCH {
+            "application/merge-patch+json"
+        } else {
+            "application/json"
+        };
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(CONTENT_TYPE, content);
+        let request = request.body(body.map(Value::to_string).unwrap_or_default().into_bytes());
+        Ok(self
+            .client
+            .request(request.map_err(kube::Error::HttpError)?)
+            .await?)
+    }
+
+    pub async fn read(&self, path: &str) -> Result<Value> {
+        self.send(Method::GET, path, None).await
+    }
+
+    pub async fn get<K: Kind>(&self, namespace: &str, name: &str) -> Result<K> {
+        parse(self.read(&path::<K>(namespace, name)?).await?)
+    }
+
+    pub async fn list<K: Kind>(&self, namespace: Option<&str>, labels: &str) -> Result<Vec<K>> {
+        let query = form_urlencoded::Serializer::new(String::new())
+            .append_pair("labelSelector", labels)
+            .finish();
+        let mut list = self
+            .read(&format!("{}?{query}", collection::<K>(namespace)?))
+            .await?;
+        parse(list["items"].take())
+    }
+
+    /// `object` needs only `metadata` and `spec`.
+    pub async fn create<K: Kind>(&self, namespace: &str, object: Value) -> Result<Value> {
+        let path = format!("{}?fieldManager={NAME}", collection::<K>(Some(namespace))?);
+        let made = self
+            .send(Method::POST, &path, Some(&typed::<K>(object)))
+            .await;
+        made.map_err(may_have_arrived)
+    }
+
+    pub async fn patch<K: Kind>(
+        &self,
+        namespace: &str,
+        name: &str,
+        patch: &Value,
+    ) -> Result<Value> {
+        let path = format!("{}?fieldManager={NAME}", path::<K>(namespace, name)?);
+        self.send(Method::PATCH, &path, Some(patch))
+            .await
+            .map_err(may_have_arrived)
+    }
+
+    pub async fn delete<K: Kind>(&self, namespace: &str, name: &str) -> Result<Value> {
+        self.send(Method::DELETE, &path::<K>(namespace, name)?, None)
+            .await
+            .map_err(may_have_arrived)
+    }
+}
+
+/// Adds `apiVersion` and `kind`.
+pub fn typed<K: Kind>(mut object: Value) -> Value {
+    object["apiVersion"] = K::api_version(&()).into();
+    object["kind"] = K::kind(&()).into();
+    object
+}
+
+/// A write without an answer is not known to have failed.
+fn may_have_arrived(mut problem: Problem) -> Problem {
+    if problem.is(http::StatusCode::SERVICE_UNAVAILABLE) {
+        problem.message += " The request may have arrived all the same: look before you ask again.";
+    }
+    problem
+}

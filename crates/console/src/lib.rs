@@ -1,0 +1,117 @@
+//! `site-recovery-backend` [S1]: the web console of all three engines, with its front end inside.
+//!
+//! It has no credential of its own. Each request goes to the hub with the token of the user, so the hub's RBAC decides.
+//!
+//! ```text
+//! hub ──watches of one user──► live ──World──► board ──rows──► api ──JSON, server-sent events──► browser
+//! hub ◄───────────────── one write for each operation ──────── api ◄── login: who asks
+//! ```
+
+mod api;
+mod assets;
+mod audit;
+pub mod board;
+mod headers;
+mod hub;
+mod limit;
+mod live;
+mod login;
+mod problem;
+mod report;
+mod settings;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::routing::get;
+use farshore_runtime::metrics::Figures;
+use farshore_runtime::{CancellationToken, Clock, Connector, ProcessError, listening};
+use futures::future::BoxFuture;
+use tower::ServiceExt;
+
+pub use api::openapi;
+pub use assets::{BUILD_FRONT_END, has_front_end};
+use settings::{ADDRESS, Settings};
+
+/// Name of the process.
+pub const NAME: &str = "site-recovery-backend";
+
+/// What all requests share.
+struct Console {
+    settings: Settings,
+    connector: Connector,
+    clock: Clock,
+    sessions: login::Sessions,
+    live: live::Live,
+    limit: limit::Limit,
+}
+
+/// Serves the console until `shutdown`. Fails if the environment is not usable, or the address is taken.
+pub fn run(
+    env: BTreeMap<String, String>,
+    connector: Connector,
+    clock: Clock,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, Result<(), ProcessError>> {
+    Box::pin(async move {
+        let settings = Settings::of(&env)?;
+        let listener = listening::bind(NAME, "console", (ADDRESS, &settings.address), None).await?;
+        let (certificate, routes) = (
+            settings.certificate.clone(),
+            router(&env, connector, clock)?,
+        );
+        let answer = move |request: http::Request<_>| {
+            let answered = routes.clone().oneshot(request.map(Body::new));
+            async move { answered.await.unwrap_or_else(|never| match never {}) }
+        };
+        listening::serve(listener, certificate, shutdown, answer).await;
+        Ok(())
+    })
+}
+
+/// Everything that the console answers, without a socket.
+pub fn router(
+    env: &BTreeMap<String, String>,
+    connector: Connector,
+    clock: Clock,
+) -> Result<Router, ProcessError> {
+    let console = Arc::new(Console {
+        settings: Settings::of(env)?,
+        connector,
+        clock,
+        sessions: Default::default(),
+        live: Default::default(),
+        limit: Default::default(),
+    });
+    Ok(api::routes()
+        .merge(login::routes())
+        // Ready also while the hub is away: that is when the page has most to say.
+        .route("/healthz", get(async || "ok"))
+        .route("/readyz", get(async || "ok"))
+        .route("/metrics", get(metrics))
+        .fallback(assets::serve)
+        .layer(axum::middleware::from_fn_with_state(
+            console.clone(),
+            headers::guard,
+        ))
+        .with_state(console))
+}
+
+async fn metrics(State(console): State<Arc<Console>>) -> String {
+    let mut figures = Figures::default();
+    let one = |count: usize| [(Vec::new(), count as i64)];
+    figures.gauge(
+        "siterecovery_console_sessions",
+        "Sessions of people who are logged in",
+        one(console.sessions.count()),
+    );
+    figures.gauge(
+        "siterecovery_console_views",
+        "Sets of watches on the hub",
+        one(console.live.count()),
+    );
+    figures.text()
+}

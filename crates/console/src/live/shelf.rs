@@ -1,0 +1,144 @@
+//! One watch, and what it has brought.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use http::StatusCode;
+use kube::api::DynamicObject;
+use kube::runtime::watcher::{self, Event};
+use kube::{Api, Client, ResourceExt};
+
+use super::sources::Source;
+use crate::board::world::Object;
+use crate::problem::Problem;
+
+/// A watch is opened anew after so many seconds, and then a right that was taken away is noticed.
+const WATCH_SECONDS: u32 = 50;
+/// Pause after a hub that did not answer.
+const SOON: Duration = Duration::from_secs(2);
+/// Pause after a refusal.
+const LATER: Duration = Duration::from_secs(15);
+
+/// What a watch tells.
+pub type News = Result<Event<DynamicObject>, Problem>;
+
+/// An object, or why it cannot be read.
+type Kept = Result<Object, String>;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum Access {
+    #[default]
+    Loading,
+    Current,
+    /// The kind is not served.
+    Absent,
+    Forbidden,
+    /// The objects are those last seen.
+    Stale(String),
+}
+
+#[derive(Default)]
+pub struct Shelf {
+    pub access: Access,
+    /// By `namespace/name`.
+    pub objects: BTreeMap<String, Kept>,
+    /// A list that is not whole yet.
+    arriving: BTreeMap<String, Kept>,
+}
+
+/// Lists and watches without end, from the beginning after each error.
+pub fn follow(
+    client: &Client,
+    source: &Source,
+    namespace: Option<&str>,
+) -> BoxStream<'static, News> {
+    let api: Api<DynamicObject> = match namespace {
+        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &source.resource),
+        None => Api::all_with(client.clone(), &source.resource),
+    };
+    let config = watcher::Config::default()
+        .fields(&source.fields)
+        .timeout(WATCH_SECONDS);
+    let begin = move || watcher::watcher(api.clone(), config.clone()).boxed();
+    let start = (begin(), Duration::ZERO, begin);
+    let next = async |(mut events, pause, begin): (BoxStream<'static, _>, Duration, _)| {
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        let again = |begin: &dyn Fn() -> _| begin();
+        match events.next().await? {
+            Ok(event) => Some((Some(Ok(event)), (events, Duration::ZERO, begin))),
+            Err(error) => {
+                let problem = problem(error);
+                let refused = problem
+                    .as_ref()
+                    .is_some_and(|p| !p.is(StatusCode::SERVICE_UNAVAILABLE));
+                Some((
+                    problem.map(Err),
+                    (again(&begin), if refused { LATER } else { SOON }, begin),
+                ))
+            }
+        }
+    };
+    stream::unfold(start, next)
+        .filter_map(std::future::ready)
+        .boxed()
+}
+
+/// None where a new list is all that is needed.
+fn problem(error: watcher::Error) -> Option<Problem> {
+    use watcher::Error::*;
+    let error = match error {
+        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => error,
+        WatchError(status) => kube::Error::Api(status),
+        NoResourceVersion => return None,
+    };
+    // 410: the watch fell behind. 429: the API server still fills its cache of the kind.
+    (!matches!(&error, kube::Error::Api(status) if [410, 429].contains(&status.code)))
+        .then(|| error.into())
+}
+
+impl Shelf {
+    /// Returns whether anything that can be seen has changed.
+    pub fn take(&mut self, source: &Source, news: News) -> bool {
+        let key = |object: &DynamicObject| {
+            format!(
+                "{}/{}",
+                object.namespace().unwrap_or_default(),
+                object.name_any()
+            )
+        };
+        let entry = |mut object: DynamicObject| {
+            object.metadata.managed_fields = None;
+            let parsed = serde_json::to_value(&object).and_then(source.parse);
+            (key(&object), parsed.map_err(|why| why.to_string()))
+        };
+        match news {
+            Ok(Event::Init) => self.arriving.clear(),
+            Ok(Event::InitApply(object)) => self.arriving.extend([entry(object)]),
+            Ok(Event::InitDone) => {
+                (self.objects, self.access) = (std::mem::take(&mut self.arriving), Access::Current);
+                return true;
+            }
+            Ok(Event::Apply(object)) => {
+                self.objects.extend([entry(object)]);
+                return !source.is_restless();
+            }
+            Ok(Event::Delete(object)) => return self.objects.remove(&key(&object)).is_some(),
+            Err(problem) => {
+                let access = match problem.code {
+                    403 => Access::Forbidden,
+                    404 => Access::Absent,
+                    _ => Access::Stale(problem.message),
+                };
+                if !matches!(access, Access::Stale(_)) {
+                    self.objects.clear();
+                }
+                return std::mem::replace(&mut self.access, access) != self.access;
+            }
+        }
+        false
+    }
+}

@@ -1,0 +1,118 @@
+//! What is watched.
+
+use std::sync::Arc;
+
+use farshore_api::ramen::{self, DRCluster, DRPlacementControl, DRPolicy};
+use farshore_api::testudo::{
+    self, Cluster, DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation,
+};
+use farshore_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
+    TestFailover,
+};
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope};
+use kube::api::ApiResource;
+use serde_json::Value;
+
+use crate::board::LEASES;
+use crate::board::rows::Engine;
+use crate::board::world::Object;
+use crate::hub::Kind;
+
+/// One kind, or a part of its objects.
+pub struct Source {
+    pub resource: ApiResource,
+    pub namespaced: bool,
+    /// A field selector; empty for all.
+    pub fields: String,
+    pub parse: fn(Value) -> serde_json::Result<Object>,
+}
+
+impl Engine {
+    /// Where discovery tells whether it is installed.
+    pub(crate) fn api_version(self) -> String {
+        match self {
+            Self::SiteRecovery => format!("{}/{}", farshore_api::GROUP, farshore_api::VERSION),
+            Self::Testudo => testudo::API_VERSION.into(),
+            Self::Ramen => ramen::API_VERSION.into(),
+        }
+    }
+
+    pub(super) fn sources(self) -> Vec<Source> {
+        let mut all = match self {
+            Self::SiteRecovery => vec![
+                namespaced::<ProtectionZone>(),
+                namespaced::<ProtectionGroup>(),
+                namespaced::<ProtectionRequest>(),
+                namespaced::<ReplicationGroupStatus>(),
+                namespaced::<FailoverRequest>(),
+                namespaced::<TestFailover>(),
+            ],
+            Self::Testudo => vec![
+                namespaced::<DisasterInstance>(),
+                namespaced::<DisasterOperation>(),
+                namespaced::<DisasterDrill>(),
+                global::<DisasterConfig>(),
+                Source {
+                    parse: without_spec,
+                    ..global::<Cluster>()
+                },
+            ],
+            Self::Ramen => vec![
+                namespaced::<DRPlacementControl>(),
+                global::<DRPolicy>(),
+                global::<DRCluster>(),
+            ],
+        };
+        all.push(Source {
+            fields: format!("involvedObject.apiVersion={}", self.api_version()),
+            ..namespaced::<Event>()
+        });
+        for (name, _) in LEASES.into_iter().filter(|(_, engine)| *engine == self) {
+            all.push(Source {
+                fields: format!("metadata.name={name}"),
+                ..namespaced::<Lease>()
+            });
+        }
+        all
+    }
+}
+
+fn namespaced<K: Kind<Scope = NamespaceResourceScope> + Send + Sync + 'static>() -> Source {
+    source::<K>(true)
+}
+
+fn global<K: Kind<Scope = ClusterResourceScope> + Send + Sync + 'static>() -> Source {
+    source::<K>(false)
+}
+
+fn source<K: Kind + Send + Sync + 'static>(namespaced: bool) -> Source {
+    let parse = |object| Ok(Arc::new(serde_json::from_value::<K>(object)?) as Object);
+    Source {
+        resource: ApiResource::erase::<K>(&()),
+        namespaced,
+        fields: String::new(),
+        parse,
+    }
+}
+
+/// The spec of a Cluster may hold a credential, and kubectl repeats it in an annotation.
+fn without_spec(mut cluster: Value) -> serde_json::Result<Object> {
+    cluster["spec"] = serde_json::json!({});
+    cluster["metadata"]["annotations"] = Value::Null;
+    Ok(Arc::new(serde_json::from_value::<Cluster>(cluster)?))
+}
+
+impl Source {
+    /// Leases are renewed every few seconds, and that is no news.
+    pub fn is_restless(&self) -> bool {
+        self.resource.kind == "Lease"
+    }
+
+    /// Whether the pages do without it, as they must for the many who may not read it.
+    pub fn is_optional(&self) -> bool {
+        self.resource.kind == "Cluster"
+    }
+}

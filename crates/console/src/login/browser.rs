@@ -1,0 +1,199 @@
+//! Logging in and out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
+use axum::routing::get;
+use farshore_runtime::frame::lock;
+use http::StatusCode;
+use http::request::Parts;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::cookie::{self, LOGIN, SESSION};
+use super::provider::{CALLBACK, Flow, Renewal};
+use super::session::Session;
+use crate::api::{body, query};
+use crate::hub::is_name;
+use crate::problem::{Problem, Result, json};
+use crate::{Console, audit};
+
+type Shared = State<Arc<Console>>;
+
+/// How many namespaces a user may name: each takes a watch for each kind.
+const NAMESPACES: usize = 20;
+
+/// Who is logged in, or how to log in.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Standing {
+    /// As the hub calls them; absent while nobody is.
+    user: Option<String>,
+    /// To be sent as `X-CSRF-Token` with every change.
+    csrf_token: Option<String>,
+    namespaces: BTreeSet<String>,
+    /// Who logs people in at `/auth/login`, if anybody does.
+    provider: Option<&'static str>,
+}
+
+/// A login by token.
+#[derive(Deserialize, JsonSchema)]
+pub struct Credentials {
+    /// A bearer token of the hub.
+    token: String,
+}
+
+/// Where a user has rights who may not list across namespaces.
+#[derive(Deserialize, JsonSchema)]
+pub struct Namespaces {
+    namespaces: BTreeSet<String>,
+}
+
+pub fn routes() -> Router<Arc<Console>> {
+    Router::new()
+        .route(
+            "/api/v1/session",
+            get(show).post(log_in).put(look_in).delete(log_out),
+        )
+        .route("/auth/login", get(begin))
+        .route(CALLBACK, get(come_back))
+}
+
+fn standing(console: &Console, session: Option<&Session>) -> Response {
+    let provider = console.settings.provider.as_ref();
+    let standing = Standing {
+        user: session.map(|session| session.user.to_string()),
+        csrf_token: session.map(|session| session.csrf.clone()),
+        namespaces: session
+            .map(|session| lock(&session.namespaces).clone())
+            .unwrap_or_default(),
+        provider: provider.map(|provider| {
+            if provider.issuer.is_some() {
+                "OpenID Connect"
+            } else {
+                "OpenShift"
+            }
+        }),
+    };
+    json(StatusCode::OK, &standing)
+}
+
+async fn show(State(console): Shared, request: Parts) -> Response {
+    let caller = console.caller(&request).await;
+    let session = console.session(&request).ok();
+    let known = async { caller?.hub.who().await }.await;
+    // A hub that is silent has logged nobody out.
+    let refused = known.is_err_and(|problem| problem.is(StatusCode::UNAUTHORIZED));
+    standing(&console, session.as_deref().filter(|_| !refused))
+}
+
+/// Whatever session the browser had ends, and the new one has a name that nobody has seen.
+async fn enter(
+    console: &Console,
+    request: &Parts,
+    token: &str,
+    renewal: Option<Renewal>,
+) -> Result<(String, Arc<Session>)> {
+    let hub = console.hub_as(token).await;
+    audit::log(
+        hub.as_ref().map_or("", |hub| &hub.user),
+        "log in",
+        request.uri.path(),
+        hub.as_ref().err(),
+    );
+    let entered = console.open_session(hub?, renewal)?;
+    let old = cookie::get(&console.settings, &request.headers, SESSION);
+    if let Some(old) = old.and_then(|name| console.sessions.find(name)) {
+        old.ended.cancel();
+    }
+    Ok(entered)
+}
+
+async fn log_in(State(console): Shared, request: Request) -> Result<Response> {
+    let (request, bytes) = request.into_parts();
+    let credentials: Credentials = body(&request, bytes).await?;
+    let (name, session) = enter(&console, &request, credentials.token.trim(), None).await?;
+    Ok((
+        [cookie::set(&console.settings, SESSION, &name)],
+        standing(&console, Some(&session)),
+    )
+        .into_response())
+}
+
+async fn look_in(State(console): Shared, request: Request) -> Result<Response> {
+    let (request, bytes) = request.into_parts();
+    let session = console.session(&request)?;
+    let Namespaces { namespaces } = body(&request, bytes).await?;
+    if namespaces.len() > NAMESPACES || !namespaces.iter().all(|name| is_name(name)) {
+        return Err(Problem::invalid(format!(
+            "namespaces: name up to {NAMESPACES}, in lower-case letters, digits and '-'."
+        )));
+    }
+    *lock(&session.namespaces) = namespaces;
+    Ok(standing(&console, Some(&session)))
+}
+
+async fn log_out(State(console): Shared, request: Parts) -> Result<Response> {
+    let session = console.session(&request)?;
+    session.ended.cancel();
+    audit::log(&session.user, "log out", request.uri.path(), None);
+    Ok((
+        [cookie::set(&console.settings, SESSION, "")],
+        standing(&console, None),
+    )
+        .into_response())
+}
+
+/// The browser keeps state and verifier, so that strangers who begin logins cost no memory here.
+async fn begin(State(console): Shared) -> Response {
+    let begun = async {
+        let (flow, state, verifier) = (
+            Flow::discover(&console).await?,
+            console.secret()?,
+            console.secret()?,
+        );
+        let kept = cookie::set(&console.settings, LOGIN, &format!("{state}.{verifier}"));
+        Ok((
+            [kept],
+            Redirect::to(&flow.authorization_url(&state, &verifier)),
+        )
+            .into_response())
+    };
+    begun.await.unwrap_or_else(turn_back)
+}
+
+async fn come_back(State(console): Shared, request: Parts) -> Response {
+    let entered = async {
+        let said: BTreeMap<String, String> = query(&request);
+        let kept = cookie::get(&console.settings, &request.headers, LOGIN)
+            .and_then(|kept| kept.split_once('.'));
+        let Some((_, verifier)) =
+            kept.filter(|(state, _)| said.get("state").is_some_and(|said| said == state))
+        else {
+            return Err(Problem::forbidden(
+                "this login was not begun in this browser",
+            ));
+        };
+        let code = said.get("code").ok_or_else(|| {
+            Problem::forbidden(format!("the provider answers {:?}", said.get("error")))
+        })?;
+        let (token, renewal) = Flow::discover(&console)
+            .await?
+            .redeem(code, verifier)
+            .await?;
+        let (name, _) = enter(&console, &request, &token, renewal).await?;
+        let cookies = [(SESSION, &*name), (LOGIN, "")]
+            .map(|(cookie, value)| cookie::set(&console.settings, cookie, value));
+        Ok((AppendHeaders(cookies), Redirect::to("/")).into_response())
+    };
+    entered.await.unwrap_or_else(turn_back)
+}
+
+/// Back to the page with a code: a text in the URL would let anybody put words on it.
+fn turn_back(problem: Problem) -> Response {
+    audit::log("", "log in", CALLBACK, Some(&problem));
+    Redirect::to(&format!("/?login={}", problem.code)).into_response()
+}

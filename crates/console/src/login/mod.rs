@@ -1,0 +1,123 @@
+//! Who asks: a person with a session, or a program with a bearer token.
+
+mod browser;
+mod cookie;
+mod provider;
+mod session;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use farshore_runtime::frame::lock;
+use http::header::AUTHORIZATION;
+use http::request::Parts;
+use tokio::time::Instant;
+
+pub use browser::{Credentials, Namespaces, Standing, routes};
+use provider::Flow;
+use session::Session;
+pub use session::Sessions;
+
+use crate::Console;
+use crate::hub::Hub;
+use crate::problem::{Problem, Result};
+
+/// The header that repeats a session's CSRF token.
+const CSRF: &str = "x-csrf-token";
+/// Pause after a token could not be renewed. The old one may still be good.
+const RETRY: Duration = Duration::from_secs(30);
+
+pub struct Caller {
+    pub hub: Hub,
+    /// Where to look if the user may not list across namespaces.
+    pub namespaces: BTreeSet<String>,
+    session: Option<(Arc<Session>, Instant)>,
+}
+
+impl Console {
+    pub async fn caller(&self, request: &Parts) -> Result<Caller> {
+        let mut namespaces = self.settings.namespaces.clone();
+        let header = request
+            .headers
+            .get(AUTHORIZATION)
+            .and_then(|value| value.to_str().ok());
+        if let Some(token) = header.and_then(|value| value.strip_prefix("Bearer ")) {
+            return Ok(Caller {
+                hub: self.hub_as(token).await?,
+                namespaces,
+                session: None,
+            });
+        }
+        let session = self.session(request)?;
+        namespaces.extend(lock(&session.namespaces).clone());
+        let mut access = session.access.lock().await;
+        if let Some(renewal) = access
+            .1
+            .as_mut()
+            .filter(|renewal| renewal.due <= Instant::now())
+        {
+            renewal.due = Instant::now() + RETRY;
+            let renewed = async {
+                Flow::discover(self)
+                    .await?
+                    .renew(&renewal.refresh_token)
+                    .await
+            };
+            match renewed.await {
+                Ok((token, next)) => {
+                    access.1 = next;
+                    access.0 = self.hub_as(&token).await?;
+                }
+                Err(problem) => tracing::warn!(
+                    user = &*session.user,
+                    why = problem.message,
+                    "a token was not renewed"
+                ),
+            }
+        }
+        let until = access
+            .1
+            .as_ref()
+            .map_or(session.expires, |renewal| renewal.due.min(session.expires));
+        Ok(Caller {
+            hub: access.0.clone(),
+            namespaces,
+            session: Some((session.clone(), until)),
+        })
+    }
+
+    /// The session of a request. One that changes something must show that it comes from the console's page.
+    fn session(&self, request: &Parts) -> Result<Arc<Session>> {
+        let name = cookie::get(&self.settings, &request.headers, cookie::SESSION);
+        let session = name.and_then(|name| self.sessions.find(name));
+        let session = session.ok_or_else(|| {
+            Problem::logged_out("Log in, or send a token of the hub as `Authorization: Bearer …`.")
+        })?;
+        let shown = request
+            .headers
+            .get(CSRF)
+            .map_or(&[][..], |value| value.as_bytes());
+        if !request.method.is_safe()
+            && verify_slices_are_equal(shown, session.csrf.as_bytes()).is_err()
+        {
+            return Err(Problem::forbidden(
+                "This request lacks the session's CSRF token. Load the page again.",
+            ));
+        }
+        Ok(session)
+    }
+}
+
+impl Caller {
+    /// Resolves when what was granted to this request no longer holds: at a logout, or when its token is to be renewed.
+    pub async fn lapsed(&self) {
+        match &self.session {
+            Some((session, until)) => {
+                drop(tokio::time::timeout_at(*until, session.ended.cancelled()).await)
+            }
+            None => std::future::pending().await,
+        }
+    }
+}

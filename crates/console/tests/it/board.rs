@@ -1,0 +1,245 @@
+//! What a world looks like on the board.
+
+use std::sync::Arc;
+
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::testudo::DisasterInstance;
+use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
+use farshore_console::board::rows::Exposure;
+use farshore_console::board::{Board, Health, World, history};
+use k8s_openapi::api::coordination::v1::Lease;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::support::condition;
+
+const THEN: &str = "2026-01-01T00:00:00Z";
+
+fn add<K: DeserializeOwned + Send + Sync + 'static>(
+    world: &mut World,
+    path: &str,
+    spec: Value,
+    status: Value,
+) {
+    let (namespace, name) = path.split_once('/').unwrap();
+    let metadata = json!({"namespace": namespace, "name": name, "labels": {"ramendr.openshift.io/global-vgr": "global-g"}});
+    world.add(Arc::new(
+        serde_json::from_value::<K>(json!({"metadata": metadata, "spec": spec, "status": status}))
+            .unwrap(),
+    ));
+}
+
+fn board(world: &World) -> Board {
+    Board::of(world, "2026-01-01T00:10:00Z".parse().unwrap())
+}
+
+/// A group of one VM that is well, but for what `change` does to the statuses.
+fn zone(change: impl Fn(&mut Value)) -> World {
+    let probe = |name: &str| json!({"name": name, "reachable": true, "leaseHeld": true, "nodesReady": 2, "nodesTotal": 2, "lastProbeTime": THEN});
+    let mut of = json!({
+        "zone": {"phase": "Ready", "clusters": [probe("east"), probe("west")], "conditions": [condition("Ready", "True")]},
+        "vm": {"phase": "Protected", "lastInSyncTime": THEN, "conditions": [condition("Protected", "True")]},
+        "group": {"currentState": "running", "activeCluster": "east", "conditions": [condition("Ready", "True")]},
+        "monitor": {"rpoStatus": "Compliant", "conditions": [condition("Healthy", "True")]},
+        "renewed": "2026-01-01T00:09:58.000000Z",
+    });
+    change(&mut of);
+    let (mut world, cluster) = (
+        World::default(),
+        |name: &str| json!({"name": name, "kubeconfigSecretRef": {"name": name}}),
+    );
+    add::<ProtectionZone>(
+        &mut world,
+        "dr-m/m",
+        json!({"clusters": [cluster("east"), cluster("west")]}),
+        of["zone"].take(),
+    );
+    add::<ProtectionRequest>(
+        &mut world,
+        "dr-m/db",
+        json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east"}),
+        of["vm"].take(),
+    );
+    add::<ProtectionGroup>(
+        &mut world,
+        "dr-m/shop",
+        json!({"members": [{"vmRef": {"namespace": "shop", "name": "db"}}]}),
+        of["group"].take(),
+    );
+    add::<ReplicationGroupStatus>(
+        &mut world,
+        "dr-m/shop-rgs",
+        json!({"protectionGroupRef": {"name": "shop"}}),
+        of["monitor"].take(),
+    );
+    add::<Lease>(
+        &mut world,
+        "dr-m/tsr-manager",
+        json!({"renewTime": of["renewed"], "leaseDurationSeconds": 15}),
+        Value::Null,
+    );
+    world
+}
+
+#[test]
+fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
+    type Change = fn(&mut Value);
+    let cases: [(Change, Health, &str, &str); 9] = [
+        (|_| {}, Health::Ok, "Protected", "nothing"),
+        (
+            |of| of["zone"]["clusters"][0]["reachable"] = json!(false),
+            Health::Critical,
+            "Site unreachable",
+            "unknown",
+        ),
+        (
+            |of| of["zone"]["clusters"][1]["reachable"] = json!(false),
+            Health::Warning,
+            "Standby unreachable",
+            "unknown",
+        ),
+        (
+            |of| of["vm"]["phase"] = json!("Degraded"),
+            Health::Warning,
+            "Degraded",
+            "since",
+        ),
+        (
+            |of| of["vm"]["phase"] = json!("Syncing"),
+            Health::Busy,
+            "Syncing",
+            "everything",
+        ),
+        (
+            |of| of["vm"]["conditions"] = json!([condition("SplitBrain", "True")]),
+            Health::Critical,
+            "SplitBrain",
+            "unknown",
+        ),
+        (
+            |of| of["group"]["currentState"] = json!("stopped"),
+            Health::Critical,
+            "Not all running",
+            "nothing",
+        ),
+        (
+            |of| of["group"]["conditions"] = json!([condition("FailoverInProgress", "True")]),
+            Health::Busy,
+            "Failing over",
+            "nothing",
+        ),
+        (
+            |of| of["renewed"] = json!("2026-01-01T00:05:00.000000Z"),
+            Health::Unknown,
+            "Not known",
+            "unknown",
+        ),
+    ];
+    for (change, health, state, lost) in cases {
+        let group = board(&zone(change)).groups.remove(0).subject;
+        assert_eq!(
+            (
+                group.verdict.health,
+                &*group.verdict.state,
+                &json!(group.exposure)["lost"]
+            ),
+            (health, state, &json!(lost))
+        );
+    }
+}
+
+fn application(world: &mut World, path: &str, action: Value, status: Value) {
+    let spec = json!({"placementRef": {}, "drPolicyRef": {"name": "p"}, "pvcSelector": {}, "preferredCluster": "east", "failoverCluster": "west", "action": action});
+    add::<DRPlacementControl>(world, path, spec, status);
+}
+
+#[test]
+fn the_overview_has_all_engines_with_the_worst_first() {
+    let mut world = zone(|_| {});
+    add::<ProtectionRequest>(
+        &mut world,
+        "dr-m/alone",
+        json!({"vmName": "alone", "vmNamespace": "shop", "sourceCluster": "east"}),
+        json!({"phase": "Protected", "conditions": [condition("Protected", "True")]}),
+    );
+    add::<DisasterInstance>(
+        &mut world,
+        "disaster-system/blog",
+        json!({"config": "c", "namespaces": ["blog"]}),
+        json!({"fsmState": "Initializing"}),
+    );
+    application(
+        &mut world,
+        "a/wiki",
+        Value::Null,
+        json!({"phase": "Deployed", "conditions": [condition("Available", "Unknown")]}),
+    );
+    let board = board(&world);
+    let told = Vec::from_iter(
+        board
+            .subjects()
+            .into_iter()
+            .map(|subject| (&*subject.name, &*subject.verdict.state)),
+    );
+    assert_eq!(
+        told,
+        [
+            ("wiki", "Site unreachable"),
+            ("alone", "In no group"),
+            ("blog", "Initializing"),
+            ("shop", "Protected")
+        ]
+    );
+    assert_eq!(board.instances[0].subject.exposure, Exposure::Everything);
+}
+
+#[test]
+fn a_global_group_tells_who_waits_for_whom() {
+    let mut world = World::default();
+    application(
+        &mut world,
+        "a/eager",
+        json!("Failover"),
+        json!({"phase": "Initiating", "progression": "WaitOnGlobalAction", "conditions": [condition("Available", "False")]}),
+    );
+    application(
+        &mut world,
+        "b/idle",
+        Value::Null,
+        json!({"phase": "Deployed"}),
+    );
+    assert_eq!(
+        json!(board(&world).global_groups[0].camps),
+        json!([{"wish": "Failover to west", "waiting": true, "members": ["a/eager"]}, {"wish": "no action", "waiting": false, "members": ["b/idle"]}])
+    );
+}
+
+#[test]
+fn the_rpo_rises_from_a_loss_until_the_recovery_and_has_a_hole_where_nothing_was_known() {
+    let event = |minute: u8, from: &str, to: &str, seconds: i64| {
+        let spec = json!({
+            "protectionGroup": "g", "replicationGroupStatus": "g", "previousStatus": from, "newStatus": to, "eventType": "RPOViolated",
+            "timestamp": format!("2026-01-01T00:0{minute}:00Z"), "currentRPOSeconds": seconds, "rpoObjectiveSeconds": 0, "message": "",
+        });
+        serde_json::from_value(spec).unwrap()
+    };
+    let events = vec![
+        event(3, "Unknown", "Compliant", 0),
+        event(1, "Compliant", "Violated", 7),
+        event(2, "Violated", "Unknown", 67),
+    ];
+    let curve = history::of_group(events, serde_json::from_value(json!(THEN)).unwrap());
+    assert_eq!(
+        Vec::from_iter(
+            curve
+                .iter()
+                .map(|stretch| (stretch.seconds, stretch.rising))
+        ),
+        [
+            (Some(0), false),
+            (Some(7), true),
+            (None, true),
+            (Some(0), false)
+        ]
+    );
+}

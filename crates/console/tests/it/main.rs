@@ -1,0 +1,10 @@
+//! The console's back end against an API server in this process, in virtual time. What a browser sees is tested in `ui/tests`.
+
+#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+
+mod board;
+mod live;
+mod login;
+mod operations;
+mod security;
+mod support;

@@ -1,0 +1,253 @@
+//! What operations write, and what their reports say.
+
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::signature::{ED25519, UnparsedPublicKey};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use crate::support::*;
+
+const OPERATOR: &str = "farshore-console-operator";
+/// The example of RFC 8410, 10.3.
+const KEY: &str = "-----BEGIN PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n-----END PRIVATE KEY-----";
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_is_named_after_its_group_and_moment_and_listed_by_state_and_type() {
+    let setting = Setting::new().await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let made = setting.ask(&olga, "POST", FAILOVER, planned()).await;
+    let name = made.json["name"].as_str().unwrap();
+    assert!(
+        made.code == 201 && name.starts_with("shop-planned-20"),
+        "{}",
+        made.text
+    );
+    assert_eq!(
+        setting
+            .get(&olga, &format!("/api/v1/zones/metro/operations/{name}"))
+            .await
+            .json["requestedBy"],
+        "olga"
+    );
+    for (query, count) in [
+        ("", 1),
+        ("state=active&type=failover", 1),
+        ("state=completed", 0),
+        ("type=test", 0),
+    ] {
+        let listed = setting
+            .get(&olga, &format!("/api/v1/zones/metro/operations?{query}"))
+            .await;
+        assert_eq!(listed.json.as_array().unwrap().len(), count, "{query}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_input_is_refused_with_what_is_wrong() {
+    let setting = Setting::new().await;
+    let root = setting.user("root", "cluster-admin").await;
+    let change = json!({"generation": 7, "members": [], "rpoTargetSeconds": 0});
+    for (method, path, body, code, word) in [
+        (
+            "POST",
+            FAILOVER,
+            json!({"targetCluster": "west", "failoverType": "soon"}),
+            400,
+            "failoverType",
+        ),
+        (
+            "POST",
+            FAILOVER,
+            json!({"targetCluster": "west", "failoverType": "planned", "froce": true}),
+            400,
+            "froce",
+        ),
+        (
+            "POST",
+            FAILOVER,
+            json!({"targetCluster": "", "failoverType": "planned"}),
+            422,
+            "spec.targetCluster",
+        ),
+        (
+            "POST",
+            "/api/v1/zones/metro/groups/shpo/failover",
+            planned(),
+            404,
+            "shpo",
+        ),
+        (
+            "GET",
+            "/api/v1/zones/rural/groups",
+            Value::Null,
+            404,
+            "rural",
+        ),
+        (
+            "GET",
+            "/api/v1/operations?state=done",
+            Value::Null,
+            400,
+            "active or completed",
+        ),
+        (
+            "DELETE",
+            "/api/v1/zones/metro/vms/db01",
+            Value::Null,
+            409,
+            "group shop",
+        ),
+        (
+            "PUT",
+            "/api/v1/zones/metro/groups/shop",
+            change,
+            409,
+            "meanwhile",
+        ),
+    ] {
+        let answer = setting.ask(&root, method, path, body).await;
+        assert!(
+            answer.code == code && answer.text.contains(word),
+            "{path}: {}",
+            answer.text
+        );
+    }
+    assert!(setting.failovers().await.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_testudo_operation_is_refused_when_the_roles_are_not_those_that_the_user_saw() {
+    const OPERATIONS: &str = "/api/v1/testudo/instances/default/shop/operations";
+    let setting = Setting::new().await;
+    let instance = json!({
+        "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance", "metadata": {"name": "shop"},
+        "spec": {"config": "c", "namespaces": ["shop"]}, "status": {"fsmState": "Protected", "primaryCluster": "west", "secondaryCluster": "east"},
+    });
+    setting
+        .put(
+            "/apis/testudo.softcdata.com/v1/namespaces/default/disasterinstances",
+            instance,
+        )
+        .await;
+    let olga = setting.user("olga", OPERATOR).await;
+    for (primary, code) in [("east", 409), ("west", 201)] {
+        assert_eq!(
+            setting
+                .ask(
+                    &olga,
+                    "POST",
+                    OPERATIONS,
+                    json!({"operationType": "failover", "primaryCluster": primary})
+                )
+                .await
+                .code,
+            code
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ramen_group_is_asked_as_a_whole_or_not_at_all() {
+    let setting = Setting::new().await;
+    let drpcs = |namespace| {
+        format!("/apis/ramendr.openshift.io/v1alpha1/namespaces/{namespace}/drplacementcontrols")
+    };
+    for namespace in ["one", "two"] {
+        setting.namespace(namespace).await;
+        let drpc = json!({
+            "apiVersion": "ramendr.openshift.io/v1alpha1", "kind": "DRPlacementControl",
+            "metadata": {"name": "app", "labels": {"ramendr.openshift.io/global-vgr": "global-g"}},
+            "spec": {"placementRef": {"name": "p"}, "drPolicyRef": {"name": "policy"}, "pvcSelector": {}, "preferredCluster": "east"},
+        });
+        setting.put(&drpcs(namespace), drpc).await;
+    }
+    let half = setting.user("half", "farshore-console-viewer").await;
+    setting.grant("half", OPERATOR, Some("one")).await;
+    let mut asked = json!({"action": "Failover", "targetCluster": "west"});
+    let plan = setting
+        .ask(
+            &half,
+            "POST",
+            "/api/v1/ramen/applications/one/app/plan",
+            asked.clone(),
+        )
+        .await
+        .json;
+    asked["applications"] = plan["workloads"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|workload| workload["name"].clone())
+        .collect();
+    assert_eq!(
+        (&asked["applications"], &plan["destructive"]),
+        (&json!(["one/app", "two/app"]), &json!(true))
+    );
+    for (who, code, action) in [
+        (half, 403, Value::Null),
+        (setting.user("olga", OPERATOR).await, 201, json!("Failover")),
+    ] {
+        assert_eq!(
+            setting
+                .ask(&who, "POST", "/api/v1/ramen/actions", asked.clone())
+                .await
+                .code,
+            code
+        );
+        for namespace in ["one", "two"] {
+            assert_eq!(
+                setting
+                    .kube("GET", &(drpcs(namespace) + "/app"), Value::Null)
+                    .await["spec"]["action"],
+                action
+            );
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_claims_no_loss_of_zero_that_nobody_measured_and_its_signatures_hold() {
+    let setting = Setting::with(&[("REPORT_KEY", KEY)], |_, _| None).await;
+    let vera = setting.user("vera", "farshore-console-viewer").await;
+    for (name, type_, risk, rpo) in [
+        ("a", "planned", None, json!(0)),
+        ("b", "unplanned", Some("False"), json!(0)),
+        ("c", "unplanned", Some("Unknown"), Value::Null),
+        ("d", "unplanned", Some("True"), Value::Null),
+    ] {
+        let vm = json!({"vmName": "db01", "vmNamespace": "shop", "phase": "Running", "startTime": "2026-01-01T00:00:03Z", "endTime": "2026-01-01T00:00:15Z"});
+        let status = json!({"state": "Completed", "vmStatuses": [vm], "conditions": Vec::from_iter(risk.map(|status| condition("DataAtRisk", status)))});
+        setting.of_zone("FailoverRequest", name, json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": type_}), status).await;
+        let report = setting
+            .get(
+                &vera,
+                &format!("/api/v1/operations/failoverrequests/dr-metro/{name}/report"),
+            )
+            .await
+            .json;
+        assert_eq!(
+            [
+                &report["workloads"][0]["rtoSeconds"],
+                &report["workloads"][0]["rpoSeconds"]
+            ],
+            [&json!(12), &rpo],
+            "{name}"
+        );
+        let decoded = |value: &Value| BASE64_STANDARD.decode(value.as_str().unwrap()).unwrap();
+        let key = UnparsedPublicKey::new(&ED25519, decoded(&report["publicKey"]));
+        assert_eq!(report["evidence"].as_array().unwrap().len(), 2);
+        for evidence in report["evidence"].as_array().unwrap() {
+            let text = evidence["json"].as_str().unwrap().as_bytes();
+            key.verify(text, &decoded(&evidence["signature"])).unwrap();
+            assert_eq!(
+                evidence["sha256"],
+                String::from_iter(
+                    digest(&SHA256, text)
+                        .as_ref()
+                        .iter()
+                        .map(|byte| format!("{byte:02x}"))
+                )
+            );
+        }
+    }
+}

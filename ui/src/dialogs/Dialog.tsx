@@ -1,0 +1,122 @@
+// One dialog at a time. It belongs to the shell and not to its button, whose row may move or vanish while it is open.
+
+import {
+  Button,
+  type ButtonProps,
+  Form,
+  Modal,
+  ModalBody,
+  ModalFooter,
+  ModalHeader,
+  Tooltip,
+} from "@patternfly/react-core";
+import { useMutation } from "@tanstack/react-query";
+import { createContext, type ReactNode, useContext, useId, useState } from "react";
+import { useNavigate } from "react-router";
+import { type Right, useLack } from "../api/session";
+import { Field } from "../parts/Field";
+import { Failure } from "../parts/Message";
+
+const Show = createContext<(dialog: ReactNode) => void>(() => {});
+
+export function Dialogs({ children }: { children: ReactNode }) {
+  const [dialog, show] = useState<ReactNode>(null);
+  return (
+    <Show value={show}>
+      {children}
+      {dialog}
+    </Show>
+  );
+}
+
+export function useClose() {
+  const show = useContext(Show);
+  return () => show(null);
+}
+
+interface OpenerProps extends Pick<ButtonProps, "variant" | "children" | "aria-label"> {
+  dialog: ReactNode;
+  /** What it takes, and in which namespace. */
+  needs: [Right, string];
+  isSmall?: boolean;
+}
+
+/** Opens a dialog; for somebody who lacks the right, it says which. */
+export function Opener({ dialog, needs: [right, namespace], isSmall, variant = "secondary", ...rest }: OpenerProps) {
+  const [show, lack] = [useContext(Show), useLack(namespace, right)];
+  const button = (
+    <Button
+      {...rest}
+      variant={variant}
+      size={isSmall ? "sm" : "default"}
+      isAriaDisabled={!!lack}
+      onClick={() => show(dialog)}
+    />
+  );
+  return lack ? <Tooltip content={lack}>{button}</Tooltip> : button;
+}
+
+export interface DialogProps {
+  title: string;
+  /** The label of the button that does it. */
+  verb: string;
+  /** Does it, and returns the page to go to, if any. */
+  submit: () => Promise<string | undefined>;
+  /** A name that has to be typed first: this can lose data. */
+  confirm?: string;
+  isReady?: boolean;
+  isWide?: boolean;
+  /** Stays in sight above the buttons. */
+  footer?: ReactNode;
+  children: ReactNode;
+}
+
+export function Dialog({ title, verb, submit, confirm, isReady = true, isWide, footer, children }: DialogProps) {
+  const [id, close, navigate] = [useId(), useClose(), useNavigate()];
+  const [typed, setTyped] = useState("");
+  const change = useMutation({
+    mutationFn: submit,
+    onSuccess(page) {
+      close();
+      if (page) navigate(page);
+    },
+  });
+  const may = isReady && !change.isPending && (confirm === undefined || typed.trim() === confirm);
+  return (
+    <Modal isOpen variant={isWide ? "medium" : "small"} onClose={close} aria-labelledby={id}>
+      <ModalHeader title={title} labelId={id} titleIconVariant={confirm ? "warning" : undefined} />
+      <ModalBody tabIndex={0} role="group" aria-labelledby={id}>
+        <div className="pf-v6-c-form">{children}</div>
+      </ModalBody>
+      <ModalFooter>
+        <Form
+          className="closing"
+          onSubmit={(event) => {
+            event.preventDefault();
+            if (may) change.mutate();
+          }}
+        >
+          {footer}
+          {confirm && <Field label={`Type ${confirm} to confirm`} value={typed} onChange={setTyped} />}
+          <Failure error={change.error} />
+          <div className="actions">
+            <Button
+              type="submit"
+              variant={confirm ? "danger" : "primary"}
+              isDisabled={!may}
+              isLoading={change.isPending}
+            >
+              {verb}
+            </Button>
+            <Button variant="link" onClick={close}>
+              Cancel
+            </Button>
+          </div>
+        </Form>
+      </ModalFooter>
+    </Modal>
+  );
+}
+
+export const toOperation = (accepted: { id: string }) => `/operations/${accepted.id}`;
+export const stay = () => undefined;

@@ -1,0 +1,72 @@
+import { useState } from "react";
+import { answer, api, type Schema } from "../api/client";
+import { useLack } from "../api/session";
+import { Choice, Field, Tick } from "../parts/Field";
+import { toOperation } from "./Dialog";
+import { PlanDialog } from "./PlanDialog";
+
+export function GroupFailover({
+  group,
+  to,
+  isLost,
+  failback,
+}: {
+  group: Schema["Group"];
+  to: string;
+  isLost: boolean;
+  failback: boolean;
+}) {
+  const [failoverType, setType] = useState<Schema["FailoverType"]>(isLost ? "unplanned" : "planned");
+  const [force, setForce] = useState(false);
+  const [queue, setQueue] = useState(false);
+  const [reason, setReason] = useState("");
+  const noForce = useLack(group.namespace, "force");
+  const params = { path: { zone: group.zone, group: group.name } };
+  const terms = { targetCluster: to, failoverType, force, queue, failback };
+  const verb = failback ? "Fail back" : "Fail over";
+  return (
+    <PlanDialog
+      title={`${verb} ${group.name} to ${to}`}
+      verb={verb}
+      name={group.name}
+      terms={[group.id, terms]}
+      plan={() => answer(api.POST("/zones/{zone}/groups/{group}/plan", { params, body: terms }))}
+      submit={() =>
+        answer(
+          api.POST("/zones/{zone}/groups/{group}/failover", { params, body: { ...terms, reason: reason || null } }),
+        ).then(toOperation)
+      }
+      after={
+        <>
+          <Field label="Reason, for the report" value={reason} onChange={setReason} />
+          <Tick
+            label="Queue"
+            help="Wait, and do not end, if another group is in the way."
+            value={queue}
+            onChange={setQueue}
+          />
+          <Tick
+            label="Force"
+            help={noForce ?? "Override the safety check. If unplanned, also start on disks that are out of date."}
+            isDisabled={!!noForce}
+            value={force}
+            onChange={setForce}
+          />
+        </>
+      }
+    >
+      <Choice
+        label="Kind of failover"
+        value={failoverType}
+        onChange={setType}
+        options={{
+          planned: ["Planned", "Needs both sites, and loses nothing."],
+          unplanned: [
+            "Unplanned",
+            `Does not wait for ${group.activeCluster}. If that is only cut off, its VMs run on, and both sides write.`,
+          ],
+        }}
+      />
+    </PlanDialog>
+  );
+}

@@ -1,0 +1,57 @@
+import { useState } from "react";
+import { answer, api, type Schema } from "../api/client";
+import { Tick } from "../parts/Field";
+import { toOperation } from "./Dialog";
+import { PlanDialog } from "./PlanDialog";
+
+/** The operations that the console offers. */
+export const VERBS: Partial<Record<Schema["OperationType"], string>> = {
+  failover: "Fail over",
+  reprotect: "Reprotect",
+  undo: "Undo the failover",
+  cancel: "Cancel the failover",
+  reset: "Reset",
+  pause: "Pause",
+  resume: "Resume",
+  synconce: "Sync now",
+};
+
+const FORCIBLE: Schema["OperationType"][] = ["failover", "undo", "cancel"];
+
+export function InstanceOperation({
+  instance,
+  type,
+  isLost = false,
+}: {
+  instance: Schema["Instance"];
+  type: Schema["OperationType"];
+  isLost?: boolean;
+}) {
+  const [force, setForce] = useState(isLost && type === "failover");
+  const request = {
+    params: { path: instance },
+    body: { operationType: type, primaryCluster: instance.activeCluster ?? "", force },
+  };
+  const verb = VERBS[type] ?? type;
+  return (
+    <PlanDialog
+      title={
+        type === "failover" ? `${verb} ${instance.name} to ${instance.standbyCluster}` : `${verb}: ${instance.name}`
+      }
+      verb={verb}
+      name={instance.name}
+      terms={[instance.id, request.body]}
+      plan={() => answer(api.POST("/testudo/instances/{namespace}/{name}/plan", request))}
+      submit={() => answer(api.POST("/testudo/instances/{namespace}/{name}/operations", request)).then(toOperation)}
+    >
+      {FORCIBLE.includes(type) && (
+        <Tick
+          label="Force"
+          help="Go on if the cluster that the application leaves cannot be synced or stopped. If that is only cut off, both sides run."
+          value={force}
+          onChange={setForce}
+        />
+      )}
+    </PlanDialog>
+  );
+}

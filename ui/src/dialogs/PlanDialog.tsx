@@ -1,0 +1,123 @@
+// Nothing is moved before its plan has been shown.
+
+import { Alert, List, ListItem, Spinner, Title } from "@patternfly/react-core";
+import { useQuery } from "@tanstack/react-query";
+import { type ReactNode, useState } from "react";
+import { Problem, type Schema } from "../api/client";
+import { Tick } from "../parts/Field";
+import { byName, Listing } from "../parts/Listing";
+import { Failure, Message } from "../parts/Message";
+import { Facts } from "../parts/Screen";
+import { Dialog, type DialogProps } from "./Dialog";
+
+interface Props extends Pick<DialogProps, "title" | "verb" | "children"> {
+  /** What is typed if it can lose data. */
+  name: string;
+  /** All that the plan depends on. */
+  terms: unknown[];
+  plan: () => Promise<Schema["Plan"]>;
+  submit: (plan: Schema["Plan"] | undefined) => Promise<string | undefined>;
+  /** Under the plan. */
+  after?: ReactNode;
+}
+
+export function PlanDialog({ name, terms, plan: ask, submit, children, after, ...rest }: Props) {
+  const {
+    data: plan,
+    error,
+    isPending,
+  } = useQuery({
+    queryKey: ["plan", ...terms],
+    queryFn: ask,
+    gcTime: 0,
+    refetchInterval: (query) => (isRefusal(query.state.error) ? false : 5000),
+  });
+  // Insisting holds for the terms that it was said of.
+  const [insisted, setInsisted] = useState<string>();
+  const key = JSON.stringify(terms);
+  // In a disaster, a plan that is late or missing must not keep a failover out.
+  const isDoubtful = !isRefusal(error) && (!plan || plan.blockers.length > 0);
+  const doubt = isPending ? "Do not wait for the plan" : plan ? "Ask all the same" : "Ask without a plan";
+  return (
+    <Dialog
+      {...rest}
+      isWide
+      submit={() => submit(plan)}
+      isReady={!isRefusal(error) && (!isDoubtful || insisted === key)}
+      confirm={plan?.destructive || (isDoubtful && insisted === key) ? name : undefined}
+      footer={
+        isDoubtful && (
+          <Tick label={doubt} value={insisted === key} onChange={(ticked) => setInsisted(ticked ? key : undefined)} />
+        )
+      }
+    >
+      {children}
+      <div className="plan" aria-live="polite" aria-busy={isPending}>
+        {isPending && (
+          <p>
+            <Spinner size="md" aria-label="Planning" /> Planning. A site that does not answer takes some seconds.
+          </p>
+        )}
+        <Failure error={error} />
+        {plan && <Plan plan={plan} />}
+      </div>
+      {after}
+    </Dialog>
+  );
+}
+
+/** The hub has answered, and would answer the same to the request itself. */
+const isRefusal = (error: Error | null) => error instanceof Problem && error.code >= 400 && error.code < 500;
+
+function Sentences({ of }: { of: string[] }) {
+  return [...new Set(of)].map((text) => (
+    <p key={text}>
+      <Message text={text} />
+    </p>
+  ));
+}
+
+function Plan({ plan }: { plan: Schema["Plan"] }) {
+  const risks = plan.dataAtRisk.map((text) => text.replace(/^Data at risk: n/, "N"));
+  return (
+    <>
+      {plan.blockers.length > 0 && (
+        <Alert isInline variant="danger" component="h2" title="This would not complete now">
+          <Sentences of={plan.blockers} />
+        </Alert>
+      )}
+      {plan.cautions.length > 0 && (
+        <Alert isInline variant="warning" component="h2" title="Before you go on">
+          <Sentences of={plan.cautions} />
+        </Alert>
+      )}
+      <Facts
+        of={{
+          "Expected downtime": plan.downtime && <Sentences of={[plan.downtime]} />,
+          "Data at risk": risks.length ? <Sentences of={risks} /> : null,
+        }}
+      />
+      {plan.steps.length > 0 && (
+        <div>
+          <Title headingLevel="h2" size="md">
+            Steps
+          </Title>
+          <List component="ol">
+            {[...new Set(plan.steps)].map((step) => (
+              <ListItem key={step}>{step}</ListItem>
+            ))}
+          </List>
+        </div>
+      )}
+      {plan.workloads.length > 0 && (
+        <Listing
+          of="workloads"
+          perPage={10}
+          rows={plan.workloads}
+          id={byName}
+          columns={{ Workload: byName, "What happens to it": (row) => row.steps.join(" ") }}
+        />
+      )}
+    </>
+  );
+}

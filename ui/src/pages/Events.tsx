@@ -1,0 +1,37 @@
+import { useState } from "react";
+import { useBoard } from "../api/board";
+import { Tick } from "../parts/Field";
+import { byId, Listing } from "../parts/Listing";
+import { Message } from "../parts/Message";
+import { Screen } from "../parts/Screen";
+import { Ago } from "../parts/Time";
+import { State } from "../parts/Verdict";
+import { newestFirst } from "../subjects";
+
+export function Events() {
+  const [warnings, setWarnings] = useState(false);
+  const events = useBoard().events.filter((event) => event.warning || !warnings);
+  return (
+    <Screen
+      title="Events"
+      about="The newest 300 on the hub. Kubernetes keeps an event for about an hour."
+      actions={<Tick label="Only warnings" value={warnings} onChange={setWarnings} />}
+    >
+      <div>
+        <Listing
+          of="events"
+          rows={newestFirst(events, (event) => event.time)}
+          id={byId}
+          text={(event) => [event.reason, event.object, event.message]}
+          columns={{
+            When: (event) => <Ago time={event.time} />,
+            Reason: (event) =>
+              event.warning ? <State verdict={{ health: "warning", state: event.reason }} /> : event.reason,
+            Object: (event) => event.object,
+            Message: (event) => <Message text={event.message} />,
+          }}
+        />
+      </div>
+    </Screen>
+  );
+}

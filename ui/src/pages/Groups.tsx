@@ -1,0 +1,136 @@
+import { useBoard } from "../api/board";
+import { answer, api, type Schema } from "../api/client";
+import { Dialog, Opener } from "../dialogs/Dialog";
+import { GroupEditor } from "../dialogs/GroupEditor";
+import { MoveButton } from "../dialogs/MoveButton";
+import { RehearseButton } from "../dialogs/Rehearsal";
+import { Listing } from "../parts/Listing";
+import { OperationsOf } from "../parts/OperationList";
+import { RpoChart } from "../parts/RpoChart";
+import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
+import { Named, Subjects, Summary } from "../parts/Subjects";
+import { Ago } from "../parts/Time";
+import { Verdict } from "../parts/Verdict";
+import { bytes, duration } from "../units";
+import { NO_ZONE } from "./Zones";
+
+export function Groups() {
+  const { zones, groups } = useBoard();
+  const actions = zones.map((zone) => (
+    <Opener key={zone.id} variant="primary" needs={["group", zone.namespace]} dialog={<GroupEditor zone={zone.name} />}>
+      Create a group in {zone.name}
+    </Opener>
+  ));
+  return (
+    <Screen title="Protection groups" about="VMs that fail over together." actions={actions}>
+      <div>
+        <Subjects
+          of="groups"
+          rows={groups}
+          hint={zones.length ? "A protected VM can fail over only in a group." : NO_ZONE}
+          more={{ Tested: (group) => <Ago time={group.tested} otherwise="never" /> }}
+        />
+      </div>
+    </Screen>
+  );
+}
+
+export function GroupPage() {
+  const group = useNamed(useBoard().groups);
+  if (!group) return <Missing what="group" />;
+  const params = { path: { zone: group.zone, group: group.name } };
+  const deletion = (
+    <Dialog
+      title={`Delete the group ${group.name}`}
+      verb="Delete"
+      confirm={group.name}
+      submit={() => answer(api.DELETE("/zones/{zone}/groups/{group}", { params })).then(() => "/groups")}
+    >
+      <p>
+        The disks of its {group.contents} are still copied, but they cannot fail over until they are in a group again.
+        Its order and its hooks are lost.
+      </p>
+    </Dialog>
+  );
+  const actions = (
+    <>
+      <MoveButton subject={group} />
+      <RehearseButton subject={group} />
+      <Opener needs={["group", group.namespace]} dialog={<GroupEditor zone={group.zone} group={group} />}>
+        Edit
+      </Opener>
+      <Opener needs={["group", group.namespace]} dialog={deletion} variant="link">
+        Delete
+      </Opener>
+    </>
+  );
+  return (
+    <Screen
+      title={group.name}
+      about={
+        <>
+          ProtectionGroup of the zone <Named id={group.pair} />
+        </>
+      }
+      actions={actions}
+    >
+      <Summary
+        of={group}
+        more={{
+          VMs: group.state,
+          "RPO objective": `${duration(group.rpoTargetSeconds)} (${group.rpoStatus ?? "not judged yet"})`,
+          "Out of sync": bytes(group.outOfSyncBytes),
+          Tested: <Ago time={group.tested} otherwise="never" />,
+        }}
+      />
+      <Section title="Members, in the order of their start">
+        <Members of={group} />
+      </Section>
+      <Section title="Hooks">
+        <Listing
+          of="hooks"
+          hint="Jobs that run before or after a failover are written in spec.hooks."
+          rows={group.hooks}
+          id={(hook) => `${hook.before}/${hook.name}`}
+          columns={{
+            Hook: (hook) => hook.name,
+            Runs: (hook) => (hook.before ? "before the VMs stop" : "after the VMs run"),
+            Namespace: (hook) => hook.namespace,
+            Timeout: (hook) => duration(hook.timeoutSeconds),
+            "If it fails": (hook) => (hook.aborts ? "the failover fails" : "the failover goes on"),
+          }}
+        />
+      </Section>
+      <Section title="RPO over time">
+        <RpoChart key={group.id} of={group} />
+      </Section>
+      <OperationsOf subject={group.id} />
+      <Conditions of={group.conditions} />
+    </Screen>
+  );
+}
+
+function Members({ of }: { of: Schema["Group"] }) {
+  const vms = new Map(
+    useBoard()
+      .vms.filter((vm) => vm.pair === of.pair)
+      .map((vm) => [vm.name, vm]),
+  );
+  const rows = of.members.map((member) => ({ ...member, row: vms.get(member.request ?? "") }));
+  return (
+    <Listing
+      of="members"
+      perPage={10}
+      rows={rows.sort((a, b) => a.startOrder - b.startOrder)}
+      id={(member) => member.vm}
+      columns={{
+        VM: ({ vm, row }) => (row ? <Named id={row.id} text={vm} /> : vm),
+        Wave: (member) => member.startOrder,
+        Delay: (member) => duration(member.startDelaySeconds),
+        State: ({ row }) => row?.state,
+        Protection: ({ row }) => (row ? <Verdict verdict={row.verdict} brief /> : "None"),
+        Node: ({ row }) => row?.node,
+      }}
+    />
+  );
+}

@@ -1,0 +1,64 @@
+import { useLive } from "../api/board";
+import type { Schema } from "../api/client";
+import { byId, Listing } from "../parts/Listing";
+import { Facts, Screen, Section } from "../parts/Screen";
+import { Named } from "../parts/Subjects";
+import { Verdict } from "../parts/Verdict";
+import { ENGINES, worstFirst } from "../subjects";
+
+export function Clusters({ of }: { of: Schema["Pair"][] }) {
+  const sites = of.flatMap((pair) => pair.sites.map((site) => ({ ...site, pair, id: `${pair.id}/${site.name}` })));
+  return (
+    <Listing
+      of="clusters"
+      rows={worstFirst(sites)}
+      id={byId}
+      columns={{
+        Cluster: (site) => site.name,
+        State: (site) => <Verdict verdict={site.verdict} />,
+        In: (site) => <Named id={site.pair.id} />,
+        Facts: (site) => site.facts.join(", ") || null,
+      }}
+    />
+  );
+}
+
+export function Health() {
+  const { board, engines } = useLive();
+  const pairs = board?.pairs ?? [];
+  return (
+    <Screen title="Health" about="Whether the means of a recovery work.">
+      <Facts of={{ "Engines on this hub": engines.map((engine) => ENGINES[engine]).join(", ") || "None found" }} />
+      <Section title="Clusters">
+        <Clusters of={pairs} />
+      </Section>
+      <Section title="Links">
+        <Listing
+          of="links"
+          rows={worstFirst(pairs.map((pair) => ({ ...pair, verdict: pair.link })))}
+          id={byId}
+          columns={{
+            Between: (pair) => pair.sites.map((site) => site.name).join(" and "),
+            State: (pair) => <Verdict verdict={pair.link} />,
+            In: (pair) => <Named id={pair.id} />,
+            Engine: (pair) => ENGINES[pair.engine],
+          }}
+        />
+      </Section>
+      <Section title="Operators on the hub">
+        <Listing
+          of="operators"
+          hint="None holds a Lease, so none has ever run."
+          rows={worstFirst(board?.components ?? [])}
+          id={byId}
+          columns={{
+            Process: (row) => row.name,
+            State: (row) => <Verdict verdict={row.verdict} />,
+            Namespace: (row) => row.namespace,
+            Engine: (row) => ENGINES[row.engine],
+          }}
+        />
+      </Section>
+    </Screen>
+  );
+}

@@ -1,0 +1,178 @@
+// One operation, live: its steps as a timeline, and each VM.
+
+import {
+  Button,
+  Progress,
+  ProgressStep,
+  type ProgressStepProps,
+  ProgressStepper,
+  Skeleton,
+} from "@patternfly/react-core";
+import { useQuery } from "@tanstack/react-query";
+import { useEffect, useRef } from "react";
+import { useParams } from "react-router";
+import { useBoard } from "../api/board";
+import { answer, api, type Schema } from "../api/client";
+import { StopButton } from "../dialogs/StopButton";
+import { byName, Listing } from "../parts/Listing";
+import { Failure, Message } from "../parts/Message";
+import { Took } from "../parts/OperationList";
+import { Conditions, Facts, Screen, Section } from "../parts/Screen";
+import { Named } from "../parts/Subjects";
+import { Verdict } from "../parts/Verdict";
+import { nameOf, rank } from "../subjects";
+import { duration, moment } from "../units";
+
+/** Reads an operation again whenever the board says that it has changed, one request at a time. */
+function useDetails() {
+  const { kind = "", namespace = "", name = "" } = useParams();
+  const id = `${kind}/${namespace}/${name}`;
+  const version = useBoard().operations.find((row) => row.id === id)?.version;
+  const query = useQuery({
+    queryKey: ["operation", id],
+    queryFn: () =>
+      answer(api.GET("/operations/{kind}/{namespace}/{name}", { params: { path: { kind, namespace, name } } })),
+    gcTime: 0,
+    refetchInterval: ({ state }) => (state.error && state.data ? 5000 : false),
+  });
+  const { isFetching, refetch } = query;
+  const asked = useRef(version);
+  useEffect(() => {
+    if (isFetching || asked.current === version) return;
+    asked.current = version;
+    void refetch();
+  }, [isFetching, refetch, version]);
+  return { ...query, name };
+}
+
+export function OperationPage() {
+  const { data, error, name } = useDetails();
+  if (!data)
+    return (
+      <Screen title={name}>
+        {error ? <Failure error={error} /> : <Skeleton height="12rem" screenreaderText="Loading" />}
+      </Screen>
+    );
+  const report = `/api/v1/operations/${data.id}/report`;
+  const actions = (
+    <>
+      <StopButton operation={data} />
+      <Button variant="secondary" component="a" href={`${report}.html`} target="_blank">
+        Report
+      </Button>
+      <Button variant="link" component="a" href={report} download={`${data.name}.json`}>
+        Report as JSON
+      </Button>
+    </>
+  );
+  return (
+    <Screen
+      title={`${data.title} of ${nameOf(data.subject)}`}
+      about={`${data.name} in ${data.namespace}`}
+      actions={actions}
+    >
+      <Failure error={error} />
+      <div role="status">
+        <Verdict verdict={data.verdict} />
+      </div>
+      <div className="columns">
+        {data.steps.length > 0 && (
+          <Section title="Steps">
+            <Timeline steps={data.steps} />
+          </Section>
+        )}
+        <div className="screen">
+          {data.workloads.length > 0 && <Workloads of={data} />}
+          <Facts
+            of={{
+              Of: <Named id={data.subject} />,
+              From: data.sourceCluster,
+              To: data.targetCluster,
+              "Asked by": data.requestedBy,
+              Began: data.startTime && moment(data.startTime),
+              Took: <Took of={data} />,
+              ...Object.fromEntries(data.facts.map((fact) => [fact.name, fact.value])),
+            }}
+          />
+        </div>
+      </div>
+      <Conditions of={data.checks} title="Checks" />
+    </Screen>
+  );
+}
+
+const VARIANTS: Record<Schema["StepState"], ProgressStepProps["variant"]> = {
+  pending: "pending",
+  running: "info",
+  done: "success",
+  skipped: "warning",
+  failed: "danger",
+};
+
+function Timeline({ steps }: { steps: Schema["Step"][] }) {
+  return (
+    <ProgressStepper isVertical aria-label="Steps">
+      {steps.map((step, index) => (
+        <ProgressStep
+          key={index}
+          variant={VARIANTS[step.state]}
+          isCurrent={step.state === "running"}
+          aria-label={`${step.name}: ${step.state}`}
+          description={
+            <>
+              {step.startTime && (
+                <div>
+                  {moment(step.startTime).slice(11)}, <Took of={step} />
+                  {step.state === "skipped" && ", skipped"}
+                </div>
+              )}
+              <Message text={step.message} />
+            </>
+          }
+        >
+          {step.name}
+        </ProgressStep>
+      ))}
+    </ProgressStepper>
+  );
+}
+
+function Workloads({ of }: { of: Schema["Details"] }) {
+  const [all, there] = [of.workloads.length, of.workloads.filter((row) => row.verdict.health === "ok").length];
+  const seconds = (value: number | null) => (value === null ? null : duration(value));
+  return (
+    <Section title={of.engine === "siteRecovery" ? "Virtual machines" : "Application"}>
+      {all > 1 && (
+        <Progress
+          size="sm"
+          max={all}
+          value={there}
+          label={`${there} of ${all}`}
+          valueText={`${there} of ${all}`}
+          measureLocation="outside"
+          aria-label="Arrived on the target"
+        />
+      )}
+      <Listing
+        of="workloads"
+        perPage={10}
+        rows={of.workloads.toSorted((a, b) => rank(a.verdict) - rank(b.verdict))}
+        id={byName}
+        columns={{
+          Name: byName,
+          State: (row) => <Verdict verdict={row.verdict} brief />,
+          RTO: (row) => seconds(row.rtoSeconds),
+          RPO: (row) => seconds(row.rpoSeconds) ?? (row.rpoNote && "not measured"),
+        }}
+      />
+      {[...new Set(of.workloads.map((row) => row.rpoNote))].map(
+        (note) =>
+          note && (
+            <p key={note} className="subtle">
+              {note}
+            </p>
+          ),
+      )}
+    </Section>
+  );
+}

@@ -1,0 +1,52 @@
+import { useBoard } from "../api/board";
+import { RehearseButton } from "../dialogs/Rehearsal";
+import { byId, Listing } from "../parts/Listing";
+import { OperationList } from "../parts/OperationList";
+import { Screen, Section } from "../parts/Screen";
+import { Named } from "../parts/Subjects";
+import { Ago } from "../parts/Time";
+import { ENGINES } from "../subjects";
+
+export function Operations() {
+  const { operations } = useBoard();
+  return (
+    <Screen title="Operations" about="They go on when this page is closed.">
+      <Section title="Running">
+        <OperationList of="running operations" rows={operations.filter((row) => !row.ended)} />
+      </Section>
+      <Section title="Past">
+        <OperationList of="past operations" rows={operations.filter((row) => row.ended)} />
+      </Section>
+    </Screen>
+  );
+}
+
+export function Tests() {
+  const { operations, groups, instances } = useBoard();
+  const age = (tested: string | null) => (tested ? Date.parse(tested) : 0);
+  return (
+    <Screen
+      title="Test failovers"
+      about="Copies that start on the standby site while production goes on. Testudo calls them drills."
+    >
+      <Section title="Tests and drills">
+        <OperationList of="tests" rows={operations.filter((row) => row.sort === "test")} />
+      </Section>
+      <Section title="What has gone longest without one">
+        <Listing
+          of="groups or instances"
+          hint="Ramen has no test failover."
+          perPage={10}
+          rows={[...groups, ...instances].sort((a, b) => age(a.tested) - age(b.tested))}
+          id={byId}
+          columns={{
+            Name: (row) => <Named id={row.id} />,
+            Engine: (row) => ENGINES[row.engine],
+            "Last passed": (row) => <Ago time={row.tested} otherwise="never" />,
+            Action: (row) => <RehearseButton subject={row} isSmall />,
+          }}
+        />
+      </Section>
+    </Screen>
+  );
+}

@@ -1,0 +1,63 @@
+import { useState } from "react";
+import { useBoard } from "../api/board";
+import type { Schema } from "../api/client";
+import { OperationList } from "../parts/OperationList";
+import { Screen, Section } from "../parts/Screen";
+import { SiteMap } from "../parts/SiteMap";
+import { Subjects } from "../parts/Subjects";
+import { HEALTHS, subjects } from "../subjects";
+
+const TILES: Record<Schema["Health"], string> = {
+  critical: "Critical",
+  unknown: "Not known",
+  warning: "At risk",
+  busy: "In operation",
+  ok: "Protected",
+};
+
+export function Overview() {
+  const board = useBoard();
+  const [only, setOnly] = useState<Schema["Health"]>();
+  const all = subjects(board);
+  const moves = board.operations.filter((operation) => operation.sort === "failover" && !operation.ended);
+  return (
+    <Screen title="Overview">
+      {all.length > 0 && (
+        <fieldset className="tiles" aria-label="Show only">
+          {HEALTHS.map((health) => {
+            const count = all.filter((subject) => subject.verdict.health === health).length;
+            return (
+              <button
+                key={health}
+                type="button"
+                className={count ? health : undefined}
+                aria-pressed={only === health}
+                onClick={() => setOnly(only === health ? undefined : health)}
+              >
+                <strong>{count}</strong> {TILES[health]}
+              </button>
+            );
+          })}
+        </fieldset>
+      )}
+      <div>
+        <Subjects
+          of={only ? `workloads that are “${TILES[only]}”` : "protected workloads"}
+          perPage={10}
+          rows={all.filter((subject) => !only || subject.verdict.health === only)}
+          hint={!only && "Groups of VMs, Testudo's instances and Ramen's applications appear here, the worst first."}
+        />
+      </div>
+      {board.pairs.length > 0 && (
+        <Section title="Sites">
+          <SiteMap pairs={board.pairs} subjects={all} />
+        </Section>
+      )}
+      {moves.length > 0 && (
+        <Section title="Under way">
+          <OperationList of="failovers" rows={moves} />
+        </Section>
+      )}
+    </Screen>
+  );
+}

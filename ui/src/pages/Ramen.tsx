@@ -1,0 +1,117 @@
+import { Fragment } from "react";
+import { Link } from "react-router";
+import { useBoard } from "../api/board";
+import type { Schema } from "../api/client";
+import { Opener } from "../dialogs/Dialog";
+import { MoveButton } from "../dialogs/MoveButton";
+import { RamenMove } from "../dialogs/RamenMove";
+import { OperationsOf } from "../parts/OperationList";
+import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
+import { Subjects, Summary } from "../parts/Subjects";
+import { State } from "../parts/Verdict";
+import { worstFirst } from "../subjects";
+import { count, few } from "../units";
+
+const wish = (row: Schema["Application"]) => (row.action ? `${row.action} to ${row.target}` : null);
+const path = (row: Schema["Application"]) => `${row.namespace}/${row.name}`;
+
+export function Ramen() {
+  const { globalGroups, applications } = useBoard();
+  const step = (row: Schema["Application"]) =>
+    row.action && (
+      <>
+        <Link to={`/operations/${row.id}`}>{wish(row)}</Link>
+        <div className="subtle">{row.progression}</div>
+      </>
+    );
+  return (
+    <Screen
+      title="Groups and applications"
+      about="Applications that share a storage replication group move together, when all of them ask for the same."
+    >
+      {worstFirst(globalGroups).map((group) => (
+        <GlobalGroup key={group.id} group={group} />
+      ))}
+      <Section title="Applications">
+        <Subjects
+          of="applications"
+          rows={applications}
+          hint="A DRPlacementControl on the hub protects one application."
+          more={{ "Asks for": step }}
+        />
+      </Section>
+    </Screen>
+  );
+}
+
+/** Who waits, for whom, and the way to end the wait. */
+function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
+  const { applications } = useBoard();
+  const refused = applications.filter((row) => row.refusedBy === group.id);
+  const box = (camp: Schema["Camp"]) => (
+    <div key={camp.wish} className={camp.waiting ? "camp warning" : "camp"}>
+      <strong>{camp.wish}</strong>
+      <div>{few(camp.members)}</div>
+      <div className="subtle">{count(camp.members.length, "application")}</div>
+    </div>
+  );
+  const waiting = group.camps.filter((camp) => camp.waiting);
+  return (
+    <Section title={group.id}>
+      <div>
+        <State verdict={group.verdict} />
+      </div>
+      {waiting.length === 0 && <div className="camps">{group.camps.map(box)}</div>}
+      {waiting.map((camp) => {
+        const first = applications.find((row) => path(row) === camp.members[0]);
+        const others = group.camps.filter((other) => other.wish !== camp.wish);
+        return (
+          <Fragment key={camp.wish}>
+            <div className="camps">
+              {box(camp)}
+              <span>
+                {others.length
+                  ? "waits for →"
+                  : "All agree, and wait for a member that cannot move yet. Its row says why."}
+              </span>
+              {others.map(box)}
+            </div>
+            {first?.action && others.length > 0 && (
+              <div>
+                <Opener
+                  needs={["place", first.namespace]}
+                  dialog={<RamenMove application={first} to={first.target} wish={first.action} />}
+                >
+                  Ask all for {camp.wish}
+                </Opener>
+              </div>
+            )}
+          </Fragment>
+        );
+      })}
+      {refused.length > 0 && <p>Not let in, because the group runs on the other cluster: {few(refused.map(path))}.</p>}
+    </Section>
+  );
+}
+
+export function ApplicationPage() {
+  const { applications, globalGroups } = useBoard();
+  const application = useNamed(applications);
+  if (!application) return <Missing what="application" />;
+  const group = globalGroups.find(({ id }) => id === (application.group ?? application.refusedBy));
+  return (
+    <Screen
+      title={application.name}
+      about={`DRPlacementControl in ${application.namespace}`}
+      actions={<MoveButton subject={application} />}
+    >
+      <Summary
+        of={application}
+        more={{ Protects: application.contents, "Asks for": wish(application), Step: application.progression }}
+      />
+      {group && <GlobalGroup group={group} />}
+      <OperationsOf subject={application.id} />
+      <Conditions of={application.conditions} />
+    </Screen>
+  );
+}

@@ -1,0 +1,59 @@
+import { useState } from "react";
+import { useBoard } from "../api/board";
+import { Disks } from "../parts/Disks";
+import { Select } from "../parts/Field";
+import { byId, Listing } from "../parts/Listing";
+import { RpoChart } from "../parts/RpoChart";
+import { Screen, Section } from "../parts/Screen";
+import { Named } from "../parts/Subjects";
+import { Exposure, State } from "../parts/Verdict";
+import { ENGINES, subjects, worstFirst } from "../subjects";
+import { bytes, duration } from "../units";
+
+export function Replication() {
+  const board = useBoard();
+  const charted = worstFirst([...board.groups, ...board.instances]);
+  const [chosen, choose] = useState(charted[0]?.id);
+  const shown = charted.find((one) => one.id === chosen) ?? charted[0];
+  return (
+    <Screen
+      title="Replication"
+      about="How far the copies are behind. The RPO is the time whose writes a disaster would lose."
+    >
+      {shown && (
+        <Section title="RPO over time">
+          <div className="inline-form">
+            <Select
+              label="Of"
+              value={shown.id}
+              onChange={choose}
+              options={charted.map((one) => [one.id, `${one.name} (${one.namespace})`])}
+            />
+          </div>
+          <RpoChart key={shown.id} of={shown} />
+        </Section>
+      )}
+      <Section title="Now">
+        <Listing
+          of="protected workloads"
+          perPage={10}
+          rows={worstFirst(subjects(board))}
+          id={byId}
+          columns={{
+            Name: (row) => <Named id={row.id} />,
+            Engine: (row) => ENGINES[row.engine],
+            State: (row) => <State verdict={row.verdict} />,
+            "A disaster loses": (row) => <Exposure exposure={row.exposure} />,
+            Objective: (row) => ("members" in row ? duration(row.rpoTargetSeconds) : null),
+            "Out of sync": (row) => ("members" in row ? bytes(row.outOfSyncBytes) : null),
+          }}
+        />
+      </Section>
+      {board.vms.length > 0 && (
+        <Section title="Disks">
+          <Disks of={board.vms} />
+        </Section>
+      )}
+    </Screen>
+  );
+}

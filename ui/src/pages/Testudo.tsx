@@ -1,0 +1,72 @@
+import { useBoard } from "../api/board";
+import { Opener } from "../dialogs/Dialog";
+import { InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
+import { MoveButton } from "../dialogs/MoveButton";
+import { RehearseButton } from "../dialogs/Rehearsal";
+import { OperationList, OperationsOf } from "../parts/OperationList";
+import { RpoChart } from "../parts/RpoChart";
+import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
+import { Subjects, Summary } from "../parts/Subjects";
+import { Ago } from "../parts/Time";
+
+export function Testudo() {
+  const { instances, operations } = useBoard();
+  return (
+    <Screen title="Instances and drills" about="Namespaces of which Testudo keeps a standby.">
+      <div>
+        <Subjects
+          of="instances"
+          rows={instances}
+          hint="A DisasterInstance on the hub protects the namespaces of one application."
+          more={{ Drilled: (row) => <Ago time={row.tested} otherwise="never" /> }}
+        />
+      </div>
+      <Section title="Drills">
+        <OperationList
+          of="drills"
+          hint="Start one on the page of an instance."
+          rows={operations.filter((row) => row.engine === "testudo" && row.sort === "test")}
+        />
+      </Section>
+    </Screen>
+  );
+}
+
+export function InstancePage() {
+  const instance = useNamed(useBoard().instances);
+  if (!instance) return <Missing what="instance" />;
+  const others = instance.operations.filter((type) => VERBS[type] && type !== "failover" && type !== "reprotect");
+  const actions = (
+    <>
+      <MoveButton subject={instance} />
+      <RehearseButton subject={instance} />
+      {others.map((type) => (
+        <Opener
+          key={type}
+          needs={["operate", instance.namespace]}
+          dialog={<InstanceOperation instance={instance} type={type} />}
+        >
+          {VERBS[type]}
+        </Opener>
+      ))}
+    </>
+  );
+  return (
+    <Screen title={instance.name} about={`DisasterInstance in ${instance.namespace}`} actions={actions}>
+      <Summary
+        of={instance}
+        more={{
+          Namespaces: instance.namespaces.join(", "),
+          "Data synced": <Ago time={instance.lastDataSync} otherwise="never" />,
+          "Resources synced": <Ago time={instance.lastResourceSync} otherwise="never" />,
+          Drilled: <Ago time={instance.tested} otherwise="never" />,
+        }}
+      />
+      <Section title="RPO over time">
+        <RpoChart key={instance.id} of={instance} />
+      </Section>
+      <OperationsOf subject={instance.id} />
+      <Conditions of={instance.conditions} />
+    </Screen>
+  );
+}

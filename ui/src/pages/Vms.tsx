@@ -1,0 +1,76 @@
+import { useBoard } from "../api/board";
+import { answer, api, type Schema } from "../api/client";
+import { Dialog, Opener } from "../dialogs/Dialog";
+import { ProtectWizard } from "../dialogs/ProtectWizard";
+import { Disks, Synced } from "../parts/Disks";
+import { byId, Listing } from "../parts/Listing";
+import { Missing, Screen, Section, useNamed } from "../parts/Screen";
+import { Named, Summary } from "../parts/Subjects";
+import { Verdict } from "../parts/Verdict";
+import { worstFirst } from "../subjects";
+import { NO_ZONE } from "./Zones";
+
+const groupOf = (vm: Schema["Vm"]) => vm.group && <Named id={`protectiongroups/${vm.namespace}/${vm.group}`} />;
+
+export function Vms() {
+  const { zones, vms } = useBoard();
+  const actions = zones.map((zone) => (
+    <Opener key={zone.id} variant="primary" needs={["protect", zone.namespace]} dialog={<ProtectWizard zone={zone} />}>
+      Protect VMs in {zone.name}
+    </Opener>
+  ));
+  return (
+    <Screen title="Virtual machines" about="Those whose disks are copied to the other site." actions={actions}>
+      <div>
+        <Listing
+          of="protected VMs"
+          hint={zones.length ? "Protect the first with the button above." : NO_ZONE}
+          rows={worstFirst(vms)}
+          id={byId}
+          text={(vm) => [vm.vm, vm.group, vm.verdict.state, vm.activeCluster, vm.node]}
+          columns={{
+            VM: (vm) => <Named id={vm.id} text={vm.vm} />,
+            Protection: (vm) => <Verdict verdict={vm.verdict} brief />,
+            Zone: (vm) => vm.zone,
+            Group: groupOf,
+            "Active on": (vm) => [vm.activeCluster, vm.node].filter(Boolean).join(", "),
+            Synced: (vm) => <Synced percent={vm.syncPercent} of={vm.vm} />,
+          }}
+        />
+      </div>
+    </Screen>
+  );
+}
+
+export function VmPage() {
+  const vm = useNamed(useBoard().vms);
+  if (!vm) return <Missing what="protected VM" />;
+  const unprotect = (
+    <Dialog
+      title={`Stop protecting ${vm.vm}`}
+      verb="Stop protecting"
+      confirm={vm.name}
+      submit={() => answer(api.DELETE("/zones/{zone}/vms/{name}", { params: { path: vm } })).then(() => "/vms")}
+    >
+      <p>
+        The VM is restarted, and its copy on {vm.standbyCluster} is deleted. Protecting it again takes a whole new copy.
+      </p>
+    </Dialog>
+  );
+  return (
+    <Screen
+      title={vm.vm}
+      about={`ProtectionRequest ${vm.name} in ${vm.namespace}`}
+      actions={
+        <Opener needs={["protect", vm.namespace]} dialog={unprotect}>
+          Stop protecting
+        </Opener>
+      }
+    >
+      <Summary of={vm} more={{ Group: groupOf(vm), State: vm.state, Node: vm.node, "Standby node": vm.standbyNode }} />
+      <Section title="Disks">
+        <Disks of={[vm]} />
+      </Section>
+    </Screen>
+  );
+}

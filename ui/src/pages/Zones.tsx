@@ -1,0 +1,63 @@
+import { useBoard } from "../api/board";
+import { byId, Listing } from "../parts/Listing";
+import { Message } from "../parts/Message";
+import { Conditions, Facts, Missing, Screen, Section, useNamed } from "../parts/Screen";
+import { SiteMap } from "../parts/SiteMap";
+import { Named, Subjects } from "../parts/Subjects";
+import { Verdict } from "../parts/Verdict";
+import { subjects, worstFirst } from "../subjects";
+import { duration, moment } from "../units";
+import { Clusters } from "./Health";
+
+export const NO_ZONE = (
+  <Message text="A zone pairs two clusters. Make one with: pgctl zone create NAME --primary CLUSTER --dr CLUSTER" />
+);
+
+export function Zones() {
+  const { zones, groups, vms } = useBoard();
+  return (
+    <Screen title="Zones" about="Pairs of clusters that stand in for each other.">
+      <Listing
+        of="zones"
+        hint={NO_ZONE}
+        rows={worstFirst(zones)}
+        id={byId}
+        columns={{
+          Zone: (zone) => <Named id={zone.id} />,
+          State: (zone) => <Verdict verdict={zone.verdict} brief />,
+          Clusters: (zone) => zone.clusters.join(", "),
+          Groups: (zone) => groups.filter((group) => group.pair === zone.id).length,
+          VMs: (zone) => vms.filter((vm) => vm.pair === zone.id).length,
+        }}
+      />
+    </Screen>
+  );
+}
+
+export function ZonePage() {
+  const board = useBoard();
+  const zone = useNamed(board.zones);
+  if (!zone) return <Missing what="zone" />;
+  const pairs = board.pairs.filter((pair) => pair.id === zone.id);
+  const own = subjects(board).filter((subject) => subject.pair === zone.id);
+  return (
+    <Screen title={zone.name} about={`ProtectionZone in ${zone.namespace}`}>
+      <Verdict verdict={zone.verdict} />
+      <Facts
+        of={{
+          "Budget of a failover": duration(zone.budgetSeconds),
+          "DRBD ports in use": `${zone.portsInUse ?? 0} of ${zone.ports}`,
+          ...Object.fromEntries(zone.expiries.map(({ what, time }) => [what, `until ${moment(time)}`])),
+        }}
+      />
+      <Section title="Sites">
+        <SiteMap pairs={pairs} subjects={own} />
+        <Clusters of={pairs} />
+      </Section>
+      <Section title="Protected here">
+        <Subjects of="protected workloads" perPage={10} rows={own} />
+      </Section>
+      <Conditions of={zone.conditions} />
+    </Screen>
+  );
+}

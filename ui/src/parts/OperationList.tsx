@@ -1,0 +1,61 @@
+import { Link } from "react-router";
+import { useBoard } from "../api/board";
+import type { Schema } from "../api/client";
+import { StopButton } from "../dialogs/StopButton";
+import { newestFirst } from "../subjects";
+import { between } from "../units";
+import { byId, Listing } from "./Listing";
+import { Section } from "./Screen";
+import { Named } from "./Subjects";
+import { Age, Ago } from "./Time";
+import { Verdict } from "./Verdict";
+
+export function Took({ of }: { of: Pick<Schema["Operation"], "startTime" | "endTime"> }) {
+  if (!of.startTime) return "–";
+  return of.endTime ? between(of.startTime, of.endTime) : <Age of={of.startTime} />;
+}
+
+export function OperationList({ of, rows, hint }: { of: string; rows: Schema["Operation"][]; hint?: string }) {
+  return (
+    <Listing
+      of={of}
+      hint={hint}
+      perPage={10}
+      rows={newestFirst(rows, (row) => row.creationTime)}
+      id={byId}
+      text={(row) => [row.title, row.subject, row.verdict.state, row.requestedBy]}
+      columns={{
+        Operation: (row) => (
+          <>
+            <Link to={`/operations/${row.id}`} className="name">
+              {row.title}
+            </Link>
+            <div className="subtle">{row.name}</div>
+          </>
+        ),
+        Of: (row) => <Named id={row.subject} />,
+        To: (row) => row.targetCluster,
+        State: (row) => <Verdict verdict={row.verdict} brief />,
+        Asked: (row) => (
+          <>
+            <Ago time={row.creationTime} />
+            <div className="subtle message">{row.requestedBy}</div>
+          </>
+        ),
+        Took: (row) => <Took of={row} />,
+        ...(rows.some((row) => row.stoppable) && {
+          Action: (row: Schema["Operation"]) => <StopButton operation={row} isSmall />,
+        }),
+      }}
+    />
+  );
+}
+
+/** All that was done to one subject. */
+export function OperationsOf({ subject }: { subject: string }) {
+  return (
+    <Section title="Operations">
+      <OperationList of="operations" rows={useBoard().operations.filter((row) => row.subject === subject)} />
+    </Section>
+  );
+}

@@ -1,0 +1,76 @@
+// What is shown of anything that is protected.
+
+import type { ReactNode } from "react";
+import { Link } from "react-router";
+import { MoveButton } from "../dialogs/MoveButton";
+import { ENGINES, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
+import { byId, Listing } from "./Listing";
+import { Facts } from "./Screen";
+import { Exposure, Verdict } from "./Verdict";
+
+/** The name of a row, which leads to its page. */
+export function Named({ id, text = nameOf(id) }: { id: string; text?: string }) {
+  const page = pageOf(id);
+  return page ? (
+    <Link to={page} className="name">
+      {text}
+    </Link>
+  ) : (
+    text
+  );
+}
+
+interface Props<T> {
+  of: string;
+  rows: T[];
+  more?: Record<string, (row: T) => ReactNode>;
+  hint?: ReactNode;
+  perPage?: number;
+}
+
+export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
+  return (
+    <Listing
+      {...rest}
+      rows={worstFirst(rows)}
+      id={byId}
+      text={(row) => [row.verdict.state, row.activeCluster, ENGINES[row.engine]]}
+      columns={{
+        Name: (row) => (
+          <>
+            <Named id={row.id} />
+            <div className="subtle">
+              <span className="unbroken">{ENGINES[row.engine]} ·</span> <span className="unbroken">{row.contents}</span>
+              <br />
+              {row.namespace}
+            </div>
+          </>
+        ),
+        State: (row) => <Verdict verdict={row.verdict} brief />,
+        "Active on": (row) => row.activeCluster,
+        "A disaster loses": (row) => <Exposure exposure={row.exposure} />,
+        ...more,
+        Action: (row) => <MoveButton subject={row} isSmall />,
+      }}
+    />
+  );
+}
+
+/** The top of a subject's own page. */
+export function Summary({ of, more }: { of: Subject; more: Record<string, ReactNode> }) {
+  return (
+    <>
+      <div role="status">
+        <Verdict verdict={of.verdict} />
+      </div>
+      <Facts
+        of={{
+          "Active on": of.activeCluster,
+          Standby: of.standbyCluster,
+          "A disaster loses": <Exposure exposure={of.exposure} />,
+          ...more,
+        }}
+      />
+    </>
+  );
+}

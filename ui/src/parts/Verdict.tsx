@@ -1,0 +1,57 @@
+// How something is. Colour is never all: there is an icon and a word.
+
+import { Label, type LabelProps } from "@patternfly/react-core";
+import { InProgressIcon, QuestionCircleIcon } from "@patternfly/react-icons";
+import type { Schema } from "../api/client";
+import { Message } from "./Message";
+import { Age } from "./Time";
+
+const LOOKS: Record<Schema["Health"], LabelProps> = {
+  critical: { status: "danger" },
+  unknown: { color: "purple", icon: <QuestionCircleIcon /> },
+  warning: { status: "warning" },
+  busy: { color: "blue", icon: <InProgressIcon /> },
+  ok: { status: "success", variant: "outline" },
+};
+
+export function State({ verdict }: { verdict: Pick<Schema["Verdict"], "health" | "state"> }) {
+  return <Label {...LOOKS[verdict.health]}>{verdict.state}</Label>;
+}
+
+/** The state with its reason; `brief` cuts that after three lines. */
+export function Verdict({ verdict, brief }: { verdict: Schema["Verdict"]; brief?: boolean }) {
+  return (
+    <div>
+      <State verdict={verdict} />
+      {verdict.since && verdict.health !== "ok" && (
+        <span className="subtle unbroken" aria-live="off">
+          {" "}
+          for <Age of={verdict.since} />
+        </span>
+      )}
+      {verdict.message && !(brief && verdict.health === "ok") && (
+        <div className={brief ? "reason brief" : "reason"}>
+          <Message text={verdict.message} />
+        </div>
+      )}
+    </div>
+  );
+}
+
+const LOSSES = {
+  nothing: "Nothing",
+  everything: "Everything",
+  untold: "Not told by the storage",
+  unknown: "Not known",
+};
+
+/** What a loss of the active cluster would cost. */
+export function Exposure({ exposure }: { exposure: Schema["Exposure"] }) {
+  return exposure.lost === "since" ? (
+    <span>
+      The last <Age of={exposure.time} />
+    </span>
+  ) : (
+    LOSSES[exposure.lost]
+  );
+}

@@ -1,0 +1,55 @@
+// What the engines have in common: things that are protected, and their order.
+
+import type { Board } from "./api/board";
+import type { Schema } from "./api/client";
+
+export type Subject = Schema["Group"] | Schema["Vm"] | Schema["Instance"] | Schema["Application"];
+
+export const ENGINES: Record<Schema["Engine"], string> = {
+  siteRecovery: "Site Recovery",
+  testudo: "Testudo",
+  ramen: "Ramen",
+};
+
+/** The worst first, as the back end has them. */
+export const HEALTHS: Schema["Health"][] = ["critical", "unknown", "warning", "busy", "ok"];
+
+const PAGES: Record<string, string> = {
+  protectionzones: "zones",
+  protectiongroups: "groups",
+  protectionrequests: "vms",
+  disasterinstances: "testudo",
+  drplacementcontrols: "ramen",
+};
+
+/** The page of the row with this id, if it has one. */
+export function pageOf(id: string) {
+  const [plural = "", ...place] = id.split("/");
+  return PAGES[plural] && `/${PAGES[plural]}/${place.join("/")}`;
+}
+
+export const nameOf = (id: string) => id.slice(id.lastIndexOf("/") + 1);
+
+/** A VM stands for itself only outside of a group. */
+export const subjects = (board: Board): Subject[] => [
+  ...board.groups,
+  ...board.vms.filter((vm) => !vm.group),
+  ...board.instances,
+  ...board.applications,
+];
+
+export const rank = (verdict: Schema["Verdict"]) => HEALTHS.indexOf(verdict.health);
+
+export const worstFirst = <T extends { id: string; verdict: Schema["Verdict"] }>(rows: T[]) =>
+  rows.toSorted((a, b) => rank(a.verdict) - rank(b.verdict) || (a.id < b.id ? -1 : 1));
+
+export const newestFirst = <T>(rows: T[], time: (row: T) => string | null) =>
+  rows.toSorted((a, b) => Date.parse(time(b) ?? "9999") - Date.parse(time(a) ?? "9999"));
+
+/** Whether the hub cannot reach the cluster that a subject is active on. */
+export const hasLostHome = (board: Board, subject: Subject) =>
+  board.pairs.some(
+    (pair) =>
+      pair.id === subject.pair &&
+      pair.sites.some((site) => site.name === subject.activeCluster && site.verdict.health === "critical"),
+  );

@@ -1,0 +1,96 @@
+// What holds in every test, and the steps that all take.
+
+import { copyFileSync } from "node:fs";
+import { join } from "node:path";
+import { AxeBuilder } from "@axe-core/playwright";
+import { test as base, expect, type Page } from "@playwright/test";
+import { type Lab, ROOT } from "./lab";
+
+export const test = base.extend<{ cutsTheWire: boolean }>({
+  /** Chromium itself logs a request that fails, so a test that takes a server away has to allow that. */
+  cutsTheWire: [false, { option: true }],
+  async context({ context, cutsTheWire }, use) {
+    const [errors, hosts] = [[] as string[], new Set<string>()];
+    context.on("weberror", (error) => errors.push(String(error.error())));
+    context.on("console", (message) => {
+      const isExpected = cutsTheWire && message.text().startsWith("Failed to load resource");
+      if (message.type() === "error" && !isExpected) errors.push(`${message.text()} ${message.location().url}`);
+    });
+    context.on("request", (request) => hosts.add(new URL(request.url()).hostname));
+    await use(context);
+    expect(errors).toEqual([]);
+    expect([...hosts].filter((host) => host !== "127.0.0.1")).toEqual([]);
+  },
+});
+
+export async function logIn(page: Page, lab: Lab, token = lab.token) {
+  await page.goto(lab.url);
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+  await expect(page.getByRole("heading", { name: "Overview" })).toBeVisible();
+}
+
+export const go = (page: Page, name: string) =>
+  page.getByRole("navigation", { name: "Pages", exact: true }).getByRole("link", { name, exact: true }).click();
+
+export const row = (page: Page, table: string, text: string) =>
+  page.getByRole("table", { name: table, exact: true }).getByRole("row").filter({ hasText: text });
+
+/** The state at the top of a page. */
+export const state = (page: Page) => page.getByRole("main").getByRole("status").locator(".pf-v6-c-label").first();
+
+/** Clicks the button of the open dialog, after typing the name that it asks for. */
+export async function confirm(page: Page, verb: string, name?: string) {
+  const button = page.getByRole("dialog").getByRole("button", { name: verb, exact: true });
+  if (name) {
+    const field = page.getByLabel(`Type ${name} to confirm`);
+    await field.fill("another");
+    await expect(button).toBeDisabled();
+    await field.fill(name);
+  }
+  await button.click();
+  await expect(page.getByRole("dialog")).toBeHidden();
+}
+
+export function figure(type: string, description: string) {
+  test.info().annotations.push({ type, description });
+  console.log(`      ${type}: ${description}`);
+}
+
+/** The pictures of the docs. With `UPDATE_DOCS=1` they are made anew. */
+const IN_DOCS = ["site-lost-light", "plan-light", "failover-dark", "ramen-waiting-light"];
+
+/** Judges what is shown, and keeps pictures of it: light and dark at 1280 pixels, and at 390. */
+export async function look(page: Page, name: string) {
+  const keep = async (variant: string) => {
+    const picture = `${name}-${variant}`;
+    const path = test.info().outputPath(`${picture}.png`);
+    await page.screenshot({ path, animations: "disabled", caret: "initial" });
+    await test.info().attach(picture, { path });
+    if (process.env.UPDATE_DOCS && IN_DOCS.includes(picture))
+      copyFileSync(path, join(ROOT, `docs/console/${picture}.png`));
+    const { violations } = await new AxeBuilder({ page }).setLegacyMode().analyze();
+    const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
+    expect
+      .soft(
+        serious.map(({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`),
+        picture,
+      )
+      .toEqual([]);
+    const tooWide = await page.evaluate(
+      () =>
+        [...document.querySelectorAll("html, main, .pf-v6-c-modal-box__body")].filter(
+          (box) => box.scrollWidth > box.clientWidth + 1,
+        ).length,
+    );
+    expect.soft(tooWide, `${picture} scrolls sideways`).toBe(0);
+  };
+  await page.mouse.move(0, 0);
+  await keep("light");
+  await page.emulateMedia({ colorScheme: "dark" });
+  await keep("dark");
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.setViewportSize({ width: 390, height: 844 });
+  await keep("narrow");
+  await page.setViewportSize({ width: 1280, height: 800 });
+}

@@ -1,0 +1,64 @@
+import { expect } from "@playwright/test";
+import { confirm, figure, go, logIn, look, row, state, test } from "./browser";
+import { Lab } from "./lab";
+
+const lab = new Lab();
+const placed = () =>
+  lab.run("kubectl get placementdecisions -A -o jsonpath='{.items[*].status.decisions[0].clusterName}'");
+let token: string;
+
+test.describe.configure({ mode: "serial" });
+test.beforeAll(async () => {
+  await lab.start("--ramen");
+  await lab.run(
+    "kubectl apply -f examples/ramen/1-policy.yaml -f examples/ramen/2-apps.yaml -f examples/ramen/3-protection.yaml",
+  );
+  token = await lab.user("on-call", "farshore-console-operator");
+});
+test.afterAll(() => lab.stop());
+
+test("the page says who waits for whom, and asks the rest of the group", async ({ page }) => {
+  await logIn(page, lab, token);
+  await go(page, "Groups and applications");
+  await expect(row(page, "applications", "Not told by the storage")).toHaveCount(2);
+  const died = Date.now();
+  await lab.fault("east down");
+  await page.getByText("Cluster east is unreachable").waitFor({ timeout: 180_000 });
+  figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
+  await lab.run(
+    `kubectl -n app-1-ns patch drpc app-1 --type merge -p '{"spec":{"action":"Failover","failoverCluster":"west"}}'`,
+  );
+  await expect(page.getByRole("main")).toContainText(
+    /Failover to westapp-1-ns\/app-1.*waits for.*no actionapp-2-ns\/app-2/,
+  );
+  await look(page, "ramen-waiting");
+  await page.getByRole("button", { name: "Ask all for Failover to west" }).click();
+  await expect(row(page, "workloads", "Make its volumes primary on west")).toHaveCount(2);
+  await look(page, "ramen-plan");
+  await confirm(page, "Fail over", "global-replication-group-01");
+  await expect(row(page, "applications", "Cleaning Up")).toHaveCount(2);
+  expect(await placed()).toBe("west west");
+  await lab.fault("east up");
+  await expect(row(page, "applications", "Completed")).toHaveCount(2);
+});
+
+test("the group is relocated back in three clicks, with a report", async ({ page }) => {
+  await logIn(page, lab, token);
+  await expect(page.getByRole("button", { name: "2 Protected" })).toBeVisible();
+  await page.getByRole("button", { name: "Move: app-2" }).click();
+  await expect(page.getByRole("dialog")).toContainText("the last writes are sent");
+  await confirm(page, "Relocate");
+  await row(page, "applications", "app-1-ns").getByRole("link", { name: "Relocate to east" }).click();
+  await expect(state(page)).toHaveText("Relocated");
+  await expect.poll(placed).toBe("east east");
+  const report = await (
+    await page.request.get(`${lab.url}/api/v1/operations/drplacementcontrols/app-1-ns/app-1/report`)
+  ).json();
+  expect(report).toMatchObject({
+    requestedBy: "system:serviceaccount:default:on-call",
+    workloads: [{ rtoSeconds: expect.any(Number), rpoSeconds: 0 }],
+  });
+  await page.getByRole("link", { name: "app-1", exact: true }).click();
+  await expect(state(page)).toHaveText("Protected");
+  await look(page, "application");
+});

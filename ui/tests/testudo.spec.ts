@@ -1,0 +1,75 @@
+import { expect } from "@playwright/test";
+import { confirm, figure, go, logIn, look, row, state, test } from "./browser";
+import { Lab } from "./lab";
+
+const lab = new Lab();
+const pods = (cluster: string, namespace: string) =>
+  lab.run(`kubectl --context ${cluster} -n ${namespace} get pods -o name`);
+let token: string;
+
+test.describe.configure({ mode: "serial" });
+test.beforeAll(async () => {
+  test.setTimeout(600_000);
+  await lab.start("--testudo");
+  await lab.run(`
+    kubectl apply -f $LAB/testudo.yaml -f examples/testudo/1-config.yaml
+    kubectl --context east apply -f examples/testudo/2-shop.yaml
+    kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=3m
+    kubectl apply -f examples/testudo/3-instance.yaml`);
+  token = await lab.user("on-call", "farshore-console-operator");
+});
+test.afterAll(() => lab.stop());
+
+test("an instance is drilled, and the drill cleaned up", async ({ page }) => {
+  await logIn(page, lab, token);
+  await expect(row(page, "protected workloads", "shop")).toContainText(/Protected.*The last \d/);
+  await expect(page.getByRole("alert")).toBeEmpty();
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await expect(page.getByRole("img", { name: /RPO of shop over time. At worst/ })).toBeVisible();
+  await look(page, "instance");
+  await page.getByRole("button", { name: "Drill: shop" }).click();
+  await confirm(page, "Start the drill");
+  await expect(state(page)).toHaveText("Completed");
+  expect(await pods("west", "shop-drill")).toContain("db-0");
+  await look(page, "drill");
+  await page.getByRole("button", { name: "Clean up" }).click();
+  await confirm(page, "Clean up");
+  await expect(state(page)).toHaveText("CleanedUp");
+  await go(page, "Instances and drills");
+  await expect(row(page, "instances", "shop")).toContainText("ago");
+  await look(page, "testudo");
+});
+
+test("it is failed over and reprotected", async ({ page }) => {
+  await logIn(page, lab, token);
+  await page.getByRole("button", { name: "Fail over: shop" }).click();
+  await expect(page.getByRole("dialog")).toContainText("Stop the application's writers first");
+  await confirm(page, "Fail over");
+  await expect(state(page)).toHaveText("Completed");
+  await expect(row(page, "workloads", "shop")).toContainText(/Completed\d+\ss\d+\ss/);
+  expect([await pods("east", "shop"), await pods("west", "shop")]).toEqual(["", expect.stringContaining("db-0")]);
+  await go(page, "Overview");
+  await expect(row(page, "protected workloads", "shop")).toContainText("Everything");
+  await page.getByRole("button", { name: "Reprotect: shop" }).click();
+  await expect(page.getByRole("dialog")).toContainText("is overwritten");
+  await confirm(page, "Reprotect", "shop");
+  await expect(state(page)).toHaveText("Completed");
+});
+
+test("the loss of its site is told to a user who may not read Clusters, and the failover is forced", async ({
+  page,
+}) => {
+  await logIn(page, lab, token);
+  await expect(row(page, "protected workloads", "shop")).toContainText("Protected");
+  const died = Date.now();
+  await lab.fault("west down");
+  await page.getByText("Cluster west is unreachable").waitFor({ timeout: 180_000 });
+  figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
+  await page.getByRole("button", { name: "Fail over: shop" }).click();
+  await expect(page.getByLabel("Force")).toBeChecked();
+  await expect(page.getByRole("dialog")).toContainText("all that was written there after");
+  await look(page, "testudo-plan");
+  await confirm(page, "Fail over", "shop");
+  await expect(state(page)).toHaveText("Completed");
+  expect(await pods("east", "shop")).toContain("db-0");
+});
