@@ -18,6 +18,8 @@ stringData:
   LOGIN_AUTHORITY: ""
   LOGIN_CLIENT_ID: site-recovery-console
   LOGIN_CLIENT_SECRET: CLIENT_SECRET
+  LOGIN_ISSUER: ""
+  LOGIN_SCOPES: user:full
   REPORT_KEY: ""
 ---
 apiVersion: route.openshift.io/v1

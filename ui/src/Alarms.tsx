@@ -23,7 +23,7 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
   const lost = new Map(sites?.map((site) => [site.name, site.verdict]));
   const asking = board?.gaps.find((gap) => gap.cause === "forbidden" || gap.cause === "partial");
   return (
-    <div className="alarms" role="alert">
+    <div className={lostAt ? "alarms old" : "alarms"} role="alert">
       {lostAt && (
         <Alarm variant="danger" title="This page is not live">
           The console has not answered since {moment(lostAt)}, and what is shown is as old. The page keeps asking.

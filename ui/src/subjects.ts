@@ -46,10 +46,11 @@ export const worstFirst = <T extends { id: string; verdict: Schema["Verdict"] }>
 export const newestFirst = <T>(rows: T[], time: (row: T) => string | null) =>
   rows.toSorted((a, b) => Date.parse(time(b) ?? "9999") - Date.parse(time(a) ?? "9999"));
 
-/** Whether the hub cannot reach the cluster that a subject is active on. */
-export const hasLostHome = (board: Board, subject: Subject) =>
-  board.pairs.some(
-    (pair) =>
-      pair.id === subject.pair &&
-      pair.sites.some((site) => site.name === subject.activeCluster && site.verdict.health === "critical"),
-  );
+export const sitesOf = (board: Board, subject: Subject) =>
+  board.pairs.find((pair) => pair.id === subject.pair)?.sites ?? [];
+
+/** Those of a subject's clusters that the hub cannot reach. */
+export const lostSites = (board: Board, subject: Subject) =>
+  sitesOf(board, subject)
+    .filter((site) => site.verdict.health === "critical")
+    .map((site) => site.name);

@@ -52,13 +52,23 @@ export async function confirm(page: Page, verb: string, name?: string) {
   await expect(page.getByRole("dialog")).toBeHidden();
 }
 
+/** Nothing that would change something can be clicked, and there are so many such buttons at least. */
+export async function isReadOnly(page: Page, buttons = 0) {
+  const all = page.getByRole("button", {
+    name: /^(Fail|Test|Protect|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Move|Ask)/,
+  });
+  await expect.poll(() => all.count()).toBeGreaterThanOrEqual(buttons);
+  for (const button of await all.all()) await expect(button).toBeDisabled();
+  await expect(page.getByRole("alert")).toBeEmpty();
+}
+
 export function figure(type: string, description: string) {
   test.info().annotations.push({ type, description });
   console.log(`      ${type}: ${description}`);
 }
 
 /** The pictures of the docs. With `UPDATE_DOCS=1` they are made anew. */
-const IN_DOCS = ["site-lost-light", "plan-light", "failover-dark", "ramen-waiting-light"];
+const IN_DOCS = ["site-lost-light", "plan-light", "failover-dark", "ramen-waiting-dark"];
 
 /** Judges what is shown, and keeps pictures of it: light and dark at 1280 pixels, and at 390. */
 export async function look(page: Page, name: string) {

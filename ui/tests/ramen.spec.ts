@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { confirm, figure, go, logIn, look, row, state, test } from "./browser";
+import { confirm, figure, go, isReadOnly, logIn, look, row, state, test } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -61,4 +61,25 @@ test("the group is relocated back in three clicks, with a report", async ({ page
   await page.getByRole("link", { name: "app-1", exact: true }).click();
   await expect(state(page)).toHaveText("Protected");
   await look(page, "application");
+});
+
+test("a read-only user sees the group and cannot move it", async ({ page }) => {
+  await logIn(page, lab, await lab.user("auditor", "farshore-console-viewer"));
+  await go(page, "Groups and applications");
+  await expect(page.getByRole("heading", { name: "global-replication-group-01" })).toBeVisible();
+  await isReadOnly(page, 2);
+});
+
+test("a relocation whose target dies is called off", async ({ page }) => {
+  await logIn(page, lab, token);
+  await expect(page.getByRole("button", { name: "2 Protected" })).toBeVisible();
+  await lab.fault("west down");
+  await lab.run(
+    `for app in app-1 app-2; do kubectl -n $app-ns patch drpc $app --type merge -p '{"spec":{"action":"Relocate","preferredCluster":"west"}}'; done`,
+  );
+  await page.getByRole("button", { name: "Go back: app-1" }).click();
+  await expect(row(page, "workloads", "where it was placed last")).toHaveCount(2);
+  await confirm(page, "Fail over", "global-replication-group-01");
+  await expect(row(page, "applications", "Cleaning Up")).toHaveCount(2);
+  expect(await placed()).toBe("east east");
 });

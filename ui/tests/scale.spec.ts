@@ -84,7 +84,7 @@ test.beforeAll(async () => {
       ),
       put(
         "ReplicationGroupStatus",
-        `${name}-rgs`,
+        `${name}-replication`,
         { protectionGroupRef: { name } },
         { rpoStatus: "Compliant", conditions: [holds("Healthy")] },
       ),
@@ -130,6 +130,25 @@ test("while nothing changes, the stream carries nothing but signs of life", asyn
   );
   figure("the whole board", `${Math.round((events[0] ?? 0) / 1000)} kB before compression`);
   expect(events).toHaveLength(1);
+});
+
+test("a hub that stops answering is told, and nothing is called protected meanwhile", async ({ page }) => {
+  await logIn(page, lab);
+  await expect(page.getByRole("button", { name: "199 Protected" })).toBeVisible();
+  await lab.fault("slow hub 8000");
+  await expect(page.getByRole("alert")).toContainText("The hub does not answer");
+  await expect(page.getByRole("button", { name: "199 Not known" })).toBeVisible();
+  await look(page, "hub-silent");
+  await lab.fault("slow hub 0");
+  await expect(page.getByRole("button", { name: "199 Protected" })).toBeVisible();
+});
+
+test("a connection that falls silent is not taken for a quiet world", async ({ page }) => {
+  await page.clock.install();
+  await logIn(page, lab);
+  await page.route("**/api/v1/session", () => {});
+  await page.clock.fastForward(26_000);
+  await expect(page.getByRole("alert")).toContainText("This page is not live");
 });
 
 test("markup in the name of a VM or in a message is shown as text", async ({ page }) => {

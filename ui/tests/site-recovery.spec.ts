@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { expect } from "@playwright/test";
-import { confirm, figure, go, logIn, look, row, state, test } from "./browser";
+import { confirm, figure, go, isReadOnly, logIn, look, row, state, test } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -89,7 +89,9 @@ test("three clicks fail a group over, past its plan, and yield a report", async 
   await confirm(page, "Fail over");
   await expect(state(page)).toHaveText("Completed");
   await expect(row(page, "workloads", "Running")).toHaveCount(2);
-  await expect(page.getByRole("main")).toContainText(/Lock.*Lease failover-lock-shop.*released.*Safety check.*Passed/);
+  await expect(page.getByRole("main")).toContainText(
+    /Lock.*Lease failover-lock-shop.*released.*Safety check.*No conflict/,
+  );
   await expect(page.getByRole("list", { name: "Steps" })).toContainText(
     /StoppingOnSource.*PromotingTarget.*StartingOnTarget/,
   );
@@ -164,11 +166,7 @@ test("a read-only user sees every page and can break nothing", async ({ page }) 
     ["Health", "tsr-manager"],
   ];
   const judge = async (name: string) => {
-    await expect(page.getByRole("alert")).toBeEmpty();
-    for (const button of await page
-      .getByRole("button", { name: /^(Fail|Test|Protect|Create|Edit|Delete|Stop|Clean|Abort)/ })
-      .all())
-      await expect(button).toBeDisabled();
+    await isReadOnly(page, name === "Protection groups-one" ? 4 : 0);
     await look(page, name.toLowerCase().replace(" ", "-"));
   };
   for (const [name, text, link] of pages) {
@@ -217,6 +215,11 @@ test("an open page tells that a site has died, and moves the group away", async 
   await expect(page.getByRole("radio", { name: "Unplanned" })).toBeChecked();
   await expect(page.getByRole("dialog")).toContainText("nobody can say");
   await look(page, "plan-unplanned");
+  await page.getByLabel("Type shop to confirm").fill("shop");
+  await page.getByLabel("Force").check();
+  await expect(page.getByLabel("Type shop to confirm")).toHaveValue("");
+  await page.getByLabel("Force").uncheck();
+  await expect(page.getByRole("dialog")).toContainText("nobody can say");
   await confirm(page, "Fail over", "shop");
   await expect(state(page)).toHaveText("Completed");
   await expect(row(page, "workloads", "not measured")).toHaveCount(2);
@@ -251,7 +254,7 @@ test("a failover that would wait says so, and can be aborted", async ({ page }) 
 test.describe(() => {
   test.use({ cutsTheWire: true });
 
-  test("the loss of the hub or of the console is told, and the page recovers", async ({ page }) => {
+  test("the loss of the console is told, and the page recovers", async ({ page }) => {
     await logIn(page, lab);
     const shop = row(page, "protected workloads", "shop");
     await expect(shop).toContainText("Protected");

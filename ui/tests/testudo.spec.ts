@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { confirm, figure, go, logIn, look, row, state, test } from "./browser";
+import { confirm, figure, go, isReadOnly, logIn, look, row, state, test } from "./browser";
 import { Lab } from "./lab";
 
 const lab = new Lab();
@@ -22,7 +22,7 @@ test.afterAll(() => lab.stop());
 
 test("an instance is drilled, and the drill cleaned up", async ({ page }) => {
   await logIn(page, lab, token);
-  await expect(row(page, "protected workloads", "shop")).toContainText(/Protected.*The last \d/);
+  await expect(row(page, "protected workloads", "shop")).toContainText(/Protected.*Writes of the last \d/);
   await expect(page.getByRole("alert")).toBeEmpty();
   await page.getByRole("link", { name: "shop", exact: true }).click();
   await expect(page.getByRole("img", { name: /RPO of shop over time. At worst/ })).toBeVisible();
@@ -40,6 +40,13 @@ test("an instance is drilled, and the drill cleaned up", async ({ page }) => {
   await look(page, "testudo");
 });
 
+test("a read-only user sees it all the same", async ({ page }) => {
+  await logIn(page, lab, await lab.user("auditor", "farshore-console-viewer"));
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await expect(page.getByRole("img", { name: /RPO of shop over time/ })).toBeVisible();
+  await isReadOnly(page, 4);
+});
+
 test("it is failed over and reprotected", async ({ page }) => {
   await logIn(page, lab, token);
   await page.getByRole("button", { name: "Fail over: shop" }).click();
@@ -49,7 +56,7 @@ test("it is failed over and reprotected", async ({ page }) => {
   await expect(row(page, "workloads", "shop")).toContainText(/Completed\d+\ss\d+\ss/);
   expect([await pods("east", "shop"), await pods("west", "shop")]).toEqual(["", expect.stringContaining("db-0")]);
   await go(page, "Overview");
-  await expect(row(page, "protected workloads", "shop")).toContainText("Everything");
+  await expect(row(page, "protected workloads", "shop")).toContainText("No usable copy");
   await page.getByRole("button", { name: "Reprotect: shop" }).click();
   await expect(page.getByRole("dialog")).toContainText("is overwritten");
   await confirm(page, "Reprotect", "shop");
@@ -72,4 +79,13 @@ test("the loss of its site is told to a user who may not read Clusters, and the 
   await confirm(page, "Fail over", "shop");
   await expect(state(page)).toHaveText("Completed");
   expect(await pods("east", "shop")).toContain("db-0");
+});
+
+test("when the new primary dies as well, the way back is offered and not a reprotect", async ({ page }) => {
+  await logIn(page, lab, token);
+  await lab.fault("west up");
+  await lab.fault("east down");
+  await page.getByRole("button", { name: "Undo the failover: shop" }).click();
+  await expect(page.getByLabel("Force")).toBeChecked();
+  await expect(page.getByRole("dialog")).toContainText("All that was written on east since the failover is lost");
 });

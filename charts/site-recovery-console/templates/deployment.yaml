@@ -16,8 +16,8 @@ spec:
       labels:
         {{- include "console.labels" . | nindent 8 }}
       annotations:
-        # The settings are read at the start, so a change of these starts the pod anew.
-        farshore/settings: {{ printf "%s;%s;%s;%s;%s" .Values.openshift.appsDomain .Values.ingress.host .Values.login.issuer .Values.login.clientID .Values.namespaces | quote }}
+        # The settings are read at the start, so each upgrade starts the pod anew.
+        farshore/revision: {{ .Release.Revision | quote }}
     spec:
       serviceAccountName: site-recovery-backend
       automountServiceAccountToken: false

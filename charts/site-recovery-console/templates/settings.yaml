@@ -5,23 +5,22 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "console.labels" . | nindent 4 }}
+# Every key is always there: one that leaves stringData would stay in the Secret.
 stringData:
   CONSOLE_NAMESPACES: {{ .Values.namespaces | quote }}
   REPORT_KEY: {{ .Values.reportKey | quote }}
   LOGIN_CLIENT_ID: {{ .Values.login.clientID | quote }}
   LOGIN_CLIENT_SECRET: {{ .Values.login.clientSecret | quote }}
   LOGIN_AUTHORITY: {{ .Values.login.authority | quote }}
+  LOGIN_ISSUER: {{ .Values.login.issuer | quote }}
   {{- if .Values.openshift.appsDomain }}
   LOGIN: openshift
+  LOGIN_SCOPES: user:full
   CONSOLE_URL: https://trilio-site-recovery.{{ .Values.openshift.appsDomain }}
   CONSOLE_CERT_DIR: /certificate
   {{- else }}
-  {{- with .Values.ingress.host }}
-  CONSOLE_URL: https://{{ . }}
-  {{- end }}
-  {{- if .Values.login.issuer }}
-  LOGIN: oidc
-  LOGIN_ISSUER: {{ .Values.login.issuer | quote }}
+  LOGIN: {{ if .Values.login.issuer }}oidc{{ else }}token{{ end }}
   LOGIN_SCOPES: {{ .Values.login.scopes | quote }}
-  {{- end }}
+  CONSOLE_URL: "{{ with .Values.ingress.host }}https://{{ . }}{{ end }}"
+  CONSOLE_CERT_DIR: ""
   {{- end }}

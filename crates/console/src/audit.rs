@@ -12,10 +12,29 @@ use crate::{Console, NAME};
 /// Reason of the Events.
 const REASON: &str = "RequestedInConsole";
 
-/// `user` is empty where nobody is known.
-pub fn log(user: &str, action: &str, path: &str, refusal: Option<&Problem>) {
-    let (outcome, why) = refusal.map_or(("done", ""), |problem| ("refused", &problem.message));
-    tracing::info!(target: "audit", user, action, path, outcome, why);
+/// Characters of a text from outside that are logged.
+const LONGEST: usize = 1000;
+
+fn cut(text: &str) -> &str {
+    &text[..text.floor_char_boundary(LONGEST)]
+}
+
+/// `terms` is the body of the request. `outcome` has the id of what was written, if anything.
+pub fn log(user: &str, action: &str, path: &str, terms: &str, outcome: Result<&str, &Problem>) {
+    let (outcome, object, why) = match outcome {
+        Ok(object) => ("done", object, ""),
+        // Nobody has heard whether it arrived, or only a part did.
+        Err(problem) if problem.code >= 500 => ("unknown", "", &*problem.message),
+        Err(problem) => ("refused", "", &*problem.message),
+    };
+    tracing::info!(target: "audit", user, action, path = cut(path), outcome, object, terms = cut(terms), why = cut(why));
+}
+
+/// An attempt of somebody unknown. They share one rate limit, or they could push everybody else out of the log.
+pub fn stranger(console: &Console, action: &str, path: &str, problem: &Problem) {
+    if console.limit.admit("").is_ok() {
+        log("", action, path, "", Err(problem));
+    }
 }
 
 /// An operation does not fail for want of its Event: the user may lack the right to make one.

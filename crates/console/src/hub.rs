@@ -95,6 +95,13 @@ impl Console {
 
     /// Fails unless the hub knows the token.
     pub async fn hub_as(&self, token: &str) -> Result<Hub> {
+        let mut hub = self.hub_of("".into(), token).await?;
+        hub.user = hub.who().await?.into();
+        Ok(hub)
+    }
+
+    /// Asks nobody whether the token is this user's.
+    pub async fn hub_of(&self, user: Arc<str>, token: &str) -> Result<Hub> {
         // Without a token the hub would take the console for its anonymous user.
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(Problem::logged_out(
@@ -102,13 +109,11 @@ impl Console {
             ));
         }
         let client = self.client(&self.settings.hub, Some(token)).await?;
-        let mut hub = Hub {
+        Ok(Hub {
             client,
-            user: "".into(),
+            user,
             fingerprint: sha256(token),
-        };
-        hub.user = hub.who().await?.into();
-        Ok(hub)
+        })
     }
 }
 
@@ -159,6 +164,14 @@ impl Hub {
 
     pub async fn get<K: Kind>(&self, namespace: &str, name: &str) -> Result<K> {
         parse(self.read(&path::<K>(namespace, name)?).await?)
+    }
+
+    /// An object of a kind without namespaces.
+    pub async fn get_global<K: Kind>(&self, name: &str) -> Result<K> {
+        parse(
+            self.read(&format!("{}/{}", collection::<K>(None)?, checked(name)?))
+                .await?,
+        )
     }
 
     pub async fn list<K: Kind>(&self, namespace: Option<&str>, labels: &str) -> Result<Vec<K>> {

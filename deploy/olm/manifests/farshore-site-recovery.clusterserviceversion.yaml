@@ -451,7 +451,7 @@ spec:
           template:
             metadata:
               annotations:
-                farshore/settings: apps.example;;;site-recovery-console;
+                farshore/revision: "1"
               labels:
                 app.kubernetes.io/component: console
                 app.kubernetes.io/instance: site-recovery

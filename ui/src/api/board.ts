@@ -69,10 +69,10 @@ export function follow(): () => void {
     [heardAt, failures] = [now(), 0];
     after(SILENCE, lose);
   };
-  // A stream also ends when its token is renewed, so the first loss is mended without a word.
-  function lose() {
+  // A stream also ends when its token is renewed, so one that breaks is first opened again without a word.
+  function lose(broken?: Event) {
     source.close();
-    if (failures++ > 0) publish({ ...live, lostAt: new Date(heardAt).toISOString() });
+    if (failures++ > 0 || !broken) publish({ ...live, lostAt: new Date(heardAt).toISOString() });
     after(failures > 1 ? RETRY : 0, async () => {
       const waiting = timer;
       await queries.invalidateQueries({ queryKey: SESSION });

@@ -2217,6 +2217,9 @@ export interface components {
             lost: "nothing";
         } | {
             /** @constant */
+            lost: "moments";
+        } | {
+            /** @constant */
             lost: "since";
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
         } | {

@@ -60,10 +60,12 @@ export interface DialogProps {
   title: string;
   /** The label of the button that does it. */
   verb: string;
-  /** Does it, and returns the page to go to, if any. */
-  submit: () => Promise<string | undefined>;
+  /** Does it, and returns the page to go to. */
+  submit: () => Promise<string>;
   /** A name that has to be typed first: this can lose data. */
   confirm?: string;
+  /** The name has to be typed again when this changes. */
+  terms?: string;
   isReady?: boolean;
   isWide?: boolean;
   /** Stays in sight above the buttons. */
@@ -71,16 +73,16 @@ export interface DialogProps {
   children: ReactNode;
 }
 
-export function Dialog({ title, verb, submit, confirm, isReady = true, isWide, footer, children }: DialogProps) {
+export function Dialog({ title, verb, submit, confirm, terms, isReady = true, isWide, footer, children }: DialogProps) {
   const [id, close, navigate] = [useId(), useClose(), useNavigate()];
-  const [typed, setTyped] = useState("");
-  const change = useMutation({
-    mutationFn: submit,
-    onSuccess(page) {
-      close();
-      if (page) navigate(page);
-    },
-  });
+  const [given, give] = useState({ text: "", terms });
+  const typed = given.terms === terms ? given.text : "";
+  const change = useMutation({ mutationFn: submit });
+  // Given to `mutate`, it is not called once this dialog is gone and another may be open.
+  const onSuccess = (page: string) => {
+    close();
+    navigate(page);
+  };
   const may = isReady && !change.isPending && (confirm === undefined || typed.trim() === confirm);
   return (
     <Modal isOpen variant={isWide ? "medium" : "small"} onClose={close} aria-labelledby={id}>
@@ -93,11 +95,13 @@ export function Dialog({ title, verb, submit, confirm, isReady = true, isWide, f
           className="closing"
           onSubmit={(event) => {
             event.preventDefault();
-            if (may) change.mutate();
+            if (may) change.mutate(undefined, { onSuccess });
           }}
         >
           {footer}
-          {confirm && <Field label={`Type ${confirm} to confirm`} value={typed} onChange={setTyped} />}
+          {confirm && (
+            <Field label={`Type ${confirm} to confirm`} value={typed} onChange={(text) => give({ text, terms })} />
+          )}
           <Failure error={change.error} />
           <div className="actions">
             <Button
@@ -109,7 +113,7 @@ export function Dialog({ title, verb, submit, confirm, isReady = true, isWide, f
               {verb}
             </Button>
             <Button variant="link" onClick={close}>
-              Cancel
+              {change.isPending ? "Close; it has been sent" : "Cancel"}
             </Button>
           </div>
         </Form>
@@ -119,4 +123,3 @@ export function Dialog({ title, verb, submit, confirm, isReady = true, isWide, f
 }
 
 export const toOperation = (accepted: { id: string }) => `/operations/${accepted.id}`;
-export const stay = () => undefined;

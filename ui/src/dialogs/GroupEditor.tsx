@@ -65,7 +65,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       title={group ? `Edit the group ${group.name}` : `Create a group in ${zone}`}
       verb={group ? "Save" : "Create"}
       isReady={members.length > 0 && (!!group || name !== "")}
-      submit={() => answer(send()).then(({ id }) => pageOf(id))}
+      submit={() => answer(send()).then(({ id }) => pageOf(id) ?? "/groups")}
       footer={
         <p>
           {count(members.length, "VM")}.{" "}

@@ -30,7 +30,7 @@ export function GroupFailover({
       verb={verb}
       name={group.name}
       terms={[group.id, terms]}
-      plan={() => answer(api.POST("/zones/{zone}/groups/{group}/plan", { params, body: terms }))}
+      plan={(signal) => answer(api.POST("/zones/{zone}/groups/{group}/plan", { params, body: terms, signal }))}
       submit={() =>
         answer(
           api.POST("/zones/{zone}/groups/{group}/failover", { params, body: { ...terms, reason: reason || null } }),

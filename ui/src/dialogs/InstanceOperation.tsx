@@ -18,6 +18,12 @@ export const VERBS: Partial<Record<Schema["OperationType"], string>> = {
 
 const FORCIBLE: Schema["OperationType"][] = ["failover", "undo", "cancel"];
 
+/** What a person most likely wants. A reprotect from a site that is lost would destroy the last copy. */
+export function firstOperation({ operations }: Schema["Instance"], isLost: boolean) {
+  const afterFailover = isLost ? "undo" : "reprotect";
+  return operations.includes(afterFailover) && !operations.includes("failover") ? afterFailover : "failover";
+}
+
 export function InstanceOperation({
   instance,
   type,
@@ -27,7 +33,7 @@ export function InstanceOperation({
   type: Schema["OperationType"];
   isLost?: boolean;
 }) {
-  const [force, setForce] = useState(isLost && type === "failover");
+  const [force, setForce] = useState(isLost && FORCIBLE.includes(type));
   const request = {
     params: { path: instance },
     body: { operationType: type, primaryCluster: instance.activeCluster ?? "", force },
@@ -41,7 +47,7 @@ export function InstanceOperation({
       verb={verb}
       name={instance.name}
       terms={[instance.id, request.body]}
-      plan={() => answer(api.POST("/testudo/instances/{namespace}/{name}/plan", request))}
+      plan={(signal) => answer(api.POST("/testudo/instances/{namespace}/{name}/plan", { ...request, signal }))}
       submit={() => answer(api.POST("/testudo/instances/{namespace}/{name}/operations", request)).then(toOperation)}
     >
       {FORCIBLE.includes(type) && (

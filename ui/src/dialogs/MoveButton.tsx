@@ -1,15 +1,16 @@
 import { useBoard } from "../api/board";
-import { hasLostHome, type Subject } from "../subjects";
+import { lostSites, type Subject } from "../subjects";
 import { Opener } from "./Dialog";
 import { GroupFailover } from "./GroupFailover";
-import { InstanceOperation } from "./InstanceOperation";
+import { firstOperation, InstanceOperation, VERBS } from "./InstanceOperation";
 import { RamenMove } from "./RamenMove";
 
 /** The first of three clicks. The dialog keeps the direction that the button had. */
 export function MoveButton({ subject, isSmall }: { subject: Subject; isSmall?: boolean }) {
-  const isLost = hasLostHome(useBoard(), subject);
+  const lost = lostSites(useBoard(), subject);
   const { namespace, activeCluster: from, standbyCluster: to } = subject;
-  if (!from || !to || "vm" in subject) return null;
+  if (!from || "vm" in subject) return null;
+  const isLost = lost.includes(from);
   const looks = (verb: string) =>
     ({
       isSmall,
@@ -17,6 +18,25 @@ export function MoveButton({ subject, isSmall }: { subject: Subject; isSmall?: b
       "aria-label": `${verb}: ${subject.name}`,
       children: verb,
     }) as const;
+  if ("progression" in subject) {
+    // A move whose target has died is called off by a failover to where it came from.
+    const isStranded = !!subject.action && subject.target !== from && lost.includes(subject.target);
+    const dialog = (
+      <RamenMove
+        application={subject}
+        to={isStranded ? from : (to ?? "")}
+        wish={isLost || isStranded ? "Failover" : "Relocate"}
+      />
+    );
+    return (
+      <Opener
+        {...looks(isStranded ? "Go back" : isLost ? "Fail over" : "Move")}
+        needs={["place", namespace]}
+        dialog={dialog}
+      />
+    );
+  }
+  if (!to) return null;
   if ("members" in subject) {
     const failback = subject.canFailBack && !isLost;
     return (
@@ -27,23 +47,12 @@ export function MoveButton({ subject, isSmall }: { subject: Subject; isSmall?: b
       />
     );
   }
-  if ("operations" in subject) {
-    const [type, verb] = subject.operations.includes("reprotect")
-      ? (["reprotect", "Reprotect"] as const)
-      : (["failover", "Fail over"] as const);
-    return (
-      <Opener
-        {...looks(verb)}
-        needs={["operate", namespace]}
-        dialog={<InstanceOperation instance={subject} type={type} isLost={isLost} />}
-      />
-    );
-  }
+  const type = firstOperation(subject, isLost);
   return (
     <Opener
-      {...looks(isLost ? "Fail over" : "Move")}
-      needs={["place", namespace]}
-      dialog={<RamenMove application={subject} to={to} isLost={isLost} />}
+      {...looks(VERBS[type] ?? type)}
+      needs={["operate", namespace]}
+      dialog={<InstanceOperation instance={subject} type={type} isLost={isLost} />}
     />
   );
 }

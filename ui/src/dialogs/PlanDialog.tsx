@@ -15,26 +15,23 @@ interface Props extends Pick<DialogProps, "title" | "verb" | "children"> {
   name: string;
   /** All that the plan depends on. */
   terms: unknown[];
-  plan: () => Promise<Schema["Plan"]>;
-  submit: (plan: Schema["Plan"] | undefined) => Promise<string | undefined>;
+  plan: (signal: AbortSignal) => Promise<Schema["Plan"]>;
+  submit: (plan: Schema["Plan"] | undefined) => Promise<string>;
   /** Under the plan. */
   after?: ReactNode;
 }
 
 export function PlanDialog({ name, terms, plan: ask, submit, children, after, ...rest }: Props) {
-  const {
-    data: plan,
-    error,
-    isPending,
-  } = useQuery({
+  const { data, error, isPending } = useQuery({
     queryKey: ["plan", ...terms],
-    queryFn: ask,
+    queryFn: () => ask(AbortSignal.timeout(20_000)),
     gcTime: 0,
     refetchInterval: (query) => (isRefusal(query.state.error) ? false : 5000),
   });
-  // Insisting holds for the terms that it was said of.
+  const plan = error ? undefined : data;
+  // Insisting, and a typed name, hold for what was on the screen when they were given.
   const [insisted, setInsisted] = useState<string>();
-  const key = JSON.stringify(terms);
+  const key = JSON.stringify([terms, plan?.blockers.length, plan?.workloads.length]);
   // In a disaster, a plan that is late or missing must not keep a failover out.
   const isDoubtful = !isRefusal(error) && (!plan || plan.blockers.length > 0);
   const doubt = isPending ? "Do not wait for the plan" : plan ? "Ask all the same" : "Ask without a plan";
@@ -42,6 +39,7 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
     <Dialog
       {...rest}
       isWide
+      terms={key}
       submit={() => submit(plan)}
       isReady={!isRefusal(error) && (!isDoubtful || insisted === key)}
       confirm={plan?.destructive || (isDoubtful && insisted === key) ? name : undefined}
@@ -72,13 +70,13 @@ const isRefusal = (error: Error | null) => error instanceof Problem && error.cod
 function Sentences({ of }: { of: string[] }) {
   return [...new Set(of)].map((text) => (
     <p key={text}>
-      <Message text={text} />
+      <Message text={text.charAt(0).toUpperCase() + text.slice(1)} />
     </p>
   ));
 }
 
 function Plan({ plan }: { plan: Schema["Plan"] }) {
-  const risks = plan.dataAtRisk.map((text) => text.replace(/^Data at risk: n/, "N"));
+  const risks = plan.dataAtRisk.map((text) => text.replace(/^Data at risk: /, ""));
   return (
     <>
       {plan.blockers.length > 0 && (

@@ -1,6 +1,6 @@
 import { Alert, Checkbox, Modal, Spinner, Wizard, WizardHeader, WizardStep } from "@patternfly/react-core";
 import { useMutation, useQuery } from "@tanstack/react-query";
-import { useState } from "react";
+import { useEffect, useState } from "react";
 import { answer, api, type Schema } from "../api/client";
 import { Choice, Field, Select, Tick } from "../parts/Field";
 import { Listing } from "../parts/Listing";
@@ -24,9 +24,12 @@ export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
   const [syncMode, setMode] = useState<Schema["SyncMode"]>("Online");
   const [copyDependencies, setCopy] = useState(false);
   const vms = [...new Set(names.split(/[ ,]+/).filter(Boolean))];
+  const [open] = useState(() => new AbortController());
+  useEffect(() => () => open.abort(), [open]);
   const protect = useMutation({
     async mutationFn() {
       for (const [done, vm] of vms.entries()) {
+        if (open.signal.aborted) return;
         const [vmNamespace = "", vmName = ""] = vm.split("/");
         const body = { vmNamespace, vmName, sourceCluster, syncMode, copyDependencies };
         await answer(api.POST("/zones/{zone}/vms", { params: { path: { zone: zone.name } }, body }));
@@ -34,7 +37,6 @@ export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
         setNames(vms.slice(done + 1).join(", "));
       }
     },
-    onSuccess: close,
   });
   const isValid = vms.length > 0 && vms.length <= MOST && vms.every((vm) => /^[^/]+\/[^/]+$/.test(vm));
   return (
@@ -43,7 +45,7 @@ export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
         height={560}
         isVisitRequired
         onClose={close}
-        onSave={() => protect.mutate()}
+        onSave={() => protect.mutate(undefined, { onSuccess: close })}
         header={
           <WizardHeader
             titleId="protect"

@@ -1,38 +1,43 @@
 import { useState } from "react";
+import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
-import { Choice } from "../parts/Field";
+import { Choice, Field, Select } from "../parts/Field";
+import { sitesOf } from "../subjects";
 import { toOperation } from "./Dialog";
 import { PlanDialog } from "./PlanDialog";
 
 export function RamenMove({
   application,
   to,
-  isLost,
   wish,
 }: {
   application: Schema["Application"];
   to: string;
-  isLost?: boolean;
-  wish?: Schema["Action"];
+  wish: Schema["Action"];
 }) {
-  const [action, setAction] = useState<Schema["Action"]>(wish ?? (isLost ? "Failover" : "Relocate"));
-  const body = { action, targetCluster: to };
-  const [verb, name] = [action === "Failover" ? "Fail over" : "Relocate", application.group ?? application.name];
-  // Those that the plan has shown, and no member that has joined since.
-  const asked = (plan?: Schema["Plan"]) =>
-    plan?.workloads.map((workload) => workload.name) ?? [`${application.namespace}/${application.name}`];
+  const board = useBoard();
+  const [action, setAction] = useState(wish);
+  const [targetCluster, setTarget] = useState(to);
+  const body = { action, targetCluster };
+  const { group } = application;
+  const [verb, name] = [action === "Failover" ? "Fail over" : "Relocate", group ?? application.name];
+  const members = group ? board.applications.filter((row) => row.group === group) : [application];
+  const sites = sitesOf(board, application);
+  const target = { label: "Target cluster", value: targetCluster, onChange: setTarget };
   return (
     <PlanDialog
-      title={`${verb} ${application.group ? "the group " : ""}${name} to ${to}`}
+      title={`${verb} ${group ? "the group " : ""}${name} to ${targetCluster || "…"}`}
       verb={verb}
       name={name}
       terms={[application.id, body]}
-      plan={() =>
-        answer(api.POST("/ramen/applications/{namespace}/{name}/plan", { params: { path: application }, body }))
+      plan={(signal) =>
+        answer(api.POST("/ramen/applications/{namespace}/{name}/plan", { params: { path: application }, body, signal }))
       }
       submit={async (plan) => {
-        const accepted = await answer(api.POST("/ramen/actions", { body: { ...body, applications: asked(plan) } }));
-        return application.group ? "/ramen" : toOperation(accepted);
+        const applications =
+          plan?.workloads.map((row) => row.name) ?? members.map((row) => `${row.namespace}/${row.name}`);
+        const accepted = await answer(api.POST("/ramen/actions", { body: { ...body, applications } }));
+        return group ? "/ramen" : toOperation(accepted);
       }}
     >
       <Choice
@@ -44,6 +49,11 @@ export function RamenMove({
           Failover: ["Failover", "Does not wait for the old site. What was not replicated is lost."],
         }}
       />
+      {sites.length > 0 ? (
+        <Select {...target} options={sites.map((site) => [site.name, site.name])} />
+      ) : (
+        <Field {...target} />
+      )}
     </PlanDialog>
   );
 }

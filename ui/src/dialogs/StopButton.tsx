@@ -1,6 +1,6 @@
 import { answer, api, type Schema } from "../api/client";
 import { nameOf } from "../subjects";
-import { Dialog, Opener, stay } from "./Dialog";
+import { Dialog, Opener, toOperation } from "./Dialog";
 
 function way({ id, namespace, name, subject }: Schema["Operation"]) {
   const zone = namespace.replace(/^dr-/, "");
@@ -37,7 +37,7 @@ export function StopButton({ operation, isSmall }: { operation: Schema["Operatio
   if (!operation.stoppable) return null;
   const { verb, effect, right, send } = way(operation);
   const dialog = (
-    <Dialog title={`${verb} ${operation.name}`} verb={verb} submit={() => answer(send()).then(stay)}>
+    <Dialog title={`${verb} ${operation.name}`} verb={verb} submit={() => answer(send()).then(toOperation)}>
       <p>{effect}</p>
     </Dialog>
   );

@@ -1,6 +1,6 @@
 import { useBoard } from "../api/board";
 import { Opener } from "../dialogs/Dialog";
-import { InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
+import { firstOperation, InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
 import { MoveButton } from "../dialogs/MoveButton";
 import { RehearseButton } from "../dialogs/Rehearsal";
 import { OperationList, OperationsOf } from "../parts/OperationList";
@@ -8,6 +8,7 @@ import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Subjects, Summary } from "../parts/Subjects";
 import { Ago } from "../parts/Time";
+import { lostSites } from "../subjects";
 
 export function Testudo() {
   const { instances, operations } = useBoard();
@@ -33,9 +34,11 @@ export function Testudo() {
 }
 
 export function InstancePage() {
-  const instance = useNamed(useBoard().instances);
+  const board = useBoard();
+  const instance = useNamed(board.instances);
   if (!instance) return <Missing what="instance" />;
-  const others = instance.operations.filter((type) => VERBS[type] && type !== "failover" && type !== "reprotect");
+  const first = firstOperation(instance, lostSites(board, instance).includes(instance.activeCluster ?? ""));
+  const others = instance.operations.filter((type) => VERBS[type] && type !== first);
   const actions = (
     <>
       <MoveButton subject={instance} />

@@ -42,6 +42,10 @@ export function Listing<T>({ of, rows, columns, id, text, hint, perPage = 20 }: 
             onChange={(_, typed) => setFilter(typed)}
             onClear={() => setFilter("")}
           />
+          <span className="subtle count">
+            {Math.min((page - 1) * perPage + 1, found.length)}–{Math.min(page * perPage, found.length)} of{" "}
+            {found.length}
+          </span>
           <Pagination
             isCompact
             itemCount={found.length}

@@ -68,7 +68,7 @@ export function Facts({ of }: { of: Record<string, ReactNode> }) {
         .map(([name, value]) => (
           <DescriptionListGroup
             key={name}
-            className={typeof value === "string" && value.length > 50 ? "long" : undefined}
+            className={typeof value === "string" && value.length > 30 ? "long" : undefined}
           >
             <DescriptionListTerm>{name}</DescriptionListTerm>
             <DescriptionListDescription>{value}</DescriptionListDescription>

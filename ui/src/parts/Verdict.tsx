@@ -40,7 +40,8 @@ export function Verdict({ verdict, brief }: { verdict: Schema["Verdict"]; brief?
 
 const LOSSES = {
   nothing: "Nothing",
-  everything: "Everything",
+  moments: "The last moments",
+  everything: "No usable copy",
   untold: "Not told by the storage",
   unknown: "Not known",
 };
@@ -49,7 +50,7 @@ const LOSSES = {
 export function Exposure({ exposure }: { exposure: Schema["Exposure"] }) {
   return exposure.lost === "since" ? (
     <span>
-      The last <Age of={exposure.time} />
+      Writes of the last <Age of={exposure.time} />
     </span>
   ) : (
     LOSSES[exposure.lost]

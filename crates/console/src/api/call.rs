@@ -128,8 +128,14 @@ pub async fn body<T: DeserializeOwned>(request: &Parts, body: Body) -> Result<T>
         );
         return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message));
     };
-    let parsed =
-        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(&bytes));
-    parsed
+    fitting(
+        serde_json::from_slice(&bytes)
+            .map_err(|why| Problem::invalid(format!("The body is no JSON: {why}.")))?,
+    )
+}
+
+/// A body as its type; an error names the field.
+pub fn fitting<T: DeserializeOwned>(body: Value) -> Result<T> {
+    serde_path_to_error::deserialize(body)
         .map_err(|why| Problem::invalid(format!("The body is not as the API describes it: {why}.")))
 }

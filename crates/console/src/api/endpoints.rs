@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::{MethodFilter, on};
-use farshore_core::object::{name, namespace, text};
+use farshore_core::object::{name, path, text};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, StatusCode};
@@ -19,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::call::fitting;
 use super::{Call, body};
 use crate::problem::{Problem, Result, json};
 use crate::{Console, audit};
@@ -130,17 +131,8 @@ impl Endpoints {
         F: Future<Output = Result<Written>> + Send + 'static,
     {
         let taken = self.taken.subschema_for::<B>().into();
-        let write = move |call: Call, bytes| async move {
-            let asked = body(&call.request, bytes).await?;
-            handler(call, asked).await
-        };
-        self.audited(
-            method,
-            path,
-            action,
-            Some(taken),
-            Arc::new(move |call, bytes| write(call, bytes).boxed()),
-        );
+        let write = move |call, terms| async move { handler(call, fitting(terms)?).await }.boxed();
+        self.audited(method, path, action, Some(taken), Arc::new(write));
     }
 
     /// A DELETE.
@@ -235,9 +227,9 @@ impl Endpoints {
             let (request, bytes) = request.into_parts();
             let attempt =
                 (!request.method.is_safe()).then(|| (request.method.clone(), request.uri.clone()));
-            let call = Call::of(console, request).await;
+            let call = Call::of(console.clone(), request).await;
             if let (Err(problem), Some((method, uri))) = (&call, attempt) {
-                audit::log("", method.as_str(), uri.path(), Some(problem));
+                audit::stranger(&console, method.as_str(), uri.path(), problem);
             }
             handler(call?, bytes).await
         };
@@ -270,7 +262,7 @@ impl Endpoints {
     }
 }
 
-type Write = Arc<dyn Fn(Call, Body) -> BoxFuture<'static, Result<Written>> + Send + Sync>;
+type Write = Arc<dyn Fn(Call, Value) -> BoxFuture<'static, Result<Written>> + Send + Sync>;
 
 async fn record(call: Call, bytes: Body, action: &str, write: Write) -> Result<Accepted> {
     let (console, hub, uri) = (
@@ -278,22 +270,28 @@ async fn record(call: Call, bytes: Body, action: &str, write: Write) -> Result<A
         call.hub().clone(),
         call.request.uri.clone(),
     );
+    let mut terms = String::new();
     let written = async {
-        console
-            .limit
-            .admit(&hub.user)
-            .map(|()| write(call, bytes))?
-            .await
-    }
-    .await;
-    audit::log(&hub.user, action, uri.path(), written.as_ref().err());
-    let written = written?;
-    let first = written.first().unwrap_or(&Value::Null);
+        console.limit.admit(&hub.user)?;
+        if call.request.method == Method::DELETE {
+            return write(call, Value::Null).await;
+        }
+        let asked: Value = body(&call.request, bytes).await?;
+        terms = asked.to_string();
+        write(call, asked).await
+    };
+    let written = written.await;
+    let written = written
+        .inspect_err(|problem| audit::log(&hub.user, action, uri.path(), &terms, Err(problem)))?;
     // Every kind that is written has a regular plural.
-    let plural = text(&first["kind"]).to_lowercase() + "s";
+    let id = |object: &Value| format!("{}s/{}", text(&object["kind"]).to_lowercase(), path(object));
+    for object in &written {
+        audit::log(&hub.user, action, uri.path(), &terms, Ok(&id(object)));
+    }
+    let first = written.first().unwrap_or(&Value::Null);
     let accepted = Accepted {
         name: name(first).into(),
-        id: format!("{plural}/{}/{}", namespace(first), name(first)),
+        id: id(first),
     };
     let action = action.to_owned();
     tokio::spawn(async move {

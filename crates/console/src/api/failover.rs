@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::Call;
 use super::endpoints::Written;
-use super::plan::{Plan, Planned};
+use super::plan::{Plan, Planned, glance};
 use crate::board::Board;
 use crate::board::rows::{Group, Member};
 use crate::hub::{collection, typed};
@@ -86,12 +86,14 @@ pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
     .await?;
     let mut plan = sorted(lines);
     plan.destructive |= asked.force || asked.failover_type == FailoverType::Unplanned;
-    let board = &call.snapshot().await?.board;
+
     let is_it = |group: &&Group| {
         group.zone == call.name("zone") && group.subject.name == call.name("group")
     };
-    if let Some(group) = board.groups.iter().find(is_it) {
-        plan.workloads = each_vm(board, group, &asked);
+    if let Some(snapshot) = glance(&call).await
+        && let Some(group) = snapshot.board.groups.iter().find(is_it)
+    {
+        plan.workloads = each_vm(&snapshot.board, group, &asked);
     }
     Ok(plan)
 }

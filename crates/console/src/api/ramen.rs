@@ -1,8 +1,10 @@
 //! Failovers and relocations of Ramen. A global group moves only when all of its members ask, so they are asked together.
 
-use farshore_api::ramen::conditions::{PEER_READY, PROTECTED};
+use farshore_api::ramen::conditions::{FENCED, PEER_READY, PROTECTED};
 use farshore_api::ramen::meta::labels;
-use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_api::ramen::policy::DrType;
+use farshore_api::ramen::{Action, DRCluster, DRPlacementControl, DRPolicy};
+use farshore_core::conditions;
 use farshore_core::ramen::{path, place};
 use farshore_core::words::{list, moment};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -13,11 +15,11 @@ use serde_json::{Value, json};
 
 use super::Call;
 use super::endpoints::Written;
-use super::plan::{Plan, Planned, downtime};
+use super::plan::{Outlook, Plan, Planned};
 use crate::board::operations::{RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION};
 use crate::board::ramen::group_of;
+use crate::board::unmet;
 use crate::board::world::id_of;
-use crate::board::{Health, unmet};
 use crate::hub;
 use crate::problem::{Problem, Result};
 
@@ -46,10 +48,12 @@ pub struct Moves {
 
 pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     let drpc: DRPlacementControl = call.hub().get(&call.namespace(), call.name("name")).await?;
+    named(&asked.target_cluster)?;
     let (target, fails_over) = (&asked.target_cluster, asked.action == Action::Failover);
+    let outlook = Outlook::of(&call, &id_of(&drpc)).await;
     let mut plan = Plan {
         destructive: fails_over,
-        downtime: Some(downtime(&call, &id_of(&drpc)).await),
+        downtime: Some(outlook.downtime),
         ..Plan::default()
     };
     let mut members = vec![drpc.clone()];
@@ -62,28 +66,18 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
             Err(problem) => return Err(problem),
         }
     }
-    let snapshot = call.snapshot().await?;
-    let row = snapshot
-        .board
-        .applications
+    for lost in outlook
+        .lost
         .iter()
-        .find(|row| row.subject.id == id_of(&drpc));
-    let sites = snapshot
-        .board
-        .pairs
-        .iter()
-        .filter(|pair| row.is_some_and(|row| row.subject.pair == pair.id))
-        .flat_map(|pair| &pair.sites);
-    for lost in sites.filter(|site| {
-        site.verdict.health == Health::Critical && (!fails_over || site.name == *target)
-    }) {
-        let way = if lost.name == *target {
+        .filter(|name| !fails_over || *name == target)
+    {
+        let way = if lost == target {
             "The target must answer."
         } else {
             "If it is lost, only a failover moves the application."
         };
         plan.blockers
-            .push(format!("Cluster {} does not answer. {way}", lost.name));
+            .push(format!("Cluster {lost} does not answer. {way}"));
     }
     let is_there = |drpc: &DRPlacementControl| {
         let placed = drpc
@@ -93,6 +87,23 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
         placed.is_some_and(|placed| placed.cluster_name == *target)
     };
     let moving = || members.iter().filter(|drpc| !is_there(drpc));
+    let has_copy = |drpc: &DRPlacementControl| {
+        let known = drpc
+            .status
+            .as_ref()
+            .and_then(|status| status.resource_conditions.as_ref());
+        known.is_some_and(|vrg| !vrg.resource_meta.protectedpvcs.is_empty())
+    };
+    let empty = |drpc: &DRPlacementControl| {
+        format!(
+            "{} would start with empty volumes: none of its PVCs is known to have been protected.",
+            path(&drpc.metadata)
+        )
+    };
+    plan.blockers.extend(few(moving()
+        .filter(|drpc| !has_copy(drpc))
+        .map(empty)
+        .collect()));
     let needed = if fails_over {
         &[PEER_READY][..]
     } else {
@@ -122,8 +133,17 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
         ),
     };
     let steps = if fails_over {
-        plan.data_at_risk = few(moving().map(lost).collect());
-        plan.cautions.push("Nothing fences the old site. If it is only cut off, its applications run on, and what they write is discarded.".into());
+        match fence(&call, &drpc, target).await {
+            Some(missing) => {
+                plan.blockers.extend(missing);
+                plan.data_at_risk
+                    .push("None: both clusters use the same storage.".into());
+            }
+            None => {
+                plan.data_at_risk = few(moving().map(lost).collect());
+                plan.cautions.push("Nothing fences the old site. If it is only cut off, its applications run on, and what they write is discarded.".into());
+            }
+        }
         [
             format!("Make its volumes primary on {target}."),
             "Start it there.".into(),
@@ -161,6 +181,40 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     Ok(plan)
 }
 
+/// None unless the clusters are known to share their storage; else what a failover lacks, if anything.
+async fn fence(call: &Call, drpc: &DRPlacementControl, target: &str) -> Option<Option<String>> {
+    let policy: DRPolicy = call
+        .hub()
+        .get_global(drpc.spec.dr_policy_ref.name.as_deref()?)
+        .await
+        .ok()?;
+    policy
+        .status?
+        .dr_type
+        .filter(|type_| *type_ == DrType::Metro)?;
+    let source = policy
+        .spec
+        .dr_clusters
+        .iter()
+        .find(|name| *name != target)?;
+    let status = call
+        .hub()
+        .get_global::<DRCluster>(source)
+        .await
+        .ok()
+        .and_then(|cluster| cluster.status);
+    let fenced = status.is_some_and(|status| conditions::is_true(&status.conditions, FENCED));
+    Some((!fenced).then(|| format!(
+        r#"It waits until {source} is fenced. Cut that off from the storage, then say so with: kubectl patch drcluster {source} --type=merge -p '{{"spec":{{"clusterFence":"ManuallyFenced"}}}}'"#
+    )))
+}
+
+fn named(target: &str) -> Result<()> {
+    hub::is_name(target)
+        .then_some(())
+        .ok_or_else(|| Problem::invalid("targetCluster: name the cluster to move to."))
+}
+
 fn few(mut sentences: Vec<String>) -> Vec<String> {
     let more = sentences.len().saturating_sub(TOLD);
     sentences.truncate(TOLD);
@@ -170,6 +224,7 @@ fn few(mut sentences: Vec<String>) -> Vec<String> {
 
 /// Every write is tried as a dry run first, so that a missing right leaves no group half asked.
 pub async fn start(call: Call, asked: Moves) -> Result<Written> {
+    named(&asked.target_cluster)?;
     if asked.applications.is_empty() {
         return Err(Problem::invalid("applications: name at least one."));
     }
@@ -196,13 +251,14 @@ pub async fn start(call: Call, asked: Moves) -> Result<Written> {
         .filter(|(_, written)| written.is_err())
         .map(|(name, _)| name)
         .collect();
-    let partly = |problem: Problem| Problem {
-        message: format!(
+    let some_written = failed.len() < written.len();
+    let partly = |problem: Problem| match some_written {
+        true => Problem::unavailable(format!(
             "{} could not be asked, and the others wait for that. Ask again. {}",
             list(&failed),
             problem.message
-        ),
-        ..problem
+        )),
+        false => problem,
     };
     written.into_iter().collect::<Result<_>>().map_err(partly)
 }
@@ -222,8 +278,14 @@ async fn prepare(
         "preferredCluster"
     };
     let mut patch = json!({"metadata": {"uid": drpc.metadata.uid}, "spec": {"action": asked.action, field: asked.target_cluster}});
-    // One that asks for this already keeps the record of who asked first.
-    if (drpc.spec.action, drpc.spec.target()) != (Some(asked.action), &asked.target_cluster) {
+    // Where nothing new begins, the record must not get another's name.
+    let primary = drpc
+        .status
+        .as_ref()
+        .and_then(|status| status.primary.as_ref());
+    let is_new =
+        (drpc.spec.action, drpc.spec.target()) != (Some(asked.action), &asked.target_cluster);
+    if is_new && primary.is_none_or(|primary| primary.cluster != asked.target_cluster) {
         patch["metadata"]["annotations"] = json!({
             REQUESTED_BY: &*call.hub().user,
             REQUESTED_GENERATION: drpc.metadata.generation.map(|generation| (generation + 1).to_string()),

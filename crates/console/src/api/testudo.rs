@@ -13,8 +13,8 @@ use serde_json::json;
 
 use super::Call;
 use super::endpoints::Written;
-use super::plan::{Plan, Planned, downtime};
-use crate::board::Health;
+use super::plan::{Outlook, Plan, Planned};
+
 use crate::board::world::id_of;
 use crate::problem::{Problem, Result};
 
@@ -61,7 +61,7 @@ async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInst
 }
 
 pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
-    use OperationType::{Cancel, Failover, Reprotect, Reset, Resume, Undo};
+    use OperationType::{Cancel, Failover, Reprotect, Reset, Undo};
     let instance = instance(&call, &asked).await?;
     let (status, what) = (
         instance.status.clone().unwrap_or_default(),
@@ -97,45 +97,45 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
     }));
     let point = status.rpo.map(|rpo| moment(rpo.recovery_point.0));
     plan.data_at_risk.extend(match (what, &point) {
-        (Failover, None) => Some(format!("No sync has reached {target}, so there may be nothing to start on.")),
+        (Failover, None) if instance.standby_locked() => Some(format!("This carries on a failover that has begun: {target} starts with what that one left there.")),
+        (Failover, None) => Some(format!("{target} is not known to hold a whole backup, so there may be nothing to start on.")),
         (Failover, Some(point)) if asked.force => Some(format!("If {source} cannot be synced once more, all that was written there after {point} is lost.")),
         (Failover, _) => Some(format!("What is written between the final backup and the end of the pods stays on {source}. Stop the application's writers first.")),
         (Undo, _) => Some(format!("All that was written on {primary} since the failover is lost.")),
         (Reprotect | Reset, _) => Some("The data of the cluster that ends as the standby is overwritten.".into()),
         (Cancel, _) => Some(format!("Whatever clients have written on {secondary} is given up.")),
-        (Resume, _) => Some(format!("The next sync overwrites the data on {secondary}.")),
+
         _ => None,
     });
-    if what == Failover {
-        let snapshot = call.snapshot().await?;
-        let row = snapshot
-            .board
-            .instances
-            .iter()
-            .find(|row| row.subject.id == id_of(&instance));
-        let sites = snapshot
-            .board
-            .pairs
-            .iter()
-            .filter(|pair| row.is_some_and(|row| row.subject.pair == pair.id))
-            .flat_map(|pair| &pair.sites);
-        for lost in sites.filter(|site| {
-            site.verdict.health == Health::Critical && !(asked.force && site.name == source)
-        }) {
-            let way = if lost.name == source {
-                "If it is lost, force the failover."
-            } else {
-                "The target must answer."
-            };
-            plan.blockers
-                .push(format!("Cluster {} does not answer. {way}", lost.name));
+    plan.destructive |= what == Failover && point.is_none();
+    let outlook = Outlook::of(&call, &id_of(&instance)).await;
+    let left = match what {
+        Failover | Undo => Some(primary),
+        Cancel => Some(secondary),
+        _ => None,
+    };
+    for lost in outlook
+        .lost
+        .iter()
+        .filter(|_| left.is_some() || what == Reprotect)
+    {
+        match left == Some(lost) {
+            true if asked.force => {}
+            true => plan.blockers.push(format!(
+                "Cluster {lost} does not answer. If it is lost, use force."
+            )),
+            false => plan.blockers.push(format!(
+                "Cluster {lost} does not answer, and is needed for this."
+            )),
         }
+    }
+    if what == Failover {
         plan.cautions.extend(
             status
                 .message
                 .filter(|_| instance.state() != FsmState::Protected && plan.blockers.is_empty()),
         );
-        plan.downtime = Some(downtime(&call, &id_of(&instance)).await);
+        plan.downtime = Some(outlook.downtime);
         let steps = vec![
             format!("Stop its workloads on {source}."),
             format!("Start them on {target}."),

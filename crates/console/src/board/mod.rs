@@ -10,11 +10,13 @@ mod testudo;
 mod verdict;
 pub(crate) mod world;
 
+use farshore_api::meta::CONTROLLER_LEASE;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event as KubeEvent;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use operations::Operation;
+use processes::writer;
 pub(crate) use processes::{LEASES, components};
 use rows::{
     Application, Cause, Component, Engine, Event, Exposure, Gap, GlobalGroup, Group, Instance,
@@ -80,8 +82,10 @@ impl Board {
         let silent: Vec<&Component> = (self.components.iter())
             .filter(|component| component.verdict.health == Health::Critical)
             .collect();
-        let doubt = |verdict: &mut Verdict, engine: Engine, namespace: &str| {
-            let writer = silent.iter().find(|c| c.writes_status(engine, namespace));
+        let doubt = |verdict: &mut Verdict, (process, namespace): (&str, Option<&str>)| {
+            let writer = silent
+                .iter()
+                .find(|c| c.name == process && namespace.is_none_or(|own| own == c.namespace));
             let why = writer.and_then(|c| c.verdict.message.as_ref());
             let Some(why) = hub.map(|gap| &gap.message).or(why) else {
                 return false;
@@ -97,8 +101,11 @@ impl Board {
             .chain(self.instances.iter_mut().map(|row| &mut row.subject))
             .chain(self.applications.iter_mut().map(|row| &mut row.subject));
         for subject in subjects {
-            let old = doubt(&mut subject.verdict, subject.engine, &subject.namespace);
-            if old && subject.exposure == Exposure::Nothing {
+            let old = doubt(
+                &mut subject.verdict,
+                writer(subject.engine, &subject.namespace),
+            );
+            if old && matches!(subject.exposure, Exposure::Nothing | Exposure::Moments) {
                 subject.exposure = Exposure::Unknown;
             }
         }
@@ -106,14 +113,14 @@ impl Board {
             let namespace = pair.id.split('/').nth(1).unwrap_or_default();
             let sites = pair.sites.iter_mut().map(|site| &mut site.verdict);
             for verdict in sites.chain([&mut pair.link]) {
-                doubt(verdict, pair.engine, namespace);
+                doubt(verdict, writer(pair.engine, namespace));
             }
         }
         for zone in &mut self.zones {
-            doubt(&mut zone.verdict, Engine::SiteRecovery, &zone.namespace);
+            doubt(&mut zone.verdict, (CONTROLLER_LEASE, None));
         }
         for group in &mut self.global_groups {
-            doubt(&mut group.verdict, Engine::Ramen, "");
+            doubt(&mut group.verdict, writer(Engine::Ramen, ""));
         }
     }
 }

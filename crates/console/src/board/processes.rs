@@ -51,14 +51,27 @@ pub(crate) fn components(world: &World, now: Timestamp) -> Vec<Component> {
             verdict,
         })
     };
-    world.all().filter_map(row).collect()
+    let mut all: Vec<Component> = world.all().filter_map(row).collect();
+    // A hub has one of each but the managers, so a silent Lease beside a live one is left over from another installation.
+    let is_live = |component: &&Component| {
+        component.verdict.health == Health::Ok && component.name != MANAGER_LEASE
+    };
+    let live: Vec<String> = all
+        .iter()
+        .filter(is_live)
+        .map(|component| component.name.clone())
+        .collect();
+    all.retain(|component| {
+        component.verdict.health == Health::Ok || !live.contains(&component.name)
+    });
+    all
 }
 
-impl Component {
-    /// Whether the status of an engine's objects in this namespace comes from it.
-    pub(super) fn writes_status(&self, engine: Engine, namespace: &str) -> bool {
-        self.engine == engine
-            && (engine != Engine::SiteRecovery
-                || (self.name == MANAGER_LEASE && self.namespace == namespace))
+/// The process that writes the status of an engine's objects in a namespace, and its own namespace if that is known.
+pub(super) fn writer(engine: Engine, namespace: &str) -> (&'static str, Option<&str>) {
+    match engine {
+        Engine::SiteRecovery => (MANAGER_LEASE, Some(namespace)),
+        Engine::Testudo => (testudo::meta::LEASE, None),
+        Engine::Ramen => (ramen::meta::HUB_LEASE, None),
     }
 }

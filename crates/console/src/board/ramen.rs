@@ -48,7 +48,14 @@ fn application(world: &World, drpc: &DRPlacementControl) -> Application {
     let active = status
         .preferred_decision
         .map(|decision| decision.cluster_name);
-    let clusters = policy.iter().flat_map(|policy| &policy.spec.dr_clusters);
+    // Not everybody may read the policy.
+    let named = [&drpc.spec.preferred_cluster, &drpc.spec.failover_cluster]
+        .into_iter()
+        .filter(|name| policy.is_none() && !name.is_empty());
+    let clusters = policy
+        .iter()
+        .flat_map(|policy| &policy.spec.dr_clusters)
+        .chain(named);
     let standby = clusters
         .into_iter()
         .find(|name| active.as_ref().is_some_and(|active| active != *name));

@@ -33,9 +33,11 @@ pub enum Engine {
 pub enum Exposure {
     /// Every acknowledged write is on both sides.
     Nothing,
+    /// The writes that are on their way: protocol A does not wait for the other side.
+    Moments,
     /// What was written after this moment.
     Since { time: Time },
-    /// There is no usable copy.
+    /// There is no usable copy, of some disks at least.
     Everything,
     /// The storage system keeps its own schedule and does not tell it.
     Untold,

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
-use farshore_api::conditions::request::{NODE_LOST, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN};
-use farshore_api::drbd::ConnectionState;
+use farshore_api::conditions::request::{
+    NODE_LOST, PROTECTED, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN, SYNCED,
+    UNREPLICATED_VOLUME,
+};
+use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
 use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
@@ -23,7 +26,10 @@ use super::rows::{
     Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, Vm, Zone,
 };
 use super::world::{id_of, namespace_of};
-use super::{Board, Health, Verdict, World, met};
+use super::{Board, Health, Verdict, World, met, unmet};
+
+/// Conditions of a ProtectionRequest under which data is being damaged.
+const HARMS: [&str; 2] = [RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN];
 
 /// A zone, with what all of its rows need.
 struct Scene<'a> {
@@ -234,6 +240,25 @@ impl<'a> Scene<'a> {
         self.lost().map(of).min_by_key(|verdict| verdict.health)
     }
 
+    fn lost_target(
+        &self,
+        group: &ProtectionGroup,
+        all: &[operations::Operation],
+    ) -> Option<Verdict> {
+        let id = id_of(group);
+        let moves = || {
+            all.iter()
+                .filter(|o| o.subject == id && o.sort == Sort::Failover && !o.ended)
+        };
+        let site = self
+            .lost()
+            .find(|site| moves().any(|o| o.target_cluster.as_ref() == Some(&site.name)))?;
+        Some(Verdict {
+            state: "Target unreachable".into(),
+            ..site.verdict.clone()
+        })
+    }
+
     fn subject(&self, id: String, name: String, active: Option<&str>) -> Subject {
         let other = self
             .sites
@@ -254,11 +279,11 @@ impl<'a> Scene<'a> {
     }
 
     fn vm(&self, request: &ProtectionRequest) -> Vm {
-        use ProtectionPhase::{Degraded, Failed, FailingOver, Pending, Protected};
+        use ProtectionPhase::{Degraded, Failed, Pending, Protected};
         let (status, active) = (request.status.as_ref(), Some(&*request.spec.source_cluster));
         let phase = status.and_then(|status| status.phase).unwrap_or(Pending);
         let conditions = status.map_or(&[][..], |status| &status.conditions);
-        let harm = met(conditions, &[RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN]);
+        let harm = met(conditions, &HARMS);
         let harm = harm.map(|c| Health::Critical.is(&c.type_).by(c));
         let lost_node =
             || met(conditions, &[NODE_LOST]).map(|c| Health::Warning.is(NODE_LOST).by(c));
@@ -280,19 +305,15 @@ impl<'a> Scene<'a> {
             .or_else(|| self.by_sites(active))
             .or_else(lost_node)
             .unwrap_or_else(own);
-        let exposure = match (
-            phase,
-            status.and_then(|status| status.last_in_sync_time.clone()),
-        ) {
-            (Protected | FailingOver, _)
-                if verdict.health == Health::Critical || self.lost().next().is_some() =>
-            {
-                Exposure::Unknown
-            }
-            (Protected | FailingOver, _) => Exposure::Nothing,
-            (Degraded, Some(time)) => Exposure::Since { time },
-            (Degraded, None) => Exposure::Unknown,
-            _ => Exposure::Everything,
+        let exposure = exposure(
+            request,
+            verdict.health == Health::Critical || self.lost().next().is_some(),
+        );
+        let verdict = match (verdict.health, &exposure) {
+            (Health::Ok, Exposure::Everything) => Health::Warning
+                .is("No whole copy")
+                .because(met(conditions, &[UNREPLICATED_VOLUME]).map(|c| c.message.clone())),
+            _ => verdict,
         };
         let disks: Vec<Disk> = request.all_volumes().map(disk).collect();
         Vm {
@@ -348,7 +369,7 @@ impl<'a> Scene<'a> {
             .map(|vm| (format!("{}/{}", vm.namespace, vm.name), vm.state))
             .collect();
         let members: Vec<Member> = group.spec.members.iter().map(|m| self.member(m)).collect();
-        let (mut worst, mut exposure) = (None::<Verdict>, Exposure::Nothing);
+        let (mut worst, mut harm, mut exposure) = (None::<Verdict>, None, Exposure::Nothing);
         for member in &members {
             let Some(vm) = member.request.as_ref().and_then(|name| vms.get_mut(name)) else {
                 exposure = Exposure::Everything;
@@ -356,24 +377,33 @@ impl<'a> Scene<'a> {
             };
             vm.group = Some(name.clone());
             vm.state = states.get(&vm.vm).map(ToString::to_string);
-            // The monitor also counts what protocol A keeps back, and a sync that has only just broken.
+            // The monitor may be the first to see a sync break. It counts a second for protocol A.
             let behind = copies
                 .get(&vm.vm)
                 .filter(|copy| copy.current_rpo_seconds > Some(1));
-            if let (Exposure::Nothing, Some(time)) = (
+            if let (Exposure::Nothing | Exposure::Moments, Some(time)) = (
                 &vm.subject.exposure,
                 behind.and_then(|copy| copy.last_in_sync_time.clone()),
             ) {
                 vm.subject.exposure = Exposure::Since { time };
             }
             exposure = greater(exposure, vm.subject.exposure.clone());
+            if HARMS.contains(&&*vm.subject.verdict.state) {
+                harm = Some(vm.subject.verdict.clone());
+            }
             if vm.subject.verdict.health < worst.as_ref().map_or(Health::Ok, |v| v.health) {
                 worst = Some(vm.subject.verdict.clone());
             }
         }
         let active = status.active_cluster.as_deref();
-        let verdict = match met(&status.conditions, &[FAILOVER_IN_PROGRESS]) {
-            Some(moving) => Health::Busy.is("Failing over").by(moving),
+        let moving = met(&status.conditions, &[FAILOVER_IN_PROGRESS]);
+        // That the source is lost is why it moves, and no news any more.
+        let moving = moving.map(|moving| {
+            self.lost_target(group, done)
+                .unwrap_or(Health::Busy.is("Failing over").by(moving))
+        });
+        let verdict = match harm.or(moving) {
+            Some(verdict) => verdict,
             None => [self.by_sites(active), worst, own_trouble(group, monitor)]
                 .into_iter()
                 .flatten()
@@ -446,9 +476,42 @@ fn own_trouble(
     Some(told.map_or(verdict.clone(), |why| verdict.by(why)))
 }
 
+/// `in_doubt`: something has happened that its phase may not show yet.
+fn exposure(request: &ProtectionRequest, in_doubt: bool) -> Exposure {
+    use ProtectionPhase::{Degraded, FailingOver, Protected};
+    let Some(status) = &request.status else {
+        return Exposure::Everything;
+    };
+    // A standby is Inconsistent during a resync: it then holds no state that the VM ever had.
+    let standby = status
+        .volumes
+        .iter()
+        .filter_map(|volume| volume.disk_state.as_ref()?.target);
+    let no_copy = standby
+        .min()
+        .is_some_and(|state| state < DiskState::Outdated)
+        || met(&status.conditions, &[UNREPLICATED_VOLUME]).is_some()
+        || unmet(&status.conditions, &[PROTECTED]).is_some_and(|c| c.reason == RESOURCE_MISSING);
+    match status.phase {
+        _ if no_copy => Exposure::Everything,
+        Some(Protected | FailingOver) if in_doubt => Exposure::Unknown,
+        Some(FailingOver) if unmet(&status.conditions, &[SYNCED]).is_some() => Exposure::Unknown,
+        Some(Protected | FailingOver) if request.spec.replication_protocol == Protocol::A => {
+            Exposure::Moments
+        }
+        Some(Protected | FailingOver) => Exposure::Nothing,
+        Some(Degraded) => status
+            .last_in_sync_time
+            .clone()
+            .map_or(Exposure::Unknown, |time| Exposure::Since { time }),
+        _ => Exposure::Everything,
+    }
+}
+
 fn greater(one: Exposure, other: Exposure) -> Exposure {
     let rank = |exposure: &Exposure| match exposure {
         Exposure::Nothing => (0, 0),
+        Exposure::Moments => (0, 1),
         Exposure::Since { time } => (1, -time.0.as_second()),
         Exposure::Untold | Exposure::Unknown => (2, 0),
         Exposure::Everything => (3, 0),

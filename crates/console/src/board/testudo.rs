@@ -2,7 +2,7 @@
 
 use farshore_api::testudo::cluster::ClusterPhase;
 use farshore_api::testudo::config::ConfigPhase;
-use farshore_api::testudo::instance::{FsmState, condition};
+use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
 use farshore_core::words;
 use kube::ResourceExt;
@@ -22,10 +22,11 @@ pub(super) fn show(world: &World, board: &mut Board) {
     for instance in world.all::<DisasterInstance>() {
         let status = instance.status.clone().unwrap_or_default();
         let exposure = match &status.rpo {
-            Some(rpo) if !instance.standby_locked() => Exposure::Since {
+            Some(rpo) => Exposure::Since {
                 time: rpo.recovery_point.clone(),
             },
-            Some(_) if instance.state() == FsmState::FailingOver => Exposure::Unknown,
+            // The operator tells no recovery point of a standby that may have been started.
+            None if status.standby_lock == Some(StandbyLock::Failover) => Exposure::Unknown,
             _ => Exposure::Everything,
         };
         board.instances.push(Instance {
@@ -105,17 +106,44 @@ fn pair(world: &World, config: &DisasterConfig) -> Pair {
 fn by_configs(world: &World, name: &str) -> Verdict {
     let of = |config: &DisasterConfig| {
         let (spec, status) = (&config.spec, config.status.as_ref()?);
-        let blames = |name: &str| status.message.as_ref()?.strip_prefix(&format!("Cluster {name} cannot be used. "));
+        let blames = |name: &str| {
+            status
+                .message
+                .as_ref()?
+                .strip_prefix(&format!("Cluster {name} cannot be used. "))
+        };
         let since = unmet(&status.conditions, &["Ready"]).map(|c| c.last_transition_time.0);
         match blames(name) {
-            Some(why) if why.starts_with("The probe failed") => Some(Health::Critical.is("Unreachable").because(why.to_owned()).since(since)),
-            Some(why) => Some(Health::Warning.is("Not usable").because(why.to_owned()).since(since)),
-            None if config.is_ready() => [&spec.source_cluster, &spec.target_cluster].iter().any(|own| *own == name).then(|| Health::Ok.is("Reachable")),
-            None => (spec.source_cluster == name && blames(&spec.target_cluster).is_some()).then(|| Health::Ok.is("Reachable")),
+            Some(why) if why.starts_with("The probe failed") => Some(
+                Health::Critical
+                    .is("Unreachable")
+                    .because(why.to_owned())
+                    .since(since),
+            ),
+            Some(why) => Some(
+                Health::Warning
+                    .is("Not usable")
+                    .because(why.to_owned())
+                    .since(since),
+            ),
+            None if config.is_ready() => [&spec.source_cluster, &spec.target_cluster]
+                .iter()
+                .any(|own| *own == name)
+                .then(|| Health::Ok.is("Reachable")),
+            None => (spec.source_cluster == name && blames(&spec.target_cluster).is_some())
+                .then(|| Health::Ok.is("Reachable")),
         }
     };
-    let unknown = || Health::Unknown.is("Not known").because(format!("Look with: kubectl describe clusters.testudo.softcdata.com {name}"));
-    world.all().filter_map(of).min_by_key(|verdict| verdict.health).unwrap_or_else(unknown)
+    let unknown = || {
+        Health::Unknown.is("Not known").because(format!(
+            "Look with: kubectl describe clusters.testudo.softcdata.com {name}"
+        ))
+    };
+    world
+        .all()
+        .filter_map(of)
+        .min_by_key(|verdict| verdict.health)
+        .unwrap_or_else(unknown)
 }
 
 fn site(world: &World, name: &str) -> Site {
@@ -124,7 +152,7 @@ fn site(world: &World, name: &str) -> Site {
         .and_then(|cluster| cluster.status.clone())
     else {
         let verdict = by_configs(world, name);
-return Site {
+        return Site {
             name: name.into(),
             verdict,
             facts: Vec::new(),

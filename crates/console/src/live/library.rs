@@ -139,7 +139,7 @@ impl Library {
         let gaps = [
             (Cause::Unreachable, silence.map(|why| format!("{why} {age}. The console keeps asking. Look with: kubectl get --raw /readyz"))),
             (Cause::Forbidden, some(&forbidden, &|kinds| format!("You may not list and watch {kinds}, so they are not shown. Name a namespace in which you may, or ask an administrator of the hub for the role farshore-console-viewer."))),
-            (Cause::Partial, some(&partial, &|names| format!("You may not list across namespaces. Only what is in {names} is shown."))),
+            (Cause::Partial, some(&partial, &|names| format!("You may not list across namespaces. Only what is in {names} is shown, and an operator that has died elsewhere goes unnoticed."))),
             (Cause::Unreadable, some(&unreadable, &|names| format!("{names} cannot be read and is not shown. Run the console in the version of the operators."))),
         ];
         let gap = |(cause, message): (Cause, Option<String>)| {

@@ -76,15 +76,23 @@ impl Console {
                 || all.values().filter(|entry| entry.user == hub.user).count() >= MOST.0
         };
         if is_full(&all) {
-            let unread = all.extract_if(.., |_, entry| entry.boards.is_closed());
-            unread.for_each(|(_, entry)| entry.task.abort());
+            // Anybody with a token can open a view, and one that shows nothing must not keep out one that would.
+            let shows_nothing = |entry: &Entry| {
+                entry.boards.borrow().as_ref().is_some_and(|last| {
+                    last.board.subjects().is_empty() && last.board.operations.is_empty()
+                })
+            };
+            let idle = all.extract_if(.., |_, entry| {
+                entry.boards.is_closed() || shows_nothing(entry)
+            });
+            idle.for_each(|(_, entry)| entry.task.abort());
         }
         if is_full(&all) {
             let message = format!(
                 "The console watches the hub for {} tokens of a user and {} in all. Close a page, or use kubectl.",
                 MOST.0, MOST.1
             );
-            return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, message));
+            return Err(Problem::unavailable(message));
         }
         let (boards, view) = watch::channel(None);
         let (console, hub, user, own, published) = (

@@ -62,42 +62,61 @@ pub fn follow(
         .fields(&source.fields)
         .timeout(WATCH_SECONDS);
     let begin = move || watcher::watcher(api.clone(), config.clone()).boxed();
-    let start = (begin(), Duration::ZERO, begin);
-    let next = async |(mut events, pause, begin): (BoxStream<'static, _>, Duration, _)| {
-        if !pause.is_zero() {
-            tokio::time::sleep(pause).await;
-        }
-        let again = |begin: &dyn Fn() -> _| begin();
-        match events.next().await? {
-            Ok(event) => Some((Some(Ok(event)), (events, Duration::ZERO, begin))),
-            Err(error) => {
-                let problem = problem(error);
-                let refused = problem
-                    .as_ref()
-                    .is_some_and(|p| !p.is(StatusCode::SERVICE_UNAVAILABLE));
-                Some((
-                    problem.map(Err),
-                    (again(&begin), if refused { LATER } else { SOON }, begin),
-                ))
-            }
-        }
+    let watch = Watch {
+        events: begin(),
+        begin: Box::new(begin),
+        pause: None,
+        setbacks: 0,
     };
-    stream::unfold(start, next)
-        .filter_map(std::future::ready)
-        .boxed()
+    stream::unfold(watch, async |mut watch| Some((watch.next().await?, watch))).boxed()
 }
 
-/// None where a new list is all that is needed.
-fn problem(error: watcher::Error) -> Option<Problem> {
-    use watcher::Error::*;
-    let error = match error {
-        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => error,
-        WatchError(status) => kube::Error::Api(status),
-        NoResourceVersion => return None,
-    };
-    // 410: the watch fell behind. 429: the API server still fills its cache of the kind.
-    (!matches!(&error, kube::Error::Api(status) if [410, 429].contains(&status.code)))
-        .then(|| error.into())
+type Events = BoxStream<'static, watcher::Result<Event<DynamicObject>>>;
+
+struct Watch {
+    begin: Box<dyn Fn() -> Events + Send>,
+    events: Events,
+    pause: Option<Duration>,
+    /// Errors since the last whole list.
+    setbacks: u32,
+}
+
+impl Watch {
+    async fn next(&mut self) -> Option<News> {
+        use watcher::Error::*;
+        loop {
+            if let Some(pause) = self.pause.take() {
+                tokio::time::sleep(pause).await;
+                self.events = (self.begin)();
+            }
+            let error = match self.events.next().await? {
+                Ok(event) => {
+                    if matches!(event, Event::InitDone) {
+                        self.setbacks = 0;
+                    }
+                    return Some(Ok(event));
+                }
+                Err(InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error)) => {
+                    error
+                }
+                Err(WatchError(status)) => kube::Error::Api(status),
+                Err(other) => kube::Error::Service(other.into()),
+            };
+            // 410: the watch fell behind. 429: the API server still fills its cache of the kind. Both are usual, for a moment.
+            let is_usual =
+                matches!(&error, kube::Error::Api(status) if [410, 429].contains(&status.code));
+            let problem = Problem::from(error);
+            self.pause = Some(if problem.is(StatusCode::SERVICE_UNAVAILABLE) {
+                SOON
+            } else {
+                LATER
+            });
+            self.setbacks += 1;
+            if !is_usual || self.setbacks > 2 {
+                return Some(Err(problem));
+            }
+        }
+    }
 }
 
 impl Shelf {

@@ -97,14 +97,9 @@ async fn enter(
     token: &str,
     renewal: Option<Renewal>,
 ) -> Result<(String, Arc<Session>)> {
-    let hub = console.hub_as(token).await;
-    audit::log(
-        hub.as_ref().map_or("", |hub| &hub.user),
-        "log in",
-        request.uri.path(),
-        hub.as_ref().err(),
-    );
-    let entered = console.open_session(hub?, renewal)?;
+    let hub = console.hub_as(token).await?;
+    audit::log(&hub.user, "log in", request.uri.path(), "", Ok(""));
+    let entered = console.open_session(hub, renewal)?;
     let old = cookie::get(&console.settings, &request.headers, SESSION);
     if let Some(old) = old.and_then(|name| console.sessions.find(name)) {
         old.ended.cancel();
@@ -115,7 +110,9 @@ async fn enter(
 async fn log_in(State(console): Shared, request: Request) -> Result<Response> {
     let (request, bytes) = request.into_parts();
     let credentials: Credentials = body(&request, bytes).await?;
-    let (name, session) = enter(&console, &request, credentials.token.trim(), None).await?;
+    let entered = enter(&console, &request, credentials.token.trim(), None).await;
+    let (name, session) = entered
+        .inspect_err(|problem| audit::stranger(&console, "log in", request.uri.path(), problem))?;
     Ok((
         [cookie::set(&console.settings, SESSION, &name)],
         standing(&console, Some(&session)),
@@ -139,7 +136,7 @@ async fn look_in(State(console): Shared, request: Request) -> Result<Response> {
 async fn log_out(State(console): Shared, request: Parts) -> Result<Response> {
     let session = console.session(&request)?;
     session.ended.cancel();
-    audit::log(&session.user, "log out", request.uri.path(), None);
+    audit::log(&session.user, "log out", request.uri.path(), "", Ok(""));
     Ok((
         [cookie::set(&console.settings, SESSION, "")],
         standing(&console, None),
@@ -162,7 +159,9 @@ async fn begin(State(console): Shared) -> Response {
         )
             .into_response())
     };
-    begun.await.unwrap_or_else(turn_back)
+    begun
+        .await
+        .unwrap_or_else(|problem| turn_back(&console, &problem))
 }
 
 async fn come_back(State(console): Shared, request: Parts) -> Response {
@@ -189,11 +188,13 @@ async fn come_back(State(console): Shared, request: Parts) -> Response {
             .map(|(cookie, value)| cookie::set(&console.settings, cookie, value));
         Ok((AppendHeaders(cookies), Redirect::to("/")).into_response())
     };
-    entered.await.unwrap_or_else(turn_back)
+    entered
+        .await
+        .unwrap_or_else(|problem| turn_back(&console, &problem))
 }
 
 /// Back to the page with a code: a text in the URL would let anybody put words on it.
-fn turn_back(problem: Problem) -> Response {
-    audit::log("", "log in", CALLBACK, Some(&problem));
+fn turn_back(console: &Console, problem: &Problem) -> Response {
+    audit::stranger(console, "log in", CALLBACK, problem);
     Redirect::to(&format!("/?login={}", problem.code)).into_response()
 }

@@ -16,7 +16,7 @@ use http::request::Parts;
 use tokio::time::Instant;
 
 pub use browser::{Credentials, Namespaces, Standing, routes};
-use provider::Flow;
+use provider::{Flow, Renewal};
 use session::Session;
 pub use session::Sessions;
 
@@ -28,6 +28,8 @@ use crate::problem::{Problem, Result};
 const CSRF: &str = "x-csrf-token";
 /// Pause after a token could not be renewed. The old one may still be good.
 const RETRY: Duration = Duration::from_secs(30);
+/// How long a request waits for a new token before it goes with the old one: the provider may have been on the lost site.
+const PATIENCE: Duration = Duration::from_secs(2);
 
 pub struct Caller {
     pub hub: Hub,
@@ -37,7 +39,7 @@ pub struct Caller {
 }
 
 impl Console {
-    pub async fn caller(&self, request: &Parts) -> Result<Caller> {
+    pub async fn caller(self: &Arc<Self>, request: &Parts) -> Result<Caller> {
         let mut namespaces = self.settings.namespaces.clone();
         let header = request
             .headers
@@ -52,40 +54,51 @@ impl Console {
         }
         let session = self.session(request)?;
         namespaces.extend(lock(&session.namespaces).clone());
-        let mut access = session.access.lock().await;
-        if let Some(renewal) = access
-            .1
-            .as_mut()
-            .filter(|renewal| renewal.due <= Instant::now())
-        {
-            renewal.due = Instant::now() + RETRY;
+        let due = tokio::time::timeout(PATIENCE, self.renew(&session)).await;
+        let due = due.unwrap_or(Some(Instant::now() + RETRY));
+        let (hub, until) = (
+            lock(&session.hub).clone(),
+            due.map_or(session.expires, |due| due.min(session.expires)),
+        );
+        Ok(Caller {
+            hub,
+            namespaces,
+            session: Some((session, until)),
+        })
+    }
+
+    /// Renews a session's token if that is due, and returns when it is due next. It goes on if nobody waits for it.
+    async fn renew(self: &Arc<Self>, session: &Arc<Session>) -> Option<Instant> {
+        let mut renewal = session.renewal.clone().lock_owned().await;
+        let Renewal { refresh_token, due } = renewal.clone()?;
+        if due > Instant::now() {
+            return Some(due);
+        }
+        let (console, session) = (self.clone(), session.clone());
+        let work = async move {
             let renewed = async {
-                Flow::discover(self)
+                let (token, next) = Flow::discover(&console)
                     .await?
-                    .renew(&renewal.refresh_token)
-                    .await
+                    .renew(&refresh_token)
+                    .await?;
+                let hub = console.hub_of(session.user.clone(), &token).await?;
+                *lock(&session.hub) = hub;
+                Ok(next)
             };
-            match renewed.await {
-                Ok((token, next)) => {
-                    access.1 = next;
-                    access.0 = self.hub_as(&token).await?;
-                }
-                Err(problem) => tracing::warn!(
+            *renewal = renewed.await.unwrap_or_else(|problem: Problem| {
+                tracing::warn!(
                     user = &*session.user,
                     why = problem.message,
                     "a token was not renewed"
-                ),
-            }
-        }
-        let until = access
-            .1
-            .as_ref()
-            .map_or(session.expires, |renewal| renewal.due.min(session.expires));
-        Ok(Caller {
-            hub: access.0.clone(),
-            namespaces,
-            session: Some((session.clone(), until)),
-        })
+                );
+                Some(Renewal {
+                    refresh_token,
+                    due: Instant::now() + RETRY,
+                })
+            });
+            renewal.as_ref().map(|next| next.due)
+        };
+        tokio::spawn(work).await.ok()?
     }
 
     /// The session of a request. One that changes something must show that it comes from the console's page.

@@ -23,6 +23,7 @@ pub const CALLBACK: &str = "/auth/callback";
 const LARGEST: usize = 1 << 20;
 
 /// How to get the next token.
+#[derive(Clone)]
 pub struct Renewal {
     pub refresh_token: String,
     pub due: Instant,

@@ -29,8 +29,9 @@ pub struct Session {
     pub ended: CancellationToken,
     /// Those that the user has named.
     pub namespaces: Mutex<BTreeSet<String>>,
+    pub hub: Mutex<Hub>,
     /// Held while the token is renewed: a refresh token may be good for one use.
-    pub access: tokio::sync::Mutex<(Hub, Option<Renewal>)>,
+    pub renewal: Arc<tokio::sync::Mutex<Option<Renewal>>>,
 }
 
 /// By the hash of their name.
@@ -91,7 +92,8 @@ impl Console {
             expires: Instant::now() + LIFETIME,
             ended: CancellationToken::new(),
             namespaces: Mutex::default(),
-            access: (hub, renewal).into(),
+            hub: hub.into(),
+            renewal: Arc::new(renewal.into()),
         });
         all.insert(sha256(&name), session.clone());
         Ok((name, session))

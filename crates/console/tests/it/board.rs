@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::DisasterInstance;
-use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
+use farshore_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
+};
 use farshore_console::board::rows::Exposure;
 use farshore_console::board::{Board, Health, World, history};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -41,6 +43,7 @@ fn zone(change: impl Fn(&mut Value)) -> World {
         "vm": {"phase": "Protected", "lastInSyncTime": THEN, "conditions": [condition("Protected", "True")]},
         "group": {"currentState": "running", "activeCluster": "east", "conditions": [condition("Ready", "True")]},
         "monitor": {"rpoStatus": "Compliant", "conditions": [condition("Healthy", "True")]},
+        "protocol": "C",
         "renewed": "2026-01-01T00:09:58.000000Z",
     });
     change(&mut of);
@@ -57,7 +60,7 @@ fn zone(change: impl Fn(&mut Value)) -> World {
     add::<ProtectionRequest>(
         &mut world,
         "dr-m/db",
-        json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east"}),
+        json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east", "replicationProtocol": of["protocol"]}),
         of["vm"].take(),
     );
     add::<ProtectionGroup>(
@@ -72,6 +75,12 @@ fn zone(change: impl Fn(&mut Value)) -> World {
         json!({"protectionGroupRef": {"name": "shop"}}),
         of["monitor"].take(),
     );
+    add::<FailoverRequest>(
+        &mut world,
+        "dr-m/move",
+        json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"}),
+        Value::Null,
+    );
     add::<Lease>(
         &mut world,
         "dr-m/tsr-manager",
@@ -81,11 +90,88 @@ fn zone(change: impl Fn(&mut Value)) -> World {
     world
 }
 
+fn degraded(standby: &str) -> Value {
+    let volume = json!({"name": "root", "pvc": "root", "sizeBytes": 1, "port": 7000, "diskState": {"target": standby}});
+    json!({"phase": "Degraded", "lastInSyncTime": THEN, "volumes": [volume], "conditions": [condition("Protected", "False")]})
+}
+
+#[test]
+fn a_lease_that_another_installation_left_behind_casts_no_doubt() {
+    let mut world = World::default();
+    application(
+        &mut world,
+        "a/wiki",
+        Value::Null,
+        json!({"phase": "Deployed"}),
+    );
+    for (path, minute, health) in [
+        ("old/ramen-hub", "00:00", Health::Unknown),
+        ("new/ramen-hub", "09:58", Health::Ok),
+    ] {
+        add::<Lease>(
+            &mut world,
+            path,
+            json!({"renewTime": format!("2026-01-01T00:{minute}.000000Z"), "leaseDurationSeconds": 15}),
+            Value::Null,
+        );
+        assert_eq!(board(&world).applications[0].subject.verdict.health, health);
+    }
+}
+
 #[test]
 fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
     type Change = fn(&mut Value);
-    let cases: [(Change, Health, &str, &str); 9] = [
+    let cases: [(Change, Health, &str, &str); 15] = [
         (|_| {}, Health::Ok, "Protected", "nothing"),
+        (
+            |of| of["protocol"] = json!("A"),
+            Health::Ok,
+            "Protected",
+            "moments",
+        ),
+        (
+            |of| of["vm"] = degraded("Outdated"),
+            Health::Warning,
+            "Degraded",
+            "since",
+        ),
+        (
+            |of| of["vm"] = degraded("Inconsistent"),
+            Health::Warning,
+            "Degraded",
+            "everything",
+        ),
+        (
+            |of| of["vm"]["conditions"] = json!([condition("UnreplicatedVolume", "True")]),
+            Health::Warning,
+            "No whole copy",
+            "everything",
+        ),
+        (
+            |of| {
+                (of["group"]["conditions"], of["vm"]["conditions"]) = (
+                    json!([condition("FailoverInProgress", "True")]),
+                    json!([condition("SplitBrain", "True")]),
+                )
+            },
+            Health::Critical,
+            "SplitBrain",
+            "unknown",
+        ),
+        (
+            |of| {
+                (
+                    of["group"]["conditions"],
+                    of["zone"]["clusters"][1]["reachable"],
+                ) = (
+                    json!([condition("FailoverInProgress", "True")]),
+                    json!(false),
+                )
+            },
+            Health::Critical,
+            "Target unreachable",
+            "unknown",
+        ),
         (
             |of| of["zone"]["clusters"][0]["reachable"] = json!(false),
             Health::Critical,

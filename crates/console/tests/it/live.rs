@@ -78,7 +78,12 @@ async fn the_pages_of_one_token_share_their_watches_and_these_end_after_the_last
     drop(pages);
     tokio::time::sleep(Duration::from_secs(70)).await;
     let metrics = setting.get(&vera, "/metrics").await.text;
-    assert!(metrics.lines().any(|line| line.starts_with("siterecovery_console_views") && line.ends_with(" 0")), "{metrics}");
+    assert!(
+        metrics
+            .lines()
+            .any(|line| line.starts_with("siterecovery_console_views") && line.ends_with(" 0")),
+        "{metrics}"
+    );
     let mark = setting.server.request_log().mark();
     tokio::time::sleep(Duration::from_secs(300)).await;
     assert!(setting.server.request_log().since(mark).is_empty());
@@ -125,6 +130,27 @@ async fn a_user_with_rights_in_one_namespace_sees_that_once_it_is_named() {
         .await;
     let board = setting.get(&browser, "/api/v1/board").await.json;
     assert!(board["groups"][0]["name"] == "shop" && causes(&board).contains(&"partial"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn users_without_rights_cannot_take_up_all_watches() {
+    let setting = Setting::new().await;
+    let mut held = Vec::new();
+    for n in 0..64 {
+        held.push(
+            setting
+                .stream(&setting.bearer(&format!("nobody-{n}")))
+                .await,
+        );
+        held[n].board().await;
+    }
+    assert_eq!(
+        setting
+            .get(&setting.user("vera", VIEWER).await, "/api/v1/overview")
+            .await
+            .code,
+        200
+    );
 }
 
 #[tokio::test(start_paused = true)]

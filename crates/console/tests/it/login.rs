@@ -19,6 +19,9 @@ use crate::support::*;
 
 const CALLBACK: &str = "https://console.test/auth/callback";
 
+/// In place of a challenge: the provider answers no more.
+const LOST: &str = "lost";
+
 /// The challenge of the login under way, and the grants that were redeemed.
 type Memory = Arc<Mutex<(String, Vec<String>)>>;
 
@@ -27,6 +30,9 @@ fn form(text: &[u8]) -> BTreeMap<String, String> {
 }
 
 async fn provider(hub: ApiServer, memory: Memory, url: String, request: Request<Body>) -> Value {
+    if memory.lock().unwrap().0 == LOST {
+        std::future::pending::<()>().await;
+    }
     let (head, body) = request.into_parts();
     if [
         format!("{HUB}/.well-known/oauth-authorization-server"),
@@ -195,6 +201,22 @@ async fn a_token_is_renewed_once_before_it_ends_however_many_ask() {
         memory.lock().unwrap().1,
         ["authorization_code", "refresh_token", "refresh_token"]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_provider_that_is_lost_holds_up_nobody_whose_token_is_still_good() {
+    let (setting, memory) = setting("oidc").await;
+    let (browser, _) = enter(&setting, &memory).await;
+    memory.lock().unwrap().0 = LOST.into();
+    tokio::time::advance(Duration::from_secs(240)).await;
+    for _ in 0..2 {
+        let answer = tokio::time::timeout(
+            Duration::from_hours(1),
+            setting.get(&browser, "/api/v1/session"),
+        )
+        .await;
+        assert_eq!(answer.unwrap().json["user"], "by-oidc");
+    }
 }
 
 #[test]

@@ -183,6 +183,29 @@ async fn a_ramen_group_is_asked_as_a_whole_or_not_at_all() {
         (&asked["applications"], &plan["destructive"]),
         (&json!(["one/app", "two/app"]), &json!(true))
     );
+    assert!(
+        plan["blockers"][0]
+            .as_str()
+            .unwrap()
+            .contains("with empty volumes")
+    );
+    let policy = json!({"apiVersion": "ramendr.openshift.io/v1alpha1", "kind": "DRPolicy", "metadata": {"name": "policy"}, "spec": {"drClusters": ["east", "west"], "schedulingInterval": ""}, "status": {"drType": "Metro"}});
+    setting
+        .put("/apis/ramendr.openshift.io/v1alpha1/drpolicies", policy)
+        .await;
+    let metro = setting
+        .ask(
+            &half,
+            "POST",
+            "/api/v1/ramen/applications/one/app/plan",
+            json!({"action": "Failover", "targetCluster": "west"}),
+        )
+        .await;
+    assert!(
+        metro.text.contains("until east is fenced") && !metro.text.contains("Nothing fences"),
+        "{}",
+        metro.text
+    );
     for (who, code, action) in [
         (half, 403, Value::Null),
         (setting.user("olga", OPERATOR).await, 201, json!("Failover")),

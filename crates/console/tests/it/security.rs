@@ -479,5 +479,9 @@ async fn each_attempt_is_in_the_audit_log_and_each_operation_has_an_event() {
             "{log}"
         );
     }
+    assert!(
+        log.contains(r#"object="failoverrequests/dr-metro/shop-planned-"#)
+            && log.contains("targetCluster")
+    );
     assert!(!log.contains(done.0[0].1.trim_start_matches("Bearer ")));
 }

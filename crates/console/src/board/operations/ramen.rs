@@ -96,7 +96,8 @@ impl Recorded for DRPlacementControl {
             .map(Time);
         let (rpo_seconds, rpo_note) = match (action, &point) {
             _ if at + 1 < names.len() => (None, None),
-            (Action::Relocate, _) => (Some(0), None),
+            (Action::Relocate, _) if ours || status.failovers.unwrap_or(0) == 0 => (Some(0), None),
+            (Action::Relocate, _) => (None, Some("A relocation loses nothing. But if a failover had taken it there already, these are the times of that failover.".into())),
             (Action::Failover, Some(time)) => (
                 seconds(Some(time), start),
                 Some(format!(

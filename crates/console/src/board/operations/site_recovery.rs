@@ -68,9 +68,9 @@ impl Recorded for FailoverRequest {
         });
         let safety = status.safety_check.as_ref().map(|check| {
             let outcome = match (check.conflicts.is_empty(), check.forced) {
-                (true, _) => "Passed".into(),
+                (true, _) => "No conflict".into(),
                 (false, true) => format!("Overridden by force, despite {}", list(&check.conflicts)),
-                (false, false) => format!("Failed on {}", list(&check.conflicts)),
+                (false, false) => format!("Conflict with {}", list(&check.conflicts)),
             };
             let said = check.message.as_deref().unwrap_or_default();
             format!(
