@@ -6,7 +6,7 @@ const chromium = process.env.CHROMIUM ?? execFileSync("sh", ["-c", "command -v c
 export default defineConfig({
   testDir: "tests",
   // Each file has a lab of its own, and its tests tell one story.
-  workers: 1,
+  workers: 2,
   forbidOnly: true,
   reporter: "list",
   // Patience, and no measure: a loaded machine must not fail a test.

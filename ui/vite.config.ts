@@ -5,6 +5,7 @@ export default defineConfig({
   build: {
     outDir: "dist/site",
     assetsInlineLimit: 0,
+    license: { fileName: "assets/licenses.md" },
     chunkSizeWarningLimit: 1000,
     // "use client" means nothing without a server that renders.
     rolldownOptions: { onLog: (level, log, tell) => log.code === "MODULE_LEVEL_DIRECTIVE" || tell(level, log) },

@@ -48,7 +48,8 @@ test("the group is relocated back in three clicks, with a report", async ({ page
   await page.getByRole("button", { name: "Move: app-2" }).click();
   await expect(page.getByRole("dialog")).toContainText("the last writes are sent");
   await confirm(page, "Relocate");
-  await row(page, "applications", "app-1-ns").getByRole("link", { name: "Relocate to east" }).click();
+  const first = row(page, "applications", "app-1").filter({ has: page.getByRole("link", { name: "app-1" }) });
+  await first.getByRole("link", { name: "Relocate to east" }).click();
   await expect(state(page)).toHaveText("Relocated");
   await expect.poll(placed).toBe("east east");
   const report = await (

@@ -39,8 +39,8 @@ export function Verdict({ verdict, brief }: { verdict: Schema["Verdict"]; brief?
 }
 
 const LOSSES = {
-  nothing: "Nothing",
-  moments: "The last moments",
+  nothing: "None",
+  moments: "Writes of the last moments",
   everything: "No usable copy",
   untold: "Not told by the storage",
   unknown: "Not known",

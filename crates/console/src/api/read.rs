@@ -4,7 +4,7 @@ use axum::response::Response;
 use farshore_api::meta::labels;
 use farshore_api::replication_group_status::RpoStatus;
 use farshore_api::testudo::{DataSync, DisasterInstance};
-use farshore_api::{RPOEvent, ReplicationGroupStatus, names};
+use farshore_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
 use http::StatusCode;
 use kube::ResourceExt;
 
@@ -188,9 +188,19 @@ pub async fn operation_of_zone(call: Call) -> Result<Details> {
 
 pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {
     let (hub, namespace, group) = (call.hub(), call.namespace(), call.name("group"));
-    let monitor: ReplicationGroupStatus = hub
-        .get(&namespace, &names::replication_status(group))
-        .await?;
+    let monitor = match hub
+        .get::<ReplicationGroupStatus>(&namespace, &names::replication_status(group))
+        .await
+    {
+        // It is made a moment after its group.
+        Err(problem) if problem.is(StatusCode::NOT_FOUND) => {
+            return hub
+                .get::<ProtectionGroup>(&namespace, group)
+                .await
+                .map(|_| Vec::new());
+        }
+        found => found?,
+    };
     let events: Vec<RPOEvent> = hub
         .list(
             Some(&namespace),

@@ -104,7 +104,6 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
         (Undo, _) => Some(format!("All that was written on {primary} since the failover is lost.")),
         (Reprotect | Reset, _) => Some("The data of the cluster that ends as the standby is overwritten.".into()),
         (Cancel, _) => Some(format!("Whatever clients have written on {secondary} is given up.")),
-
         _ => None,
     });
     plan.destructive |= what == Failover && point.is_none();
