@@ -336,7 +336,6 @@ async fn a_kubeconfig_is_opened_only_in_the_version_that_the_zone_controller_has
                 .lock()
                 .unwrap()
                 .drain(..)
-                .map(|(url, _)| url)
                 .filter(|url| url != HUB),
         )
     };

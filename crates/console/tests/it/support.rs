@@ -21,8 +21,8 @@ pub const FAILOVER: &str = "/api/v1/zones/metro/groups/shop/failover";
 pub struct Setting {
     pub server: ApiServer,
     router: Router,
-    /// Each server that the console has made a client for, with the token.
-    pub dialled: Arc<Mutex<Vec<(String, Option<String>)>>>,
+    /// Each server that the console has made a client for.
+    pub dialled: Arc<Mutex<Vec<String>>>,
 }
 
 pub struct Answer {
@@ -81,9 +81,7 @@ impl Setting {
         );
         let (hub, log) = (server.clone(), dialled.clone());
         let connector = Connector::in_process(Arc::new(move |url, token| {
-            log.lock()
-                .unwrap()
-                .push((url.to_owned(), token.map(Into::into)));
+            log.lock().unwrap().push(url.to_owned());
             match (url, token) {
                 (HUB, Some(_)) => Some(Client::new(hub.service(token), "default")),
                 _ => others(&hub, url),
