@@ -19,7 +19,7 @@ export const test = base.extend<{ cutsTheWire: boolean }>({
     context.on("request", (request) => hosts.add(new URL(request.url()).hostname));
     await use(context);
     expect(errors).toEqual([]);
-    expect([...hosts].filter((host) => host !== "127.0.0.1")).toEqual([]);
+    expect([...hosts].filter((host) => !["127.0.0.1", "localhost"].includes(host))).toEqual([]);
   },
 });
 
