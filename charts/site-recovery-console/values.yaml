@@ -5,7 +5,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 # On OpenShift, the apps domain of the cluster. The console then has a Route at https://trilio-site-recovery.<domain>, and
-# people log in with OpenShift's OAuth server. It needs login.clientSecret.
+# people log in with OpenShift's OAuth server. It needs login.clientSecret; ingress and login.issuer are then not used.
 openshift:
   appsDomain: ""
 # Elsewhere, the host name of an Ingress, and the Secret with its certificate.

@@ -8,7 +8,7 @@ export function duration(seconds: number): string {
     [whole % 60, "s"],
   ] as const;
   const first = parts.findIndex(([count]) => count > 0);
-  if (first < 0) return "0 s";
+  if (first < 0) return "0\u00a0s";
   const shown = parts.slice(first, first + 2).filter(([count]) => count > 0);
   return shown.map((part) => part.join("\u00a0")).join(" ");
 }

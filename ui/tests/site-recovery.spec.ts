@@ -84,8 +84,8 @@ test("three clicks fail a group over, past its plan, and yield a report", async 
   await expect(plan).toContainText("Stop VMs shop/web01, then shop/db01 on cluster east");
   await expect(row(page, "workloads", "shop/web01")).toContainText("Start it in wave 1");
   await expect(plan.getByLabel("Force")).toBeDisabled();
-  await plan.getByLabel("Reason").fill("maintenance of east");
   await look(page, "plan");
+  await plan.getByLabel("Reason").fill("maintenance of east");
   await confirm(page, "Fail over");
   await expect(state(page)).toHaveText("Completed");
   await expect(row(page, "workloads", "Running")).toHaveCount(2);
@@ -97,6 +97,9 @@ test("three clicks fail a group over, past its plan, and yield a report", async 
   );
   expect([await runningOn("east"), await runningOn("west")]).toEqual(["", expect.stringMatching(BOTH)]);
   await look(page, "failover");
+  expect(await lab.run("kubectl -n site-recovery-system logs deployment/site-recovery-backend")).toContain(
+    "maintenance of east",
+  );
 
   const report = await (
     await page.request.get(`${page.url().replace("/operations", "/api/v1/operations")}/report`)

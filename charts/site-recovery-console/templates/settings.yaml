@@ -19,8 +19,13 @@ stringData:
   CONSOLE_URL: https://trilio-site-recovery.{{ .Values.openshift.appsDomain }}
   CONSOLE_CERT_DIR: /certificate
   {{- else }}
-  LOGIN: {{ if .Values.login.issuer }}oidc{{ else }}token{{ end }}
-  LOGIN_SCOPES: {{ .Values.login.scopes | quote }}
+  {{- if .Values.login.issuer }}
+  LOGIN: oidc
+  CONSOLE_URL: https://{{ required "ingress.host: the provider must send browsers back to it" .Values.ingress.host }}
+  {{- else }}
+  LOGIN: token
   CONSOLE_URL: "{{ with .Values.ingress.host }}https://{{ . }}{{ end }}"
+  {{- end }}
+  LOGIN_SCOPES: {{ .Values.login.scopes | quote }}
   CONSOLE_CERT_DIR: ""
   {{- end }}

@@ -31,6 +31,7 @@ use farshore_runtime::metrics::Figures;
 use farshore_runtime::{CancellationToken, Clock, Connector, ProcessError, listening};
 use futures::future::BoxFuture;
 use tower::ServiceExt;
+use tracing::Instrument;
 
 pub use api::openapi;
 pub use assets::{BUILD_FRONT_END, has_front_end};
@@ -63,8 +64,13 @@ pub fn run(
             settings.certificate.clone(),
             router(&env, connector, clock)?,
         );
+        // The lab tells its processes apart by their spans.
+        let span = tracing::Span::current();
         let answer = move |request: http::Request<_>| {
-            let answered = routes.clone().oneshot(request.map(Body::new));
+            let answered = routes
+                .clone()
+                .oneshot(request.map(Body::new))
+                .instrument(span.clone());
             async move { answered.await.unwrap_or_else(|never| match never {}) }
         };
         listening::serve(listener, certificate, shutdown, answer).await;

@@ -26,7 +26,7 @@ impl Limit {
         let at = rested.entry(user.into()).or_insert(now);
         if *at + PACE > now + PACE * BURST {
             let message = format!(
-                "You have started {BURST} operations in a row. This one was not; ask again in a second."
+                "You have asked for {BURST} operations in a row. This one was not started; ask again in a second."
             );
             return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, message));
         }

@@ -2,7 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -83,10 +83,17 @@ impl From<kube::Error> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        json(
-            StatusCode::from_u16(self.code).unwrap_or(StatusCode::BAD_GATEWAY),
-            &self,
+        let retry = self
+            .is(StatusCode::TOO_MANY_REQUESTS)
+            .then_some([(RETRY_AFTER, "1")]);
+        (
+            retry,
+            json(
+                StatusCode::from_u16(self.code).unwrap_or(StatusCode::BAD_GATEWAY),
+                &self,
+            ),
         )
+            .into_response()
     }
 }
 

@@ -87,6 +87,7 @@ impl Log {
 pub fn layer() -> impl Layer<Registry> {
     let ours = Targets::new()
         .with_target("farshore", LevelFilter::INFO)
+        .with_target("audit", LevelFilter::INFO)
         .with_target("farshore_apiserver", LevelFilter::OFF)
         .with_target("farshore_lab", LevelFilter::OFF)
         .with_target(module_path!(), LevelFilter::INFO);

@@ -2280,7 +2280,7 @@ export interface components {
         /** @description A ProtectionGroup. */
         Group: {
             activeCluster: string | null;
-            /** @description Whether its last move took it away from the standby cluster, and was no failback itself. */
+            /** @description Whether it is away from where its first move on record began. */
             canFailBack: boolean;
             conditions: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
             /** @description What it consists of: `2 VMs`. */

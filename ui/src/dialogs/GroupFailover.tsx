@@ -36,24 +36,7 @@ export function GroupFailover({
           api.POST("/zones/{zone}/groups/{group}/failover", { params, body: { ...terms, reason: reason || null } }),
         ).then(toOperation)
       }
-      after={
-        <>
-          <Field label="Reason, for the report" value={reason} onChange={setReason} />
-          <Tick
-            label="Queue"
-            help="Wait, and do not end, if another group is in the way."
-            value={queue}
-            onChange={setQueue}
-          />
-          <Tick
-            label="Force"
-            help={noForce ?? "Override the safety check. If unplanned, also start on disks that are out of date."}
-            isDisabled={!!noForce}
-            value={force}
-            onChange={setForce}
-          />
-        </>
-      }
+      after={<Field label="Reason, for the report" value={reason} onChange={setReason} />}
     >
       <Choice
         label="Kind of failover"
@@ -63,10 +46,25 @@ export function GroupFailover({
           planned: ["Planned", "Needs both sites, and loses nothing."],
           unplanned: [
             "Unplanned",
-            `Does not wait for ${group.activeCluster}. If that is only cut off, its VMs run on, and both sides write.`,
+            `Goes on without ${group.activeCluster}. If that is only cut off, its VMs run on, and both sides write.`,
           ],
         }}
       />
+      <div className="pair">
+        <Tick
+          label="Queue"
+          help="Wait, and do not end, if another group is in the way."
+          value={queue}
+          onChange={setQueue}
+        />
+        <Tick
+          label="Force"
+          help={noForce ?? "Override the safety check. If unplanned, also start on disks that are out of date."}
+          isDisabled={!!noForce}
+          value={force}
+          onChange={setForce}
+        />
+      </div>
     </PlanDialog>
   );
 }

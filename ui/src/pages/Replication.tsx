@@ -43,7 +43,7 @@ export function Replication() {
             Name: (row) => <Named id={row.id} />,
             Engine: (row) => ENGINES[row.engine],
             State: (row) => <State verdict={row.verdict} />,
-            "Data at risk": (row) => <Exposure exposure={row.exposure} />,
+            "Data at risk": (row) => <Exposure of={row} />,
             Objective: (row) => ("members" in row ? duration(row.rpoTargetSeconds) : null),
             "Out of sync": (row) => ("members" in row ? bytes(row.outOfSyncBytes) : null),
           }}

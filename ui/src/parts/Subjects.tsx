@@ -48,7 +48,7 @@ export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
         ),
         State: (row) => <Verdict verdict={row.verdict} brief />,
         "Active on": (row) => row.activeCluster,
-        "Data at risk": (row) => <Exposure exposure={row.exposure} />,
+        "Data at risk": (row) => <Exposure of={row} />,
         ...more,
         Action: (row) => <MoveButton subject={row} isSmall />,
       }}
@@ -67,7 +67,7 @@ export function Summary({ of, more }: { of: Subject; more: Record<string, ReactN
         of={{
           "Active on": of.activeCluster,
           Standby: of.standbyCluster,
-          "Data at risk": <Exposure exposure={of.exposure} />,
+          "Data at risk": <Exposure of={of} />,
           ...more,
         }}
       />

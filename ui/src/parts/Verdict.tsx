@@ -3,6 +3,7 @@
 import { Label, type LabelProps } from "@patternfly/react-core";
 import { InProgressIcon, QuestionCircleIcon } from "@patternfly/react-icons";
 import type { Schema } from "../api/client";
+import { moment } from "../units";
 import { Message } from "./Message";
 import { Age } from "./Time";
 
@@ -47,12 +48,14 @@ const LOSSES = {
 };
 
 /** What a loss of the active cluster would cost. */
-export function Exposure({ exposure }: { exposure: Schema["Exposure"] }) {
-  return exposure.lost === "since" ? (
+export function Exposure({ of: { exposure, verdict } }: { of: Schema["Subject"] }) {
+  if (exposure.lost !== "since") return LOSSES[exposure.lost];
+  // What is down may have stopped writing, so an age that goes on rising would say too much.
+  return verdict.health === "critical" ? (
+    `Any writes after ${moment(exposure.time)}`
+  ) : (
     <span>
       Writes of the last <Age of={exposure.time} />
     </span>
-  ) : (
-    LOSSES[exposure.lost]
   );
 }

@@ -18,6 +18,7 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tracing::Instrument;
 
 use super::call::fitting;
 use super::{Call, body};
@@ -178,7 +179,7 @@ impl Endpoints {
         self.describe(&method, path, action, taken, answers);
         let answer = move |call: Call, bytes| {
             // On a task of its own: a browser that goes away must not leave a change half done, or unrecorded.
-            let done = tokio::spawn(record(call, bytes, action, write.clone()));
+            let done = tokio::spawn(record(call, bytes, action, write.clone()).in_current_span());
             async move {
                 Ok(json(
                     code,

@@ -87,6 +87,14 @@ pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
     let mut plan = sorted(lines);
     plan.destructive |= asked.force || asked.failover_type == FailoverType::Unplanned;
 
+    if let Some(downtime) = plan
+        .downtime
+        .as_mut()
+        .filter(|_| asked.failover_type == FailoverType::Unplanned)
+    {
+        *downtime +=
+            " A silent source is first given some seconds to answer, which may come on top.";
+    }
     let is_it = |group: &&Group| {
         group.zone == call.name("zone") && group.subject.name == call.name("group")
     };

@@ -141,7 +141,7 @@ sent! {
         pub out_of_sync_bytes: Option<i64>,
         pub members: Vec<Member>,
         pub hooks: Vec<Hook>,
-        /// Whether its last move took it away from the standby cluster, and was no failback itself.
+        /// Whether it is away from where its first move on record began.
         pub can_fail_back: bool,
         /// When a test failover last ran without a fault.
         pub tested: Option<Time>,

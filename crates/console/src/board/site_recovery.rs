@@ -8,14 +8,13 @@ use farshore_api::conditions::request::{
     UNREPLICATED_VOLUME,
 };
 use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
-use farshore_api::meta::annotations::FAILBACK;
+
 use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
 use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_api::replication_group_status::{RpoStatus, VmReplication};
 use farshore_api::zone::ZonePhase;
 use farshore_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
-    VmRef, names,
+    ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
 use farshore_core::explain::{missed_since, trouble};
 use farshore_core::words::{self, Wait};
@@ -410,13 +409,19 @@ impl<'a> Scene<'a> {
                 .min_by_key(|verdict| verdict.health)
                 .unwrap_or(Health::Ok.is("Protected")),
         };
-        let last = status.last_failover.as_ref();
-        let last = last.and_then(|name| self.world.find::<FailoverRequest>(self.namespace, name));
+        let (id, moved) = (id_of(group), |o: &&operations::Operation| {
+            o.sort == Sort::Failover && o.verdict.health == Health::Ok
+        });
+        let first_move = done
+            .iter()
+            .filter(moved)
+            .rfind(|operation| operation.subject == id);
+        let home = first_move.and_then(|first| first.source_cluster.as_deref());
         let hooks = group.spec.hooks.clone().unwrap_or_default();
         let hooks = (hooks.pre_failover.iter().map(|h| hook(h, true)))
             .chain(hooks.post_failover.iter().map(|h| hook(h, false)));
         Group {
-            tested: operations::last_good(done, &id_of(group), Sort::Test)
+            tested: operations::last_good(done, &id, Sort::Test)
                 .and_then(|test| test.start_time.clone()),
             zone: self.zone.name_any(),
             generation: group.metadata.generation,
@@ -428,15 +433,12 @@ impl<'a> Scene<'a> {
                 .map(|word| word.to_string()),
             out_of_sync_bytes: figures.and_then(|f| f.out_of_sync_bytes),
             hooks: hooks.collect(),
-            can_fail_back: last.is_some_and(|last| {
-                Some(&*last.spec.target_cluster) == active
-                    && !last.annotations().contains_key(FAILBACK)
-            }),
+            can_fail_back: home.is_some() && home != active,
             subject: Subject {
                 verdict,
                 exposure,
                 contents: words::count(members.len(), "VM"),
-                ..self.subject(id_of(group), name, active)
+                ..self.subject(id, name, active)
             },
             members,
             conditions: status.conditions,
