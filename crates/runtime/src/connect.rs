@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use http::header::{HeaderValue, USER_AGENT};
 use kube::client::ClientBuilder;
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use serde::Deserialize;
 
+use crate::kubeconfig::Stored;
 use crate::patience::{ANSWER_LIMIT, PatienceLayer};
 
 /// Time to open a connection: a dead cluster fails fast.
@@ -56,31 +55,29 @@ impl Connector {
         Self(Kind::InProcess(factory))
     }
 
-    /// A client for the current context of a kubeconfig. Nothing is sent yet. The kubeconfig must be
-    /// self-contained: programs and files that it names are refused, since it comes from a Secret
-    /// and would be read or run with this process's rights.
+    /// A client for the current context of a kubeconfig that a cluster holds: see [`Stored`]. Nothing is sent yet.
     pub async fn connect(
         &self,
         kubeconfig: &[u8],
         user_agent: &str,
     ) -> Result<Client, ConnectError> {
-        let text = std::str::from_utf8(kubeconfig)
-            .map_err(|_| ConnectError::Invalid("kubeconfig is not UTF-8 text; store it again with `kubectl create secret generic <name> --from-file=kubeconfig=<file> --dry-run=client -o yaml | kubectl apply -f -`".into()))?;
-        let context = Current::of(text)?;
+        let stored = Stored::parse(kubeconfig)?;
+        let server = stored.server()?;
         match &self.0 {
-            Kind::InProcess(factory) => factory(&context.server, context.token.as_deref())
-                .ok_or_else(|| {
+            Kind::InProcess(factory) => {
+                stored.check()?;
+                factory(&server, stored.token()).ok_or_else(|| {
                     ConnectError::Invalid(format!(
-                        "kubeconfig names the server {}, which does not exist",
-                        context.server
+                        "kubeconfig names the server {server}, which does not exist"
                     ))
-                }),
+                })
+            }
             Kind::Network(wrap) => {
-                let client = network(text, user_agent).await?;
-                Ok(wrap.as_ref().map_or_else(
-                    || client.clone(),
-                    |wrap| wrap(&context.server, client.clone()),
-                ))
+                let client = client(stored.config()?, user_agent)?;
+                Ok(match wrap {
+                    Some(wrap) => wrap(&server, client),
+                    None => client,
+                })
             }
         }
     }
@@ -110,159 +107,4 @@ pub fn client(mut config: Config, user_agent: &str) -> Result<Client, ConnectErr
         ))
     })?;
     Ok(builder.with_layer(&PatienceLayer).build())
-}
-
-async fn network(text: &str, user_agent: &str) -> Result<Client, ConnectError> {
-    let invalid = |e: kube::config::KubeconfigError| {
-        ConnectError::Invalid(match e {
-            kube::config::KubeconfigError::Parse(e) => format!("kubeconfig {}", not_yaml(&e)),
-            e => format!("kubeconfig cannot be used: {e}"),
-        })
-    };
-    let kubeconfig = Kubeconfig::from_yaml(text).map_err(invalid)?;
-    let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
-        .await
-        .map_err(invalid)?;
-    client(config, user_agent)
-}
-
-/// Says where a kubeconfig is no kubeconfig. The parser's own message quotes the text around the
-/// place, which may be a credential.
-fn not_yaml(error: &serde_saphyr::Error) -> String {
-    let place = error.location().map_or_else(String::new, |at| {
-        format!(" (line {}, column {})", at.line(), at.column())
-    });
-    format!(
-        "is not a kubeconfig in valid YAML{place}; store it again with `kubectl create secret generic <name> --from-file=kubeconfig=<file> --dry-run=client -o yaml | kubectl apply -f -`"
-    )
-}
-
-/// Server and token of a kubeconfig's current context.
-struct Current {
-    server: String,
-    token: Option<String>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "kebab-case")]
-struct File {
-    current_context: Option<String>,
-    contexts: Vec<Named>,
-    clusters: Vec<Named>,
-    users: Vec<Named>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Named {
-    name: String,
-    context: serde_json::Value,
-    cluster: serde_json::Value,
-    user: serde_json::Value,
-}
-
-impl Current {
-    fn of(text: &str) -> Result<Self, ConnectError> {
-        let invalid = |why: String| ConnectError::Invalid(format!("kubeconfig {why}"));
-        let file: File = serde_saphyr::from_str(text).map_err(|e| invalid(not_yaml(&e)))?;
-        let current = file
-            .current_context
-            .filter(|c| !c.is_empty())
-            .ok_or_else(|| {
-                invalid("has no current-context; set one with `kubectl config use-context`".into())
-            })?;
-        let named =
-            |list: &[Named], what: &str, name: &str, part: fn(&Named) -> &serde_json::Value| {
-                list.iter()
-                    .find(|n| n.name == name)
-                    .map(|n| part(n).clone())
-                    .ok_or_else(|| {
-                        invalid(format!(
-                            "has no {what} {name:?}, which its current context {current:?} needs"
-                        ))
-                    })
-            };
-        let context = named(&file.contexts, "context", &current, |n| &n.context)?;
-        let text_of = |value: &serde_json::Value, key: &str| value[key].as_str().map(str::to_owned);
-        let cluster_name = text_of(&context, "cluster").unwrap_or_default();
-        let cluster = named(&file.clusters, "cluster", &cluster_name, |n| &n.cluster)?;
-        let server = text_of(&cluster, "server")
-            .ok_or_else(|| invalid(format!("has no server for the cluster {cluster_name:?}")))?;
-        let user = match text_of(&context, "user") {
-            Some(name) if !name.is_empty() => named(&file.users, "user", &name, |n| &n.user)?,
-            _ => serde_json::Value::Null,
-        };
-        for (part, key) in [
-            (&user, "exec"),
-            (&user, "auth-provider"),
-            (&user, "tokenFile"),
-            (&user, "client-certificate"),
-            (&user, "client-key"),
-            (&cluster, "certificate-authority"),
-        ] {
-            if !part[key].is_null() {
-                return Err(invalid(format!(
-                    "uses {key}, which names a program or file that does not exist here; embed the data with `kubectl config view --raw --flatten --minify`"
-                )));
-            }
-        }
-        Ok(Self {
-            server,
-            token: text_of(&user, "token"),
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn kubeconfig(user: &str) -> String {
-        format!(
-            "current-context: east\ncontexts: [{{name: east, context: {{cluster: c, user: u}}}}]\nclusters: [{{name: c, cluster: {{server: 'https://east:6443'}}}}]\nusers: [{{name: u, user: {user}}}]\n"
-        )
-    }
-
-    #[test]
-    fn server_and_token_of_the_current_context_are_found() {
-        let current = Current::of(&kubeconfig("{token: t}")).unwrap();
-        assert_eq!(
-            (current.server.as_str(), current.token.as_deref()),
-            ("https://east:6443", Some("t"))
-        );
-    }
-
-    #[test]
-    fn a_kubeconfig_that_would_run_a_program_is_refused() {
-        let Err(ConnectError::Invalid(why)) = Current::of(&kubeconfig("{exec: {command: aws}}"))
-        else {
-            panic!("accepted")
-        };
-        assert!(why.contains("exec") && why.contains("--flatten"), "{why}");
-    }
-
-    #[test]
-    fn an_unreadable_kubeconfig_is_not_quoted() {
-        for text in ["token: [TOPSECRET", "users: TOPSECRET", "- TOPSECRET"] {
-            let Err(ConnectError::Invalid(why)) = Current::of(text) else {
-                panic!("accepted")
-            };
-            assert!(
-                why.contains("line 1") && !why.contains("TOPSECRET"),
-                "{why}"
-            );
-        }
-    }
-
-    #[test]
-    fn what_is_missing_is_named() {
-        let Err(ConnectError::Invalid(why)) = Current::of("current-context: a\n") else {
-            panic!("accepted")
-        };
-        assert!(why.contains("no context \"a\""), "{why}");
-        let Err(ConnectError::Invalid(why)) = Current::of("{}") else {
-            panic!("accepted")
-        };
-        assert!(why.contains("current-context"), "{why}");
-    }
 }

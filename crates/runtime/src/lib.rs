@@ -13,6 +13,7 @@ mod door;
 pub mod dry_run;
 pub mod events;
 pub mod frame;
+pub mod kubeconfig;
 pub mod leader;
 pub mod list;
 pub mod listening;

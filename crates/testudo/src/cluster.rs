@@ -9,10 +9,10 @@ use farshore_api::testudo::{Cluster, StorageRepository, velero};
 use farshore_core::testudo::cluster::{Answers, Observed, decide};
 use farshore_core::testudo::kinds;
 use farshore_core::testudo::readiness::Fault;
+use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
 use jiff::Timestamp;
 use kube::ResourceExt;
-use kube::config::Kubeconfig;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
@@ -103,17 +103,8 @@ fn text(value: &Value) -> Option<String> {
 
 /// The server of a kubeconfig's current context, and when its token expires.
 fn credential(kubeconfig: &[u8]) -> Option<(Option<String>, Option<Timestamp>)> {
-    let file = json!(Kubeconfig::from_yaml(str::from_utf8(kubeconfig).ok()?).ok()?);
-    let named = |list: &str, name: &Value| {
-        file[list]
-            .as_array()?
-            .iter()
-            .find(|entry| entry["name"] == *name)
-    };
-    let context = &named("contexts", &file["current-context"])?["context"];
-    let server = text(&named("clusters", &context["cluster"])?["cluster"]["server"]);
-    let token = named("users", &context["user"]).and_then(|user| user["user"]["token"].as_str());
-    Some((server, token.and_then(expiry)))
+    let stored = Stored::parse(kubeconfig).ok()?;
+    Some((stored.server().ok(), stored.token().and_then(expiry)))
 }
 
 fn expiry(token: &str) -> Option<Timestamp> {

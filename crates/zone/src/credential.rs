@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use farshore_runtime::kubeconfig::Stored;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
@@ -25,16 +26,8 @@ pub fn account(kubeconfig: &[u8]) -> Option<String> {
 
 /// What the token of the kubeconfig's current user says of itself.
 fn claims(kubeconfig: &[u8]) -> Option<Value> {
-    let file: Value = serde_saphyr::from_str(std::str::from_utf8(kubeconfig).ok()?).ok()?;
-    let named = |list: &str, name: &str| {
-        file[list]
-            .as_array()?
-            .iter()
-            .find(|entry| entry["name"] == name)
-    };
-    let context = named("contexts", file["current-context"].as_str()?)?;
-    let user = named("users", context["context"]["user"].as_str()?)?;
-    let claims = user["user"]["token"].as_str()?.split('.').nth(1)?;
+    let stored = Stored::parse(kubeconfig).ok()?;
+    let claims = stored.token()?.split('.').nth(1)?;
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
 }
 
@@ -44,7 +37,7 @@ mod tests {
 
     fn kubeconfig(token: &str) -> String {
         format!(
-            "current-context: c\ncontexts: [{{name: c, context: {{cluster: k, user: u}}}}]\nclusters: []\nusers: [{{name: other, user: {{}}}}, {{name: u, user: {{token: '{token}'}}}}]\n"
+            "current-context: c\ncontexts: [{{name: c, context: {{cluster: k, user: u}}}}]\nclusters: [{{name: k}}]\nusers: [{{name: other, user: {{}}}}, {{name: u, user: {{token: '{token}'}}}}]\n"
         )
     }
 

@@ -1,7 +1,7 @@
 //! The kubeconfig of a zone, and what its token says of itself.
 
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
-use farshore_runtime::Connector;
+use farshore_runtime::kubeconfig::Stored;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -52,34 +52,29 @@ impl Kubeconfig {
 
     /// A client as the zone would make it: a kubeconfig that names a program or a file is refused.
     pub async fn connect(&self, cluster: &str) -> anyhow::Result<Cluster> {
+        let config = Stored::parse(&self.0)?.config()?;
         Ok(Cluster {
             name: format!("cluster {cluster}"),
-            client: Connector::network().connect(&self.0, "tsrctl").await?,
-            config: kube::Config::new(self.server().unwrap_or_default().parse()?),
+            client: farshore_runtime::client(config.clone(), "tsrctl")?,
+            config,
         })
     }
 
-    /// The `cluster` or `user` of the current context.
-    fn part(&self, part: &str) -> Option<Value> {
-        let file: Value = serde_saphyr::from_str(std::str::from_utf8(&self.0).ok()?).ok()?;
-        let named = |what: &str, name: &Value| {
-            let mut all = file[format!("{what}s")].as_array()?.iter();
-            Some(all.find(|entry| entry["name"] == *name)?[what].clone())
-        };
-        named(part, &named("context", &file["current-context"])?[part])
+    fn parsed(&self) -> Option<Stored> {
+        Stored::parse(&self.0).ok()
     }
 
     pub fn endpoint(&self) -> Option<Value> {
-        self.part("cluster").filter(Value::is_object)
+        Some(self.parsed()?.endpoint())
     }
 
     pub fn server(&self) -> Option<String> {
-        self.endpoint()?["server"].as_str().map(Into::into)
+        self.parsed()?.server().ok()
     }
 
     fn claims(&self) -> Option<Value> {
-        let user = self.part("user")?;
-        let claims = user["token"].as_str()?.split('.').nth(1)?;
+        let stored = self.parsed()?;
+        let claims = stored.token()?.split('.').nth(1)?;
         serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(claims).ok()?).ok()
     }
 
