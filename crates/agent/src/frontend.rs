@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_api::drbd_resource::DRBDVolumeSpec;
 use farshore_api::meta::managers;
 use farshore_api::{DRBDResource, names};
-use farshore_core::placement::inherited_labels;
+use farshore_core::placement::{HOSTNAME, hostname, inherited_labels};
 use farshore_core::quantity;
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
@@ -186,8 +186,9 @@ fn pv(
             "storageClassName": CLASS,
             "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": names.namespace, "name": names.claim},
             "local": {"path": device(volume)},
+            // By label: the scheduler and the kubelet match a PV against a node's labels alone, never its name.
             "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [
-                {"key": "kubernetes.io/hostname", "operator": "In", "values": [resource.spec.node_name]},
+                {"key": HOSTNAME, "operator": "In", "values": [hostname(resource)]},
             ]}]}},
         },
     })

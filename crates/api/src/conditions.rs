@@ -70,6 +70,8 @@ pub mod request {
     pub const STORAGE_CLASS_NOT_MAPPED: &str = "StorageClassNotMapped";
     pub const PORTS_EXHAUSTED: &str = "PortsExhausted";
     pub const NODE_NOT_READY: &str = "NodeNotReady";
+    /// No node of a cluster satisfies the constraints of the VM and its volumes.
+    pub const NO_ELIGIBLE_NODE: &str = "NoEligibleNode";
     pub const PEER_DISCONNECTED: &str = "PeerDisconnected";
     /// Replication stands still for a moment, so that a test gets snapshots that fit together.
     pub const HELD_FOR_SNAPSHOTS: &str = "HeldForSnapshots";

@@ -59,6 +59,10 @@ pub mod annotations {
     pub const REUSE_STANDBY: &str = "siterecovery.trilio.io/reuse-standby";
     /// "true" on a ProtectionRequest: its deletion may remove the last copy of the VM's data.
     pub const GIVE_UP_COPY: &str = "siterecovery.trilio.io/give-up-copy";
+    /// On a DRBDResource: JSON of its VM's scheduling constraints, by which placement chooses the node.
+    pub const NODE_CONSTRAINTS: &str = "siterecovery.trilio.io/node-constraints";
+    /// On a DRBDResource: the label `kubernetes.io/hostname` of its node, where that is not the node's name.
+    pub const NODE_HOSTNAME: &str = "siterecovery.trilio.io/node-hostname";
     /// On a PVC that placement created: name of the DRBDResource.
     pub const CREATED_FOR: &str = "siterecovery.trilio.io/created-for";
     /// On a ProtectionRequest and its DRBDResources: the role epoch that an unplanned failover answers

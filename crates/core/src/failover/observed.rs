@@ -14,6 +14,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 
 use crate::Seen;
+use crate::placement::Constraints;
 
 /// The world as one fresh look showed it. What stands on the hub was read or the look failed as a
 /// whole; what stands on a workload cluster may be unknown.
@@ -56,9 +57,9 @@ pub struct Observed {
     pub agents: Seen<BTreeSet<String>>,
     /// Other groups on the target, inside the scope of the safety check.
     pub neighbours: Seen<Vec<Neighbour>>,
-    /// VirtualMachines of the members that exist on the target. Looked at before anything is
+    /// VirtualMachines of the members that exist on the target, with what they require of a node. Looked at before anything is
     /// stopped; later it is Unknown.
-    pub standby: Seen<BTreeSet<VmRef>>,
+    pub standby: Seen<BTreeMap<VmRef, Constraints>>,
     /// Jobs of the hooks on the target by name, while hooks run.
     pub jobs: BTreeMap<String, Seen<Job>>,
     /// What stopped the last round of steps, in words.

@@ -18,7 +18,7 @@ use super::journal::Cause;
 use super::observed::Side;
 use super::scene::{Member, Scene};
 use super::unplanned;
-use crate::{Seen, conditions, words};
+use crate::{Seen, conditions, placement, words};
 
 /// Something that may heal by itself or by a person: the failover waits for it within its budget.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -405,7 +405,7 @@ fn standby_ready(seen: &Scene) -> Option<Obstacle> {
     let mut bad = Vec::new();
     for Member { vm, .. } in &seen.cast {
         match &seen.standby {
-            Seen::Present(there) if there.contains(vm) => {}
+            Seen::Present(there) if there.contains_key(vm) => {}
             Seen::Present(_) | Seen::Absent => {
                 bad.push(format!("VirtualMachine {vm} does not exist"))
             }
@@ -427,7 +427,8 @@ fn standby_ready(seen: &Scene) -> Option<Obstacle> {
             // A lost site is left all the same: its other VMs start.
             Some(Seen::Present(found)) if !unplanned::is(seen) => {
                 let cluster = &seen.target.cluster;
-                bad.extend(closed(cluster, node, found).or_else(|| without_agent(seen, node)));
+                let obstacle = closed(cluster, node, found).or_else(|| without_agent(seen, node));
+                bad.extend(obstacle.or_else(|| unschedulable(seen, vm, found)));
             }
             // Without its agent no disk there becomes Primary, and what is told of it is old.
             Some(Seen::Present(_)) if seen.agents.unknown().is_none() => {
@@ -469,7 +470,18 @@ fn without_agent(seen: &Scene, node: &str) -> Option<String> {
     }
 }
 
-/// Why no VM can begin on a node, if that is so. Taints of others are not judged: a VM may tolerate them.
+/// Why the scheduler would not put a standby VM on the node of its disks. The failover itself removes quorum taints.
+fn unschedulable(seen: &Scene, vm: &VmRef, node: &Node) -> Option<String> {
+    let node = placement::Node::of(node);
+    let misfits = node.launcher_misfits(seen.standby.present()?.get(vm)?, &taints::QUORUM);
+    let misfit = misfits.first()?;
+    Some(format!(
+        "VM {vm} cannot start on Node {}, which holds its disks and {misfit}",
+        node.name
+    ))
+}
+
+/// Why no VM can begin on a node, if that is so.
 fn closed(cluster: &str, name: &str, node: &Node) -> Option<String> {
     let spec = node.spec.as_ref()?;
     if spec.unschedulable == Some(true) {

@@ -209,6 +209,7 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
             storage_class: volume.storage_class.clone(),
             bytes: volume.size_bytes,
             owned: false,
+            selected_node: None,
         }));
     };
     if backing(seen).get(name).is_some_and(|uid| *uid != claim.uid) {
@@ -270,6 +271,7 @@ fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeCla
             storage_class: volume.storage_class.clone(),
             bytes: size,
             owned: true,
+            selected_node: None,
         }));
     };
     if !is_ours(seen, claim) {

@@ -2,9 +2,11 @@
 //! DRBD needs there, keep them attached to the node with an anchor pod [S1].
 
 mod claims;
+mod constraints;
+mod fit;
 mod node;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use farshore_api::conditions::resource as condition;
@@ -20,6 +22,8 @@ use crate::conditions::{self, Truth};
 use crate::words::{Wait, in_context, list};
 
 pub use claims::metadata_bytes;
+pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
+pub use fit::{Misfit, Node, explain};
 
 /// How long until an unfinished placement is looked at again; most changes trigger it before.
 const WAITING: Duration = Duration::from_secs(10);
@@ -73,6 +77,12 @@ pub struct Observed {
     /// All nodes while none is bound; else the bound one, if it exists.
     #[serde(default)]
     pub nodes: Vec<Node>,
+    /// Where the PVCs and their classes allow the disks to be; read while no node is bound.
+    #[serde(default)]
+    pub topologies: Vec<Topology>,
+    /// The classes that provision a volume without waiting for a pod; read while a PVC is missing.
+    #[serde(default)]
+    pub immediate_classes: BTreeSet<String>,
     /// Node where the VM runs.
     #[serde(default)]
     pub vm_node: Option<String>,
@@ -98,26 +108,6 @@ impl Observed {
     pub fn next_index(&self) -> i32 {
         i32::try_from(self.resource.spec.volumes.len()).unwrap_or(i32::MAX)
     }
-}
-
-/// A node.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Node {
-    /// Name.
-    pub name: String,
-    /// Its InternalIP.
-    pub address: Option<String>,
-    /// Whether its condition Ready is True.
-    pub ready: bool,
-    /// Since when Ready is what it is.
-    pub since: Option<Timestamp>,
-    /// Whether it is cordoned.
-    pub cordoned: bool,
-    /// Keys of its taints NoSchedule and NoExecute.
-    pub taints: Vec<String>,
-    /// DRBDResources bound to it.
-    pub bound: usize,
 }
 
 /// The PVCs of one volume.
@@ -165,6 +155,9 @@ pub struct Anchor {
     /// Node that it was scheduled to.
     #[serde(default)]
     pub node: Option<String>,
+    /// The label `kubernetes.io/hostname` in its `nodeSelector`, as earlier releases wrote it.
+    #[serde(default)]
+    pub selects: Option<String>,
     /// `status.phase`.
     pub phase: String,
     /// The PVCs that it attaches; none where that was not looked at.
@@ -183,8 +176,13 @@ pub struct Anchor {
 pub enum Step {
     /// Adds placement's finalizer.
     AddFinalizer,
-    /// Writes `spec.nodeName` (once for life) and `spec.local`.
-    Bind { node: String, address: String },
+    /// Writes `spec.nodeName` (once for life), `spec.local` and, if there is one, the annotation `node-hostname`.
+    Bind {
+        node: String,
+        address: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        hostname: Option<String>,
+    },
     /// Creates a PVC.
     CreateClaim(NewClaim),
     /// Asks for more bytes of a PVC.
@@ -209,6 +207,9 @@ pub struct NewClaim {
     pub bytes: i64,
     /// Whether the DRBDResource owns it, so that it goes with it.
     pub owned: bool,
+    /// The node to provision it for, where its class does not wait for the scheduler to name one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selected_node: Option<String>,
 }
 
 /// The anchor pod to create.
@@ -371,6 +372,14 @@ fn volumes(
     decision: &mut Decision,
 ) -> (Verdict, Verdict) {
     let (mut backing, metadata, complete) = claims::provide(seen, decision);
+    for step in &mut decision.steps {
+        if let Step::CreateClaim(new) = step
+            && seen.immediate_classes.contains(&new.storage_class)
+        {
+            // Zonal storage would otherwise put the volume where the node cannot reach it.
+            new.selected_node = Some(node.into());
+        }
+    }
     let name = names::anchor_pod(&resource_name(seen));
     if let Some(anchor) = &seen.anchor {
         status.anchor_pod = Some(name.clone());
@@ -436,11 +445,18 @@ fn replace_if_useless(
     let ended = ["Failed", "Succeeded"].contains(&anchor.phase.as_str());
     let claims = anchor.claims.as_ref();
     let of_another = of.is_some_and(|v| claims.is_some_and(|c| !c.contains(&v.pvc_name)));
-    if anchor.deleting || !(stale || elsewhere || ended || of_another) {
+    let label = seen.nodes.iter().find(|n| n.name == node);
+    let label = label
+        .and_then(Node::hostname)
+        .zip(anchor.selects.as_deref());
+    let unschedulable = anchor.node.is_none() && label.is_some_and(|(has, wants)| has != wants);
+    if anchor.deleting || !(stale || elsewhere || ended || of_another || unschedulable) {
         return;
     }
     let why = if elsewhere {
         "it is on the wrong node".into()
+    } else if unschedulable {
+        "its nodeSelector does not match the node".into()
     } else if of_another {
         "it is for a disk that was there before".into()
     } else {

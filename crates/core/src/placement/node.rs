@@ -1,11 +1,14 @@
 //! Which node holds the disks. Bound once, for life [S1].
 
-use farshore_api::meta::taints;
+use std::cmp::Reverse;
 
-use super::{Decision, Node, Observed, Step, Verdict, reasons, vm};
+use farshore_api::conditions::resource as condition;
+use farshore_api::meta::annotations;
+
+use super::{Constraints, Decision, Node, Observed, Step, Verdict, explain, hostname, reasons, vm};
 use crate::Note;
-use crate::conditions::Truth;
-use crate::words::{Wait, list, moment};
+use crate::conditions::{self, Truth};
+use crate::words::{Wait, moment};
 
 /// The node, bound before or now, and the verdict on it.
 pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>, Verdict) {
@@ -14,16 +17,7 @@ pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>,
     }
     match choose(seen) {
         Ok(chosen) => {
-            let Some(address) = chosen.address.clone() else {
-                let message = format!(
-                    "node {} has no InternalIP to replicate over; it is bound as soon as it has one. Look with: kubectl get node {} -o wide",
-                    chosen.name, chosen.name
-                );
-                return (
-                    None,
-                    Verdict::new(Truth::False, reasons::NODE_NOT_READY, message),
-                );
-            };
+            let address = chosen.address.clone().unwrap_or_default();
             let message = said(&chosen.name, &address);
             decision.notes.push(Note::normal(
                 "NodeBound",
@@ -32,6 +26,10 @@ pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>,
             decision.steps.push(Step::Bind {
                 node: chosen.name.clone(),
                 address,
+                hostname: chosen
+                    .hostname()
+                    .filter(|h| *h != chosen.name)
+                    .map(Into::into),
             });
             (
                 Some(chosen.name.clone()),
@@ -58,12 +56,18 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> Verdict {
         .address
         .as_deref()
         .or(local.map(|l| l.address.as_str()));
-    if let Some(address) =
-        address.filter(|a| local.is_none_or(|l| l.address != *a || l.node_name != bound))
-    {
+    // The frontend PV holds the label for good, and the VM's selector must agree with that.
+    let status = seen.resource.status.as_ref();
+    let fixed = seen.anchor.as_ref().is_some_and(|a| a.node.is_some())
+        || status.is_some_and(|s| conditions::is_true(&s.conditions, condition::FRONTEND_READY));
+    let label = node.hostname();
+    let label = label.filter(|label| !fixed && hostname(&seen.resource) != Some(label));
+    let moved = |address: &str| local.is_none_or(|l| l.address != address || l.node_name != bound);
+    if let Some(address) = address.filter(|a| moved(a) || label.is_some()) {
         decision.steps.push(Step::Bind {
             node: bound.into(),
             address: address.into(),
+            hostname: label.map(Into::into),
         });
     }
     let mut message = said(bound, address.unwrap_or("no address yet"));
@@ -80,9 +84,19 @@ fn said(node: &str, address: &str) -> String {
     format!("node {node}, replicating over {address}")
 }
 
-/// The hinted node, if it can be used; else the node where the disks are in use; else the usable node
-/// with the fewest resources bound, the first by name among equals.
+/// The hinted node, if it is eligible; else the node where the disks are in use; else the eligible node that the VM
+/// prefers, then the one with the fewest resources bound, then the first by name.
 fn choose(seen: &Observed) -> Result<&Node, String> {
+    let needs = Constraints::of_resource(&seen.resource).map_err(|error| {
+        let annotation = annotations::NODE_CONSTRAINTS;
+        wait(
+            seen,
+            format!("annotation {annotation} is invalid: {error}"),
+            None,
+            "",
+        )
+    })?;
+    let unusable = |node: &Node| node.misfit(&needs, &seen.topologies);
     let find = |name: &str| seen.nodes.iter().find(|n| n.name == name);
     if let Some(hinted) = seen
         .resource
@@ -123,33 +137,11 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
         };
     }
     let usable = seen.nodes.iter().filter(|n| unusable(n).is_none());
-    usable.min_by_key(|n| (n.bound, &n.name)).ok_or_else(|| {
-        let mut whys: Vec<String> = seen
-            .nodes
-            .iter()
-            .filter_map(|n| Some(format!("{} {}", n.name, unusable(n)?)))
-            .collect();
-        whys.sort();
-        let by = if whys.is_empty() {
-            "the cluster has no nodes".to_string()
-        } else {
-            format!("no node can be used: {}", list(&whys))
-        };
-        wait(seen, by, None, "")
+    let best = usable.min_by_key(|n| (Reverse(n.preference(&needs)), n.bound, &n.name));
+    best.ok_or_else(|| {
+        let misfits = seen.nodes.iter().filter_map(|n| Some((n, unusable(n)?)));
+        wait(seen, explain(misfits), None, "")
     })
-}
-
-/// Why no disks may be bound to a node.
-fn unusable(node: &Node) -> Option<String> {
-    if !node.ready {
-        return Some("is NotReady".into());
-    }
-    if node.cordoned {
-        return Some("is cordoned".into());
-    }
-    // The startup taint is the product's own: it goes when the node's agent has converged.
-    let foreign = node.taints.iter().find(|t| *t != taints::NOT_READY)?;
-    Some(format!("is tainted {foreign}"))
 }
 
 fn wait(seen: &Observed, by: String, since: Option<jiff::Timestamp>, node: &str) -> String {

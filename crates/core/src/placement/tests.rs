@@ -61,6 +61,8 @@ fn seen(nodes: Vec<Node>, vm_node: Option<String>, hint: Option<String>) -> Obse
         resource,
         cluster: "west".into(),
         nodes,
+        topologies: Vec::new(),
+        immediate_classes: BTreeSet::new(),
         vm_node,
         consumer_node: None,
         volumes: vec![VolumeClaims::default()],
@@ -70,12 +72,28 @@ fn seen(nodes: Vec<Node>, vm_node: Option<String>, hint: Option<String>) -> Obse
     }
 }
 
+fn eligible(name: &str) -> Node {
+    let labels = [(HOSTNAME, name), ("kubevirt.io/schedulable", "true")];
+    Node {
+        name: name.into(),
+        labels: labels.map(|(k, v)| (k.into(), v.into())).into(),
+        address: Some("10.0.0.1".into()),
+        ready: true,
+        agent: true,
+        ..Node::default()
+    }
+}
+
+fn taint(key: &str) -> k8s_openapi::api::core::v1::Taint {
+    serde_json::from_value(json!({"key": key, "effect": "NoSchedule"})).unwrap()
+}
+
 prop_compose! {
     fn any_node()(n in 0..5_usize, ready: bool, cordoned: bool, tainted: bool, startup: bool, bound in 0..3_usize, address: bool) -> Node {
         let mut taints = Vec::new();
-        if tainted { taints.push("example.com/special".to_string()); }
-        if startup { taints.push(farshore_api::meta::taints::NOT_READY.to_string()); }
-        Node { name: format!("n{n}"), address: address.then(|| "10.0.0.1".to_string()), ready, since: None, cordoned, taints, bound }
+        if tainted { taints.push(taint("example.com/special")); }
+        if startup { taints.push(taint(farshore_api::meta::taints::NOT_READY)); }
+        Node { address: address.then(|| "10.0.0.1".to_string()), ready, cordoned, taints, bound, ..eligible(&format!("n{n}")) }
     }
 }
 
@@ -97,7 +115,7 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
                 after.resource.metadata.finalizers = Some(vec![finalizers::PLACEMENT.into()])
             }
             Step::RemoveFinalizer => after.resource.metadata.finalizers = None,
-            Step::Bind { node, address } => {
+            Step::Bind { node, address, .. } => {
                 after.resource.spec.node_name = Some(node.clone());
                 after.resource.spec.local = Some(farshore_api::drbd_resource::Endpoint {
                     node_name: node.clone(),
@@ -121,6 +139,7 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
                     uid: "a1".into(),
                     owner: Some("u1".into()),
                     node: Some(new.node.clone()),
+                    selects: None,
                     phase: "Running".into(),
                     claims: Some(new.claims.clone()),
                     deleting: false,
@@ -145,7 +164,7 @@ proptest! {
         let seen = seen(nodes.clone(), vm.map(|n| format!("n{n}")), hint.map(|n| format!("n{n}")));
         for step in decide(&seen, now()).steps {
             if let Step::Bind { node, .. } = step {
-                let good = nodes.iter().any(|n| n.name == node && n.ready && !n.cordoned && n.address.is_some() && !n.taints.iter().any(|t| t.starts_with("example.com")));
+                let good = nodes.iter().any(|n| n.name == node && n.ready && !n.cordoned && n.address.is_some() && !n.taints.iter().any(|t| t.key.starts_with("example.com")));
                 prop_assert!(good, "{node} of {nodes:?}");
             }
         }
@@ -167,7 +186,7 @@ proptest! {
 
     #[test]
     fn nothing_is_taken_back_while_the_agent_holds_the_resource(role in prop::sample::select(vec![farshore_api::drbd::Role::Primary, farshore_api::drbd::Role::Secondary])) {
-        let node = Node { name: "n1".into(), address: Some("10.0.0.1".into()), ready: true, ..Node::default() };
+        let node = eligible("n1");
         let mut world = seen(vec![node], None, None);
         let placed = decide(&world, now());
         world = carry_out(&world, &placed);

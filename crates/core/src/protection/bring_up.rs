@@ -188,7 +188,7 @@ fn create(scene: &Scene, decision: &mut Decision, target: bool, source: bool, ep
 
 /// Moves the VM onto its replicated disks and starts it again if it ran, in one write.
 fn move_vm(scene: &Scene, decision: &mut Decision, machine: &Value) {
-    let Some(node) = health::node(scene.s) else {
+    let Some(node) = health::hostname(scene.s) else {
         return;
     };
     let mut new = machine.clone();
@@ -214,7 +214,7 @@ fn move_vm(scene: &Scene, decision: &mut Decision, machine: &Value) {
 
 /// Creates the standby VM, or makes it of the old copy that a person has named.
 fn make_standby(scene: &Scene, decision: &mut Decision, machine: &Value) {
-    let (Some(here), Some(there)) = (health::node(scene.s), health::node(scene.t)) else {
+    let (Some(here), Some(there)) = (health::hostname(scene.s), health::hostname(scene.t)) else {
         return;
     };
     let volumes = &decision.status.volumes;

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
+use crate::placement::HOSTNAME;
 use crate::vm::{self, Source};
 
-const HOSTNAME: &str = "kubernetes.io/hostname";
 /// Annotations that belong to one cluster's tools, or to us, and are not copied to the standby.
 const LOCAL_ANNOTATIONS: [&str; 3] = [
     "kubectl.kubernetes.io/",
@@ -167,8 +167,10 @@ pub fn unreplicated(
     told.into_values().collect()
 }
 
-/// Moves the VM onto its replicated disks and pins it to their node.
+/// Moves the VM onto its replicated disks and pins it to their node. Here and below, `node` is the node's label
+/// `kubernetes.io/hostname`.
 pub fn swap(vm: &mut Value, replicated: &[ProtectedVolume], node: &str) {
+    let pinned_by_us = originals(vm).is_some() || is_swapped_in_part(vm, replicated);
     let mut kept = originals(vm).unwrap_or_default();
     let mut claims = Vec::new();
     if let Some(Value::Array(volumes)) = vm.pointer_mut("/spec/template/spec/volumes") {
@@ -188,7 +190,10 @@ pub fn swap(vm: &mut Value, replicated: &[ProtectedVolume], node: &str) {
     let selector = vm
         .pointer("/spec/template/spec/nodeSelector")
         .and_then(|s| s.get(HOSTNAME));
-    if let Some(before) = selector.and_then(Value::as_str).filter(|s| *s != node) {
+    if let Some(before) = selector
+        .and_then(Value::as_str)
+        .filter(|s| !pinned_by_us || *s != node)
+    {
         kept.hostname = Some(before.into());
     }
     pin(vm, node);
@@ -464,7 +469,7 @@ fn own_claim(r: &ProtectedVolume) -> Value {
 }
 
 /// A VM like this one that knows nothing of protection and has no run state: its volumes of these names are on these
-/// claims, and any node will do.
+/// claims. It prefers its node to others: node-local storage restores a snapshot only where that was taken.
 pub fn detached(vm: &Value, claims: &BTreeMap<String, String>) -> Value {
     let Blueprint {
         labels,
@@ -484,6 +489,14 @@ pub fn detached(vm: &Value, claims: &BTreeMap<String, String>) -> Value {
             *volume =
                 json!({"name": volume["name"], "persistentVolumeClaim": {"claimName": claim}});
         }
+    }
+    if let Some(node) = vm["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME].as_str() {
+        let affinity = &mut copy["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
+        let preferred = &mut affinity["preferredDuringSchedulingIgnoredDuringExecution"];
+        let mut terms = preferred.as_array().cloned().unwrap_or_default();
+        let here = json!({"key": HOSTNAME, "operator": "In", "values": [node]});
+        terms.push(json!({"weight": 100, "preference": {"matchExpressions": [here]}}));
+        *preferred = Value::Array(terms);
     }
     copy
 }
@@ -654,12 +667,15 @@ mod tests {
 
     #[test]
     fn a_host_name_that_the_user_pinned_comes_back() {
-        let mut vm = machine();
-        vm["spec"]["template"]["spec"]["nodeSelector"] = json!({HOSTNAME: "n7"});
-        let before = vm.clone();
-        swap(&mut vm, &replicated(), "n1");
-        restore(&mut vm);
-        assert_eq!(vm, before);
+        for own in ["n1", "n7"] {
+            let mut vm = machine();
+            vm["spec"]["template"]["spec"]["nodeSelector"] = json!({HOSTNAME: own});
+            let before = vm.clone();
+            swap(&mut vm, &replicated(), "n1");
+            swap(&mut vm, &replicated(), "n1");
+            restore(&mut vm);
+            assert_eq!(vm, before);
+        }
     }
 
     #[test]

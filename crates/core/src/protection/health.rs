@@ -407,6 +407,11 @@ pub fn bound(side: &Side) -> bool {
         .is_some_and(|r| r.spec.node_name.is_some() && r.spec.local.is_some())
 }
 
+/// The label `kubernetes.io/hostname` of the node that a side is bound to: what pins a VM there.
+pub fn hostname(side: &Side) -> Option<&str> {
+    crate::placement::hostname(side.resource.present()?)
+}
+
 /// Node that a side is bound to.
 pub fn node(side: &Side) -> Option<&str> {
     side.resource.present()?.spec.node_name.as_deref()

@@ -221,7 +221,7 @@ fn in_use(scene: &Scene, pvc: &str) -> bool {
 
 /// Has the VM name the replicated disk.
 fn rename(scene: &Scene, decision: &mut Decision, machine: &Value, new: &ProtectedVolume) {
-    let Some(node) = health::node(scene.s) else {
+    let Some(node) = health::hostname(scene.s) else {
         return;
     };
     let mut after = machine.clone();

@@ -13,6 +13,7 @@ pub mod disks;
 pub mod health;
 mod join;
 mod lost_node;
+mod nodes;
 pub mod policy;
 pub mod ports;
 pub mod resource;
@@ -45,6 +46,7 @@ use crate::conditions::{self, Truth};
 use crate::needs::Need;
 use crate::{Note, Seen};
 pub use dependencies::Found;
+pub use nodes::Site;
 use scene::Scene;
 
 /// Pause while something moves; changes on either cluster are also watched.
@@ -97,6 +99,9 @@ pub struct Side {
     pub pvcs: BTreeMap<String, Seen<PersistentVolumeClaim>>,
     /// Names of the storage classes; read only while validating.
     pub storage_classes: Seen<Vec<String>>,
+    /// Its nodes and the topology of its storage; read only while validating.
+    #[serde(default)]
+    pub site: Option<Seen<Site>>,
     /// Ports of the zone's other DRBDResources, with `namespace/name` of who holds each; read only
     /// while ports are chosen.
     pub ports: Seen<Vec<(String, i32)>>,
@@ -130,6 +135,7 @@ impl Side {
             ports: Seen::Present(Vec::new()),
             namespace: Seen::Absent,
             secret: Seen::Absent,
+            site: None,
             node_lost: false,
             mirrored: Seen::Present(false),
             needs: BTreeMap::new(),
@@ -148,6 +154,7 @@ impl Side {
             ports: Seen::Unknown(why.into()),
             namespace: Seen::Unknown(why.into()),
             secret: Seen::Unknown(why.into()),
+            site: None,
             node_lost: false,
             mirrored: Seen::Unknown(why.into()),
             needs: BTreeMap::new(),
@@ -162,6 +169,7 @@ impl Side {
             self.migrations.unknown(),
             self.resource.unknown(),
             self.storage_classes.unknown(),
+            self.site.as_ref().and_then(Seen::unknown),
             self.ports.unknown(),
             self.namespace.unknown(),
             self.secret.unknown(),

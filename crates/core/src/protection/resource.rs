@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::health::{self, Health};
 use super::roles;
 use super::scene::Scene;
-use super::{Side, Step, join, policy};
+use super::{Side, Step, join, nodes, policy};
 use crate::conditions::{self, Truth};
 
 /// The storage class of a PVC.
@@ -69,7 +69,10 @@ pub(crate) fn new(
         DRBDResourceSpec {
             node_name: None,
             node_hint: if is_source {
-                placement.source_node
+                // Validation has chosen between the hint and the node on which the VM ran.
+                let status = scene.seen.request.status.as_ref();
+                let chosen = status.and_then(|s| s.nodes.get(cluster).cloned());
+                chosen.or(placement.source_node)
             } else {
                 placement.target_node
             },
@@ -102,9 +105,17 @@ pub(crate) fn new(
         name: Some(scene.resource.clone()),
         namespace: Some(scene.vm.namespace.clone()),
         labels: Some(labels_of(scene)),
+        annotations: constraints(scene, side)
+            .map(|text| [(annotations::NODE_CONSTRAINTS.into(), text)].into()),
         ..ObjectMeta::default()
     };
     Some(resource)
+}
+
+/// The annotation `node-constraints` for one side. A standby whose source is not seen has its own VM to go by.
+fn constraints(scene: &Scene, side: Which) -> Option<String> {
+    let standby = scene.t.vm.present().filter(|_| side == Which::Target);
+    nodes::constraints(scene.s.vm.present().or(standby)?, side).annotation()
 }
 
 /// A disk as one side has it. `None` while its storage class is not known.
@@ -189,10 +200,18 @@ pub(crate) fn changes(scene: &Scene, epoch: i64) -> Vec<Step> {
             spec.resync_rate = policy.spec.resync_rate.clone();
         }
         let forced = (declared && spec.role == Role::Primary).then(|| epoch.to_string());
-        let notes = [
+        let mut notes = vec![
             (annotations::FORCE_PRIMARY, forced),
             (annotations::RESOLVE_SPLIT_BRAIN, scene.keeps()),
         ];
+        // Until a node is bound, a change of the VM can make one eligible.
+        if live.spec.node_name.is_none() && scene.s.vm.present().is_some() {
+            let which = match cluster == scene.source {
+                true => Which::Source,
+                false => Which::Target,
+            };
+            notes.push((annotations::NODE_CONSTRAINTS, constraints(scene, which)));
+        }
         if let Some(patch) = patch(live, &spec, labels_of(scene), notes) {
             steps.push(Step::PatchResource {
                 cluster: cluster.into(),
@@ -242,7 +261,7 @@ fn patch(
     live: &DRBDResource,
     spec: &DRBDResourceSpec,
     marks: BTreeMap<String, String>,
-    notes: [(&str, Option<String>); 2],
+    notes: Vec<(&str, Option<String>)>,
 ) -> Option<Value> {
     let metadata = &live.metadata;
     let old = json!({"spec": live.spec, "metadata": {

@@ -29,8 +29,8 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
         && roles::seen(&scene.t.resource, Role::Secondary, epoch);
     let (Some(source), Some(here), Some(there)) = (
         scene.s.vm.present(),
-        health::node(scene.s),
-        health::node(scene.t),
+        health::hostname(scene.s),
+        health::hostname(scene.t),
     ) else {
         return;
     };

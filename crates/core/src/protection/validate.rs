@@ -10,12 +10,13 @@ use farshore_api::names;
 use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use serde_json::Value;
 
+use super::nodes::{self, Eligible, Ineligible};
 use super::scene::{Scene, not_protected};
 use super::{Decision, MOVING, SETTLED, disks, ports, resource, roles};
 use crate::conditions::Truth;
 use crate::vm::{Source, Volume};
 use crate::words::{self, Wait};
-use crate::{Seen, quantity, vm};
+use crate::{Note, Seen, quantity, vm};
 
 /// Most disks of a VM [S1].
 const MOST_DISKS: usize = 15;
@@ -48,7 +49,13 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
                 text,
             );
         }
-        Ok(volumes) => {
+        Ok((volumes, eligible)) => {
+            // The instance is gone when the source's DRBDResource is created.
+            let node = eligible.source_node.map(|node| (scene.source.into(), node));
+            decision.status.nodes.extend(node);
+            let ignored = eligible.ignored_hints.into_iter();
+            let ignored = ignored.map(|why| Note::warning("PlacementHintIgnored", why));
+            decision.notes.extend(ignored);
             decision.status.phase = Some(ProtectionPhase::CreatingDRBD);
             decision.status.role_epoch = Some(first_epoch(scene));
             decision.status.target_cluster = Some(scene.target.into());
@@ -170,7 +177,7 @@ fn volume((name, pvc): (String, String), size_bytes: i64, port: i32) -> Protecte
     }
 }
 
-fn check(scene: &Scene, ran_on: Option<&str>) -> Result<Vec<ProtectedVolume>, Verdict> {
+fn check(scene: &Scene, ran_on: Option<&str>) -> Result<(Vec<ProtectedVolume>, Eligible), Verdict> {
     terms(scene)?;
     if let Some((cluster, why)) = scene.unknown() {
         let what = format!("protection of VirtualMachine {} is not checked", scene.vm);
@@ -185,11 +192,32 @@ fn check(scene: &Scene, ran_on: Option<&str>) -> Result<Vec<ProtectedVolume>, Ve
     at_rest(scene, vm)?;
     let sizes = sizes(scene, &replicated)?;
     standby_side(scene, &replicated, ran_on)?;
+    let claims: Vec<&str> = replicated.iter().map(|(_, pvc)| pvc.as_str()).collect();
+    let eligible = nodes::check(scene, vm, &claims).or_else(|why| no_node(scene, why))?;
     let ports = choose_ports(scene, replicated.len())?;
     let volumes = replicated.into_iter().zip(sizes).zip(ports);
-    Ok(volumes
-        .map(|((disk, size), port)| volume(disk, size, port))
-        .collect())
+    let volumes = volumes.map(|((disk, size), port)| volume(disk, size, port));
+    Ok((volumes.collect(), eligible))
+}
+
+fn no_node<T>(scene: &Scene, why: Ineligible) -> Result<T, Verdict> {
+    let command = format!("kubectl --context {} describe nodes", why.cluster);
+    if why.temporary {
+        return wait(
+            condition::NODE_NOT_READY,
+            format!("protection of VirtualMachine {} does not start", scene.vm),
+            why.cause,
+            "It starts as soon as a node is eligible",
+            command,
+        );
+    }
+    refuse(
+        condition::NO_ELIGIBLE_NODE,
+        format!(
+            "VirtualMachine {} cannot be protected: {}. The VM was not changed. Change the VM or the nodes; this is checked again within 60 s. Run: {command}",
+            scene.vm, why.cause
+        ),
+    )
 }
 
 /// What the request itself asks for.

@@ -11,6 +11,7 @@ use kube::runtime::Controller;
 use kube::{Api, Resource, ResourceExt};
 use serde_json::{Value, json};
 
+use super::nodes::SCHEDULABLE;
 use super::placement::{Choice, Wish, bound_volume, choose};
 use super::{MANAGER, Sim, SimError, absent_is_fine, drive_any, present_is_fine, watch};
 use crate::guest::Disk;
@@ -212,12 +213,14 @@ async fn instance(sim: Arc<Sim>, vmi: Arc<DynamicObject>) -> Result<Option<Durat
                 .into_iter()
                 .flatten()
                 .map(|(k, v)| (k.clone(), v.as_str().unwrap_or_default().to_string()))
+                .chain([(SCHEDULABLE.into(), "true".into())])
                 .collect();
             match choose(
                 &sim,
                 &Wish {
                     namespace: &namespace,
                     selector,
+                    affinity: spec["affinity"].clone(),
                     tolerations: &tolerations,
                     claims: &claims,
                 },

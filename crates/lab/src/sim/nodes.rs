@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
-use kube::Api;
 use kube::api::{Patch, PatchParams, PostParams};
+use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::{MANAGER, Sim, SimError, absent_is_fine, present_is_fine};
+
+/// virt-handler sets this label, and every launcher pod selects it.
+pub(super) const SCHEDULABLE: &str = "kubevirt.io/schedulable";
 
 /// Names of a cluster's nodes: `<cluster>-1`, `<cluster>-2`, …
 pub fn node_names(cluster: &str, count: usize) -> impl Iterator<Item = String> {
@@ -26,7 +29,7 @@ pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
         let node: Node = from(json!({
             "apiVersion": "v1", "kind": "Node",
             "metadata": { "name": name, "labels": {
-                "kubernetes.io/hostname": name, "kubernetes.io/os": "linux",
+                "kubernetes.io/hostname": name, "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64",
                 "node-role.kubernetes.io/worker": "", "topology.kubernetes.io/zone": sim.cluster,
             }, "annotations": {
                 // As on nodes that OVN-Kubernetes serves; the lab's pods have no network.
@@ -35,13 +38,17 @@ pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
             "spec": {},
         }))?;
         present_is_fine(nodes.create(&PostParams::default(), &node).await)?;
+        let resources = json!({
+            "cpu": "8", "memory": "32Gi", "pods": "250", "ephemeral-storage": "100Gi",
+            "hugepages-2Mi": "8Gi", "hugepages-1Gi": "8Gi",
+        });
         let status = json!({ "status": {
             "addresses": [
                 { "type": "InternalIP", "address": node_address(sim.index, i + 1) },
                 { "type": "Hostname", "address": name },
             ],
-            "capacity": { "cpu": "8", "memory": "32Gi", "pods": "250" },
-            "allocatable": { "cpu": "8", "memory": "32Gi", "pods": "250" },
+            "capacity": resources,
+            "allocatable": resources,
             "nodeInfo": {
                 "kubeletVersion": "v1.34.0", "osImage": "Farshore lab", "kernelVersion": "6.1.0",
                 "containerRuntimeVersion": "lab://1", "architecture": "amd64", "operatingSystem": "linux",
@@ -62,6 +69,13 @@ pub(super) async fn report(sim: &Sim, node: &str) -> Result<(), SimError> {
     let Some(live) = absent_is_fine(nodes.get(node).await)? else {
         return Ok(());
     };
+    // For virt-handler. A value that a scenario has set stays.
+    if !live.labels().contains_key(SCHEDULABLE) {
+        let label = Patch::Merge(json!({ "metadata": { "labels": { SCHEDULABLE: "true" } } }));
+        nodes
+            .patch(node, &PatchParams::apply(MANAGER), &label)
+            .await?;
+    }
     let up = sim.is_up(node);
     let (status, reason, message) = if up {
         ("True", "KubeletReady", "kubelet is posting ready status")

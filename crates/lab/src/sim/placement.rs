@@ -1,12 +1,17 @@
-//! Where a pod or a VM may run: node selector, taints, volumes' node affinity.
+//! The scheduler's filters for a pod or a VM: node selector and affinity, taints, and the topology of volumes. Written
+//! apart from the product's, so that they share no mistake.
 
 use k8s_openapi::api::core::v1::{
-    Node, NodeSelector, PersistentVolume, PersistentVolumeClaim, Toleration,
+    Node, PersistentVolume, PersistentVolumeClaim, Taint, Toleration,
 };
 use kube::Api;
 use kube::api::ListParams;
+use serde_json::{Value, json};
 
+use super::apps::selects;
+use super::volumes::SELECTED_NODE;
 use super::{Sim, SimError, absent_is_fine};
+use crate::objects::{Objects, items, text};
 
 /// What restricts the choice of a node.
 pub struct Wish<'a> {
@@ -14,6 +19,8 @@ pub struct Wish<'a> {
     pub namespace: &'a str,
     /// Labels that the node must have.
     pub selector: Vec<(String, String)>,
+    /// `spec.affinity`, of which the required node affinity counts.
+    pub affinity: Value,
     /// Taints that may stand on it.
     pub tolerations: &'a [Toleration],
     /// Claims whose volumes must be reachable from it.
@@ -28,7 +35,7 @@ pub enum Choice {
     Wait(String),
 }
 
-/// Chooses the first node in name order that fits.
+/// Chooses the first node in name order that fits, and tells it to the claims that wait for their first consumer.
 pub async fn choose(sim: &Sim, wish: &Wish<'_>) -> Result<Choice, SimError> {
     choose_unless(sim, wish, &|_| None).await
 }
@@ -39,33 +46,64 @@ pub async fn choose_unless(
     wish: &Wish<'_>,
     objection: &(dyn Fn(&Node) -> Option<String> + Sync),
 ) -> Result<Choice, SimError> {
-    let mut affinities = Vec::new();
-    for claim in wish.claims {
-        match bound_volume(sim, wish.namespace, claim).await? {
-            None => {
-                return Ok(Choice::Wait(format!(
-                    "PersistentVolumeClaim {}/{claim} is not bound",
-                    wish.namespace
-                )));
-            }
-            Some(volume) => affinities.extend(
-                volume
-                    .spec
-                    .and_then(|s| s.node_affinity)
-                    .and_then(|a| a.required),
-            ),
+    let claims = Objects::new(&sim.client, "PersistentVolumeClaim", wish.namespace);
+    let (mut topologies, mut late) = (Vec::new(), Vec::new());
+    for name in wish.claims {
+        if let Some(volume) = bound_volume(sim, wish.namespace, name).await? {
+            let affinity = json!(volume.spec.and_then(|s| s.node_affinity));
+            topologies.push(affinity["required"]["nodeSelectorTerms"].clone());
+        } else if let Some(class) = waiting_class(sim, &claims.get(name).await?).await? {
+            topologies.push(allowed_terms(&class));
+            late.push(name);
+        } else {
+            return Ok(Choice::Wait(format!(
+                "PersistentVolumeClaim {}/{name} is not bound",
+                wish.namespace
+            )));
         }
     }
     let nodes: Api<Node> = Api::all(sim.client.clone());
     let mut why = String::from("the cluster has no node");
     for node in nodes.list(&ListParams::default()).await?.items {
         let name = node.metadata.name.clone().unwrap_or_default();
-        match refusal(sim, &node, &name, wish, &affinities).or_else(|| objection(&node)) {
-            None => return Ok(Choice::Node(name)),
-            Some(reason) => why = format!("node {name} {reason}"),
+        if let Some(reason) =
+            refusal(sim, &node, &name, wish, &topologies).or_else(|| objection(&node))
+        {
+            why = format!("node {name} {reason}");
+            continue;
         }
+        for claim in late {
+            let selected = json!({ "metadata": { "annotations": { SELECTED_NODE: name } } });
+            claims.patch(claim, selected).await?;
+        }
+        return Ok(Choice::Node(name));
     }
     Ok(Choice::Wait(why))
+}
+
+/// The class of a claim that waits for its first consumer.
+async fn waiting_class(sim: &Sim, claim: &Value) -> Result<Option<Value>, SimError> {
+    let class = text(&claim["spec"]["storageClassName"]);
+    if class.is_empty() || !text(&claim["spec"]["volumeName"]).is_empty() {
+        return Ok(None);
+    }
+    let classes = Objects::new(&sim.client, "StorageClass", "");
+    let class = classes.get(class).await?;
+    Ok((class["volumeBindingMode"] == "WaitForFirstConsumer").then_some(class))
+}
+
+/// The `allowedTopologies` of a class as node selector terms; null if it has none.
+fn allowed_terms(class: &Value) -> Value {
+    let expression =
+        |e: &Value| json!({ "key": e["key"], "operator": "In", "values": e["values"] });
+    let term = |allowed: &Value| {
+        let expressions = items(&allowed["matchLabelExpressions"]).map(expression);
+        json!({ "matchExpressions": expressions.collect::<Value>() })
+    };
+    match class["allowedTopologies"].is_array() {
+        true => items(&class["allowedTopologies"]).map(term).collect(),
+        false => Value::Null,
+    }
 }
 
 fn refusal(
@@ -73,41 +111,53 @@ fn refusal(
     node: &Node,
     name: &str,
     wish: &Wish<'_>,
-    affinities: &[NodeSelector],
+    topologies: &[Value],
 ) -> Option<String> {
-    let labels = node.metadata.labels.clone().unwrap_or_default();
+    let labels = json!(node.metadata.labels);
     let spec = node.spec.clone().unwrap_or_default();
+    let tolerated = |taint: &Taint| wish.tolerations.iter().any(|t| tolerates(t, taint));
     if !sim.is_up(name) {
         return Some("is down".into());
     }
-    if spec.unschedulable == Some(true) {
+    let cordon = Taint {
+        key: "node.kubernetes.io/unschedulable".into(),
+        effect: "NoSchedule".into(),
+        ..Taint::default()
+    };
+    if spec.unschedulable == Some(true) && !tolerated(&cordon) {
         return Some("is cordoned".into());
     }
-    if let Some((key, value)) = wish.selector.iter().find(|(k, v)| labels.get(k) != Some(v)) {
+    if let Some((key, value)) = wish.selector.iter().find(|(k, v)| labels[k] != *v) {
         return Some(format!("does not have the label {key}={value}"));
     }
-    let untolerated = spec.taints.unwrap_or_default().into_iter().find(|taint| {
-        taint.effect != "PreferNoSchedule"
-            && !wish.tolerations.iter().any(|t| {
-                let any_key = t.key.as_deref().unwrap_or("").is_empty()
-                    && t.operator.as_deref() == Some("Exists");
-                any_key || t.key.as_deref() == Some(&taint.key)
-            })
-    });
-    if let Some(taint) = untolerated {
+    let mut taints = spec.taints.iter().flatten();
+    if let Some(taint) = taints.find(|t| t.effect != "PreferNoSchedule" && !tolerated(t)) {
         return Some(format!("has the taint {}:{}", taint.key, taint.effect));
     }
-    let reachable = affinities.iter().all(|required| {
-        required.node_selector_terms.iter().any(|term| {
-            term.match_expressions.iter().flatten().all(|e| {
-                e.operator == "In"
-                    && labels
-                        .get(&e.key)
-                        .is_some_and(|v| e.values.iter().flatten().any(|x| x == v))
-            })
-        })
-    });
+    let required = &wish.affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    if !admits(&required["nodeSelectorTerms"], &labels, name) {
+        return Some("does not match the pod's node affinity".into());
+    }
+    // Kubernetes matches a volume against a node that has labels and no name.
+    let reachable = topologies.iter().all(|terms| admits(terms, &labels, ""));
     (!reachable).then(|| "cannot reach a volume of the pod".into())
+}
+
+/// Whether a node matches one of these terms, or there are none.
+fn admits(terms: &Value, labels: &Value, name: &str) -> bool {
+    let fields = json!({ "metadata.name": name });
+    terms.is_null()
+        || items(terms).any(|term| {
+            selects(term, labels)
+                && selects(&json!({ "matchExpressions": term["matchFields"] }), &fields)
+        })
+}
+
+fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
+    let text = |field: &Option<String>| field.clone().unwrap_or_default();
+    ["", &taint.effect].contains(&text(&toleration.effect).as_str())
+        && ["", &taint.key].contains(&text(&toleration.key).as_str())
+        && (text(&toleration.operator) == "Exists" || text(&toleration.value) == text(&taint.value))
 }
 
 /// The volume that a claim is bound to, or `None` while it is not.

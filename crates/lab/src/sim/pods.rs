@@ -116,6 +116,7 @@ async fn schedule(sim: &Sim, pod: &Pod, pods: &Api<Pod>) -> Result<Option<Durati
             .unwrap_or_default()
             .into_iter()
             .collect(),
+        affinity: json!(spec.affinity),
         tolerations: spec.tolerations.as_deref().unwrap_or_default(),
         claims: &claims(pod),
     };

@@ -1,4 +1,4 @@
-//! The volume provisioner and binder: class `lab-block`, plus claims that name a volume made by
+//! The volume provisioner and binder: classes `lab-block` and `lab-local`, plus claims that name a volume made by
 //! hand.
 
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_core::quantity;
-use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
@@ -20,7 +20,9 @@ use super::{MANAGER, Sim, SimError, absent_is_fine, drive, present_is_fine, snap
 
 /// The lab's storage class.
 pub const CLASS: &str = "lab-block";
-/// Its provisioner.
+/// The class whose volumes belong to the node of their first consumer, as those of LVM or of local disks do.
+const LOCAL_CLASS: &str = "lab-local";
+/// The provisioner of both.
 pub(super) const PROVISIONER: &str = "lab.farshore.io";
 /// Annotation by which the scheduler tells a claim the node of its first consumer.
 pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
@@ -33,8 +35,16 @@ pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
         "provisioner": PROVISIONER, "reclaimPolicy": "Delete", "volumeBindingMode": "Immediate",
         "allowVolumeExpansion": true,
     });
-    let class = serde_json::from_value(class).map_err(|e| SimError::Other(e.to_string()))?;
-    present_is_fine(classes.create(&PostParams::default(), &class).await)
+    let local = json!({
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": LOCAL_CLASS },
+        "provisioner": PROVISIONER, "reclaimPolicy": "Delete", "volumeBindingMode": "WaitForFirstConsumer",
+        "allowVolumeExpansion": true,
+    });
+    for class in [class, local] {
+        let class = serde_json::from_value(class).map_err(|e| SimError::Other(e.to_string()))?;
+        present_is_fine(classes.create(&PostParams::default(), &class).await)?;
+    }
+    Ok(())
 }
 
 pub(super) fn start(sim: &Arc<Sim>) {
@@ -80,6 +90,10 @@ async fn bind(
             None => Source::None,
         },
         (None, CLASS) => Source::New("Delete".into()),
+        (None, LOCAL_CLASS) => match claim.annotations().contains_key(SELECTED_NODE) {
+            true => Source::New("Delete".into()),
+            false => return Ok(None), // the scheduler's annotation triggers this again
+        },
         (None, _) => match volume_for(&sim, &namespace, &claim.name_any()).await? {
             Some(name) => Source::Existing(name),
             None => return Ok(None), // a volume that appears for it triggers this again
@@ -144,7 +158,7 @@ async fn grow(sim: &Sim, claim: &PersistentVolumeClaim) -> Result<Option<Duratio
         .spec
         .as_ref()
         .and_then(|s| s.storage_class_name.as_deref())
-        == Some(CLASS);
+        .is_some_and(|class| [CLASS, LOCAL_CLASS].contains(&class));
     if !ours || bytes(asked) <= bytes(has) {
         return Ok(None);
     }
@@ -182,7 +196,7 @@ async fn provision(
     if sim.storage.volume(&sim.cluster, &name).is_none() {
         bytes.place(&sim.storage, &sim.cluster, &name);
     }
-    let volume = json!({
+    let mut volume = json!({
         "apiVersion": "v1", "kind": "PersistentVolume",
         "metadata": { "name": name, "annotations": { "pv.kubernetes.io/provisioned-by": PROVISIONER } },
         "spec": {
@@ -195,6 +209,15 @@ async fn provision(
                 "name": claim.name_any(), "uid": claim.uid() },
         },
     });
+    if spec.storage_class_name.as_deref() == Some(LOCAL_CLASS)
+        && let Some(node) = claim.annotations().get(SELECTED_NODE)
+    {
+        let node = Api::<Node>::all(sim.client.clone()).get(node).await?;
+        let key = "kubernetes.io/hostname";
+        volume["spec"]["nodeAffinity"] = json!({ "required": { "nodeSelectorTerms": [{ "matchExpressions": [
+            { "key": key, "operator": "In", "values": [node.labels().get(key)] },
+        ] }] } });
+    }
     let volume = serde_json::from_value(volume).map_err(|e| SimError::Other(e.to_string()))?;
     let volumes: Api<PersistentVolume> = Api::all(sim.client.clone());
     present_is_fine(volumes.create(&PostParams::default(), &volume).await)?;

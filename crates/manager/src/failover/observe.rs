@@ -15,6 +15,7 @@ use farshore_core::failover::{
     Needs, Neighbour, Observed, Side, first_ahead, first_queued, hooks, last_move, lock, needs,
     resolve_members, terms, unplanned,
 };
+use farshore_core::placement::Constraints;
 use farshore_core::pod::is_ready;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
@@ -232,7 +233,7 @@ struct Target {
     nodes: BTreeMap<String, Seen<Node>>,
     agents: Option<Seen<BTreeSet<String>>>,
     neighbours: Option<Seen<Vec<Neighbour>>>,
-    standby: Option<Seen<BTreeSet<VmRef>>>,
+    standby: Option<Seen<BTreeMap<VmRef, Constraints>>>,
     jobs: BTreeMap<String, Seen<Job>>,
 }
 
@@ -362,19 +363,20 @@ async fn neighbours(
     Seen::Present(others.map(neighbour).collect())
 }
 
-/// Which of the members' VirtualMachines exist on the target.
-async fn standby(seen: &Observed, client: Client) -> Seen<BTreeSet<VmRef>> {
+/// Which of the members' VirtualMachines exist on the target, and what they require of a node.
+async fn standby(seen: &Observed, client: Client) -> Seen<BTreeMap<VmRef, Constraints>> {
     let wanted: BTreeSet<VmRef> = seen.members.iter().map(|m| m.vm()).collect();
     let namespaces: BTreeSet<&str> = wanted.iter().map(|vm| vm.namespace.as_str()).collect();
-    let mut there = BTreeSet::new();
+    let mut there = BTreeMap::new();
     let mut looks = Vec::new();
     for namespace in namespaces {
         let api = kubevirt::vms(&client, namespace);
         let named = move |vm: DynamicObject| {
-            Some(VmRef {
+            let named = VmRef {
                 namespace: namespace.into(),
                 name: vm.name_any(),
-            })
+            };
+            Some((named, Constraints::of_vm(&vm.data)))
         };
         looks
             .push(async move { list::look(&api, &ListParams::default(), LOOK_LIMIT, named).await });

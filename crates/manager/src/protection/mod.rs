@@ -2,6 +2,7 @@
 
 mod act;
 mod observe;
+mod site;
 
 pub(crate) use observe::{Remotes, failovers};
 

@@ -148,6 +148,9 @@ pub async fn observe(
             if needs.deleting {
                 made(&mut seen, &remotes).await;
             }
+            if needs.validating {
+                sites(&mut seen, &remotes, &hub.zone).await;
+            }
         } else if needs.settled {
             let source = seen.request.spec.source_cluster.clone();
             let on = |cluster: &str| needs.added || cluster == source;
@@ -252,6 +255,7 @@ async fn side(
         ports: Seen::Present(Vec::new()),
         namespace: Seen::Present(()),
         secret: Seen::Present(()),
+        site: None,
         node_lost: false,
         mirrored: Seen::Present(false),
         needs: BTreeMap::new(),
@@ -324,6 +328,15 @@ async fn claims(seen: &mut Observed, remotes: &Remotes, added: bool, on: impl Fn
             .map(|name| look(claims.get_opt(name), LOOK_LIMIT));
         let found = futures::future::join_all(looks).await;
         side.pvcs.extend(names.iter().cloned().zip(found));
+    }
+}
+
+/// Looks at the nodes and the storage of both clusters.
+async fn sites(seen: &mut Observed, remotes: &Remotes, zone: &str) {
+    for (cluster, side) in &mut seen.sides {
+        if let Some(client) = remotes.get(cluster) {
+            side.site = Some(super::site::observe(client, zone, side).await);
+        }
     }
 }
 

@@ -185,16 +185,34 @@ impl World {
         .await;
         create(&Api::<Namespace>::all(admin(&east)), namespace(SHOP)).await;
         for (cluster, server) in [("east", &east), ("west", &west)] {
-            let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
-            let node = json!({"metadata": {"name": format!("{cluster}-1")}, "status": ready});
-            let nodes = Api::<Node>::all(admin(server));
-            create(&nodes, node.clone()).await;
             let name = format!("{cluster}-1");
-            let patch = Patch::Merge(json!({"status": node["status"]}));
-            nodes
-                .patch_status(&name, &PatchParams::default(), &patch)
-                .await
-                .unwrap();
+            let ready = Patch::Merge(
+                json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}),
+            );
+            let address = Patch::Merge(
+                json!({"status": {"addresses": [{"type": "InternalIP", "address": "10.0.0.1"}]}}),
+            );
+            let labels = json!({"kubernetes.io/hostname": name, "kubevirt.io/schedulable": "true"});
+            let nodes = Api::<Node>::all(admin(server));
+            create(
+                &nodes,
+                json!({"metadata": {"name": name, "labels": labels}}),
+            )
+            .await;
+            let params = PatchParams::default();
+            for patch in [&ready, &address] {
+                nodes.patch_status(&name, &params, patch).await.unwrap();
+            }
+            let pods = Api::<k8s_openapi::api::core::v1::Pod>::default_namespaced(admin(server));
+            let labels = json!({"siterecovery.trilio.io/zone": ZONE, "app.kubernetes.io/component": "drbd-node-agent"});
+            let spec =
+                json!({"nodeName": name, "containers": [{"name": "agent", "image": "agent"}]});
+            create(
+                &pods,
+                json!({"metadata": {"name": "agent", "labels": labels}, "spec": spec}),
+            )
+            .await;
+            pods.patch_status("agent", &params, &ready).await.unwrap();
         }
         let workload = Workload::new(&east, &west);
         let clock = Clock::virtual_from("2026-01-01T00:00:00Z".parse().unwrap());

@@ -2,7 +2,7 @@
 
 use farshore_api::DRBDResource;
 use farshore_api::meta::{annotations, components, finalizers, labels, managers};
-use farshore_core::placement::{NewAnchor, NewClaim, Step, inherited_labels};
+use farshore_core::placement::{NewAnchor, NewClaim, SELECTED_NODE, Step, inherited_labels};
 use farshore_core::quantity;
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
@@ -40,12 +40,20 @@ pub async fn act(
                     "adding a finalizer to DRBDResource {namespace}/{name}"
                 ))?;
             }
-            Step::Bind { node, address } => {
+            Step::Bind {
+                node,
+                address,
+                hostname,
+            } => {
                 // The uid keeps it from another resource of the name; the API server refuses a second node.
-                let patch = json!({
+                let mut patch = json!({
                     "metadata": {"uid": resource.uid()},
                     "spec": {"nodeName": node, "local": {"nodeName": node, "address": address}},
                 });
+                if let Some(hostname) = hostname {
+                    patch["metadata"]["annotations"] =
+                        json!({annotations::NODE_HOSTNAME: hostname});
+                }
                 apply::merge(&resources, &name, managers::PLACEMENT, &patch)
                     .await
                     .during(format!(
@@ -148,6 +156,9 @@ fn claim(resource: &DRBDResource, new: &NewClaim) -> Value {
     } else {
         claim["metadata"]["annotations"] = json!({annotations::CREATED_FOR: resource.name_any()});
     }
+    if let Some(node) = &new.selected_node {
+        claim["metadata"]["annotations"][SELECTED_NODE] = json!(node);
+    }
     claim
 }
 
@@ -170,7 +181,10 @@ fn anchor(resource: &DRBDResource, new: &NewAnchor, image: &str) -> Value {
         "kind": "Pod",
         "metadata": {"name": new.name, "labels": labels, "ownerReferences": [owner(resource)]},
         "spec": {
-            "nodeSelector": {"kubernetes.io/hostname": new.node},
+            // Not spec.nodeName: only the scheduler binds claims that wait for their first consumer.
+            "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
+                {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [new.node]}]},
+            ]}}},
             "tolerations": [{"operator": "Exists"}],
             "automountServiceAccountToken": false,
             "enableServiceLinks": false,

@@ -1,14 +1,16 @@
 //! Reads what placement decides on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::drbd_resource::DRBDVolumeSpec;
+use farshore_api::meta::{components, labels};
 use farshore_api::{DRBDResource, names};
-use farshore_core::placement::{Anchor, Claim, Node, Observed, VolumeClaims};
+use farshore_core::placement::{Anchor, Claim, HOSTNAME, Node, Observed, Topology, VolumeClaims};
 use farshore_core::quantity;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
-use k8s_openapi::api::core::v1::{self as core, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{self as core, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
@@ -37,6 +39,8 @@ pub async fn observe(
         resource,
         cluster: config.cluster.clone(),
         nodes: Vec::new(),
+        topologies: Vec::new(),
+        immediate_classes: BTreeSet::new(),
         vm_node: None,
         consumer_node: None,
         volumes: Vec::new(),
@@ -49,10 +53,15 @@ pub async fn observe(
     }
     let spec = &seen.resource.spec;
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &namespace);
+    let mut existing = Vec::new();
     for volume in spec.all_volumes() {
-        let backing = claim(&claims, &volume.pvc_name).await?;
-        let metadata = claim(&claims, &names::metadata_pvc(&name, volume.index)).await?;
-        seen.volumes.push(VolumeClaims { backing, metadata });
+        let backing = get_claim(&claims, &volume.pvc_name).await?;
+        let metadata = get_claim(&claims, &names::metadata_pvc(&name, volume.index)).await?;
+        seen.volumes.push(VolumeClaims {
+            backing: backing.as_ref().map(claim),
+            metadata: metadata.as_ref().map(claim),
+        });
+        existing.extend(backing);
     }
     let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
     let anchor_name = names::anchor_pod(&name);
@@ -82,13 +91,21 @@ pub async fn observe(
     if spec.node_name.is_none() || seen.anchor.is_none() {
         seen.vm_node = vm_node(client, &namespace, &spec.vm_ref.name).await?;
     }
+    let incomplete = |v: &VolumeClaims| v.backing.is_none() || v.metadata.is_none();
+    let mut classes = Vec::new();
+    if spec.node_name.is_none() || seen.volumes.iter().any(incomplete) {
+        classes = classes_of(client, &seen.resource).await?;
+    }
+    let waits = |c: &StorageClass| c.volume_binding_mode.as_deref() == Some("WaitForFirstConsumer");
+    let immediate = classes.iter().filter(|c| !waits(c));
+    seen.immediate_classes = immediate.map(ResourceExt::name_any).collect();
     match &spec.node_name {
         Some(bound) => {
             let node = Api::<core::Node>::all(client.clone())
                 .get_opt(bound)
                 .await
                 .during(format!("reading node {bound}"))?;
-            seen.nodes.extend(node.map(|n| node_of(&n, 0)));
+            seen.nodes.extend(node.as_ref().map(Node::of));
         }
         None => {
             // No pod uses claims that are still to be made, as those of a standby are.
@@ -96,46 +113,81 @@ pub async fn observe(
                 seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor_name).await?;
             }
             let is_free = seen.vm_node.is_none() && seen.consumer_node.is_none();
-            seen.nodes = nodes(client, is_free).await?;
+            seen.nodes = nodes(client, &spec.zone, is_free).await?;
+            for claim in &existing {
+                seen.topologies.extend(topology(client, claim).await?);
+            }
+            let allowed = classes.iter().filter_map(Topology::of_class);
+            seen.topologies.extend(allowed);
         }
     }
     Ok(Some(seen))
 }
 
-async fn claim(
+async fn get_claim(
     api: &Api<PersistentVolumeClaim>,
     name: &str,
-) -> Result<Option<Claim>, ReconcileError> {
-    Ok(api
-        .get_opt(name)
+) -> Result<Option<PersistentVolumeClaim>, ReconcileError> {
+    let found = api.get_opt(name).await;
+    found.during(format!("reading PVC {name}"))
+}
+
+fn claim(pvc: &PersistentVolumeClaim) -> Claim {
+    let spec = pvc.spec.clone().unwrap_or_default();
+    let status = pvc.status.clone().unwrap_or_default();
+    let bound = status.phase.as_deref() == Some("Bound");
+    let requested = spec.resources.and_then(|r| r.requests);
+    let bytes = |size: &Option<BTreeMap<String, Quantity>>| {
+        let storage = size.as_ref().and_then(|s| s.get("storage"));
+        storage.and_then(|q| quantity::bytes(&q.0)).unwrap_or(0)
+    };
+    let asked = bytes(&requested);
+    // What a bound PVC can hold is its capacity, whatever was asked for.
+    let size = if bound {
+        status.capacity.or(requested)
+    } else {
+        requested
+    };
+    Claim {
+        uid: pvc.uid().unwrap_or_default(),
+        bytes: bytes(&size),
+        asked,
+        block: spec.volume_mode.as_deref() == Some("Block"),
+        bound,
+        deleting: pvc.metadata.deletion_timestamp.is_some(),
+        owner: owner(&pvc.metadata),
+    }
+}
+
+/// The nodes from which a claim can be used, if not all.
+async fn topology(
+    client: &Client,
+    claim: &PersistentVolumeClaim,
+) -> Result<Option<Topology>, ReconcileError> {
+    let name = claim.spec.as_ref().and_then(|s| s.volume_name.as_deref());
+    let volume = match name.filter(|name| !name.is_empty()) {
+        Some(name) => Api::<PersistentVolume>::all(client.clone())
+            .get_opt(name)
+            .await
+            .during(format!("reading PV {name}"))?,
+        None => None,
+    };
+    Ok(Topology::of_claim(claim, volume.as_ref()))
+}
+
+/// The classes of a resource's volumes. They are listed because a zone's credential can grant that verb alone.
+async fn classes_of(
+    client: &Client,
+    resource: &DRBDResource,
+) -> Result<Vec<StorageClass>, ReconcileError> {
+    let used = |class: StorageClass| {
+        let mut volumes = resource.spec.all_volumes();
+        let is_used = volumes.any(|v| v.storage_class == class.name_any());
+        is_used.then_some(class)
+    };
+    list::filter_map(&Api::all(client.clone()), &ListParams::default(), used)
         .await
-        .during(format!("reading PVC {name}"))?
-        .map(|pvc| {
-            let spec = pvc.spec.clone().unwrap_or_default();
-            let status = pvc.status.clone().unwrap_or_default();
-            let bound = status.phase.as_deref() == Some("Bound");
-            let requested = spec.resources.and_then(|r| r.requests);
-            let bytes = |size: &Option<BTreeMap<String, Quantity>>| {
-                let storage = size.as_ref().and_then(|s| s.get("storage"));
-                storage.and_then(|q| quantity::bytes(&q.0)).unwrap_or(0)
-            };
-            let asked = bytes(&requested);
-            // What a bound PVC can hold is its capacity, whatever was asked for.
-            let size = if bound {
-                status.capacity.or(requested)
-            } else {
-                requested
-            };
-            Claim {
-                uid: pvc.uid().unwrap_or_default(),
-                bytes: bytes(&size),
-                asked,
-                block: spec.volume_mode.as_deref() == Some("Block"),
-                bound,
-                deleting: pvc.metadata.deletion_timestamp.is_some(),
-                owner: owner(&pvc.metadata),
-            }
-        }))
+        .during("listing StorageClasses")
 }
 
 /// UID of the DRBDResource that owns an object.
@@ -173,6 +225,10 @@ fn anchor(pod: &Pod) -> Anchor {
             .as_ref()
             .and_then(|s| s.node_name.clone())
             .filter(|n| !n.is_empty()),
+        selects: pod
+            .spec
+            .as_ref()
+            .and_then(|s| s.node_selector.as_ref()?.get(HOSTNAME).cloned()),
         claims: pod.spec.as_ref().map(|s| {
             let volumes = s.volumes.iter().flatten();
             let claim =
@@ -233,58 +289,30 @@ async fn consumer_node(
 }
 
 /// All nodes, with how many DRBDResources are bound to each if the choice `is_free`: counting them reads them all.
-async fn nodes(client: &Client, is_free: bool) -> Result<Vec<Node>, ReconcileError> {
+async fn nodes(client: &Client, zone: &str, is_free: bool) -> Result<Vec<Node>, ReconcileError> {
     let all = Api::<core::Node>::all(client.clone())
         .list(&ListParams::default())
         .await
         .during("listing nodes")?;
-    if !is_free {
-        return Ok(all.items.iter().map(|n| node_of(n, 0)).collect());
-    }
-    let resources = Api::<DRBDResource>::all(client.clone());
-    let taken = list::filter_map(&resources, &ListParams::default(), |r| r.spec.node_name)
+    let of_agents = ListParams::default().labels(&format!(
+        "{}={},{}={zone}",
+        labels::COMPONENT,
+        components::DRBD_NODE_AGENT,
+        labels::ZONE
+    ));
+    let agents = Api::<Pod>::all(client.clone())
+        .list(&of_agents)
         .await
-        .during("listing DRBDResources")?;
-    let mut bound: BTreeMap<&str, usize> = BTreeMap::new();
-    for node in &taken {
-        *bound.entry(node).or_default() += 1;
+        .during("listing the pods of node agents")?;
+    let mut nodes = Node::all(&all.items, &agents.items);
+    if is_free {
+        let resources = Api::<DRBDResource>::all(client.clone());
+        let taken = list::filter_map(&resources, &ListParams::default(), |r| r.spec.node_name)
+            .await
+            .during("listing DRBDResources")?;
+        for node in &mut nodes {
+            node.bound = taken.iter().filter(|name| **name == node.name).count();
+        }
     }
-    Ok(all
-        .items
-        .iter()
-        .map(|n| node_of(n, bound.get(n.name_any().as_str()).copied().unwrap_or(0)))
-        .collect())
-}
-
-fn node_of(node: &core::Node, bound: usize) -> Node {
-    let spec = node.spec.clone().unwrap_or_default();
-    let status = node.status.clone().unwrap_or_default();
-    let ready = status
-        .conditions
-        .iter()
-        .flatten()
-        .find(|c| c.type_ == "Ready");
-    let keeps_away = |effect: &str| effect == "NoSchedule" || effect == "NoExecute";
-    Node {
-        name: node.name_any(),
-        address: status
-            .addresses
-            .iter()
-            .flatten()
-            .find(|a| a.type_ == "InternalIP")
-            .map(|a| a.address.clone()),
-        ready: ready.is_some_and(|c| c.status == "True"),
-        since: ready
-            .and_then(|c| c.last_transition_time.as_ref())
-            .map(|t| t.0),
-        cordoned: spec.unschedulable.unwrap_or(false),
-        taints: spec
-            .taints
-            .iter()
-            .flatten()
-            .filter(|t| keeps_away(&t.effect))
-            .map(|t| t.key.clone())
-            .collect(),
-        bound,
-    }
+    Ok(nodes)
 }

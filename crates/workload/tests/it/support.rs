@@ -104,14 +104,27 @@ impl Cluster {
 
     async fn node(&self, name: &str, address: &str) {
         let api: Api<Node> = Api::all(self.client.clone());
-        let node: Node =
-            from(json!({"metadata": {"name": name, "labels": {"kubernetes.io/hostname": name}}}));
+        let node: Node = from(
+            json!({"metadata": {"name": name, "labels": {"kubernetes.io/hostname": format!("host-{name}"), "kubevirt.io/schedulable": "true"}}}),
+        );
         api.create(&PostParams::default(), &node).await.unwrap();
         let status = json!({"status": {
             "addresses": [{"type": "InternalIP", "address": address}],
             "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
         }});
         api.patch_status(name, &PatchParams::default(), &Patch::Merge(&status))
+            .await
+            .unwrap();
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), &self.process.namespace);
+        let labels = json!({"siterecovery.trilio.io/zone": "metro1", "app.kubernetes.io/component": "drbd-node-agent"});
+        let spec = json!({"nodeName": name, "containers": [{"name": "agent", "image": "agent"}]});
+        self.create(
+            &pods,
+            json!({"metadata": {"name": name, "labels": labels}, "spec": spec}),
+        )
+        .await;
+        let ready = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+        pods.patch_status(name, &PatchParams::default(), &Patch::Merge(&ready))
             .await
             .unwrap();
     }
@@ -173,7 +186,9 @@ impl Cluster {
         for pod in pods.list(&ListParams::default()).await.unwrap() {
             let spec = pod.spec.clone().unwrap();
             if spec.node_name.is_none() {
-                let node = spec.node_selector.unwrap()["kubernetes.io/hostname"].clone();
+                let affinity = &json!(spec.affinity)["nodeAffinity"];
+                let required = &affinity["requiredDuringSchedulingIgnoredDuringExecution"];
+                let node = &required["nodeSelectorTerms"][0]["matchFields"][0]["values"][0];
                 let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": pod.name_any()}, "target": {"kind": "Node", "name": node}});
                 let _: Value = pods
                     .create_subresource(

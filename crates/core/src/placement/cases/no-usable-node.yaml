@@ -17,7 +17,7 @@ resource:
       - { index: 1, name: data, pvcName: db01-data, storageClass: lab-block, sizeBytes: 107374182400, port: 7001 }
 cluster: east
 nodes:
-  - { name: n1, address: 10.0.0.1, ready: false }
-  - { name: n2, address: 10.0.0.2, ready: true, cordoned: true }
-  - { name: n3, address: 10.0.0.3, ready: true, taints: [siterecovery.trilio.io/not-ready, example.com/gpu] }
+  - { name: n1, labels: { kubernetes.io/hostname: n1, kubevirt.io/schedulable: 'true' }, agent: true, address: 10.0.0.1, ready: false }
+  - { name: n2, labels: { kubernetes.io/hostname: n2, kubevirt.io/schedulable: 'true' }, agent: true, address: 10.0.0.2, ready: true, cordoned: true }
+  - { name: n3, labels: { kubernetes.io/hostname: n3, kubevirt.io/schedulable: 'true' }, agent: true, address: 10.0.0.3, ready: true, taints: [{ key: siterecovery.trilio.io/not-ready, effect: NoSchedule }, { key: example.com/gpu, effect: NoSchedule }] }
 volumes: [{}, {}]

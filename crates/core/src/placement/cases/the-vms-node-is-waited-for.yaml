@@ -17,8 +17,8 @@ resource:
       - { index: 1, name: data, pvcName: db01-data, storageClass: lab-block, sizeBytes: 107374182400, port: 7001 }
 cluster: east
 nodes:
-  - { name: n1, address: 10.0.0.1, ready: true }
-  - { name: n3, address: 10.0.0.3, ready: false, since: '2025-12-31T23:00:00Z', taints: [node.kubernetes.io/not-ready] }
+  - { name: n1, labels: { kubernetes.io/hostname: n1, kubevirt.io/schedulable: 'true' }, agent: true, address: 10.0.0.1, ready: true }
+  - { name: n3, labels: { kubernetes.io/hostname: n3, kubevirt.io/schedulable: 'true' }, agent: true, address: 10.0.0.3, ready: false, since: '2025-12-31T23:00:00Z', taints: [{ key: node.kubernetes.io/not-ready, effect: NoSchedule }] }
 vmNode: n3
 volumes:
   - backing: { uid: b0, bytes: 10737418240, block: true, bound: true }

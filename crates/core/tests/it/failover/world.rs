@@ -1,7 +1,7 @@
 //! A small world for failovers: zone `m` with clusters east and west, group `shop` with two VMs on
 //! east. Its workload side does what it is told when it is asked to settle.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_api::drbd::{ConnectionState, DiskState, Role};
@@ -84,7 +84,7 @@ impl World {
             nodes: BTreeMap::from([("west-1".to_string(), Seen::Present(node(&[])))]),
             agents: Seen::Present(["east-1", "west-1"].map(String::from).into_iter().collect()),
             neighbours: Seen::Present(vec![]),
-            standby: Seen::Present(vms().into_iter().collect::<BTreeSet<_>>()),
+            standby: Seen::Present(vms().into_iter().map(|vm| (vm, tolerant())).collect()),
             jobs: BTreeMap::new(),
             trouble: None,
         };
@@ -405,8 +405,13 @@ pub fn node(keys: &[&str]) -> Node {
             .map(|key| json!({"key": key, "effect": "NoSchedule"})),
     );
     from(
-        json!({"metadata": {"name": "west-1", "resourceVersion": "50"}, "spec": {"taints": taints}}),
+        json!({"metadata": {"name": "west-1", "resourceVersion": "50", "labels": {"kubevirt.io/schedulable": "true"}}, "spec": {"taints": taints}}),
     )
+}
+
+/// The constraints of a VM that tolerates the taint which every `node` has.
+fn tolerant() -> farshore_core::placement::Constraints {
+    from(json!({"tolerations": [{"key": "team", "value": "a"}]}))
 }
 
 /// A decision in the words that matter.

@@ -1,23 +1,19 @@
-//! What an application's pod asks of a node beyond `placement`: node affinity, host ports, memory, and claims that
-//! wait for their first consumer or serve one pod only.
+//! What an application's pod asks of a node beyond `placement`: host ports, memory, and claims that serve one pod only.
 
 use farshore_core::quantity;
 use serde_json::{Value, json};
 
-use super::selects;
 use crate::objects::{Objects, items, namespace_of, text};
 use crate::sim::placement::{Choice, Wish, choose_unless};
-use crate::sim::volumes::SELECTED_NODE;
 use crate::sim::{Sim, SimError};
 
-/// Chooses a node for a pod, and tells it to the claims that waited for that.
+/// Chooses a node for a pod.
 pub(in crate::sim) async fn choose(
     sim: &Sim,
     pod: &Value,
     wish: Wish<'_>,
 ) -> Result<Choice, SimError> {
     let claims = Objects::new(&sim.client, "PersistentVolumeClaim", wish.namespace);
-    let (mut bound, mut late) = (Vec::new(), Vec::new());
     for name in wish.claims {
         let claim = claims.get(name).await?;
         if items(&claim["spec"]["accessModes"]).any(|mode| mode == "ReadWriteOncePod") {
@@ -31,44 +27,13 @@ pub(in crate::sim) async fn choose(
                 )));
             }
         }
-        if waits_for_consumer(sim, &claim).await? {
-            late.push(name);
-        } else {
-            bound.push(name.clone());
-        }
     }
     let rivals = if host_ports(pod).is_empty() {
         Vec::new()
     } else {
         others(sim, pod, "").await?
     };
-    let wish = Wish {
-        claims: &bound,
-        ..wish
-    };
-    let choice = choose_unless(sim, &wish, &|node| refusal(pod, &json!(node), &rivals)).await?;
-    if let Choice::Node(node) = &choice {
-        for name in late {
-            claims
-                .patch(
-                    name,
-                    json!({ "metadata": { "annotations": { SELECTED_NODE: node } } }),
-                )
-                .await?;
-        }
-    }
-    Ok(choice)
-}
-
-async fn waits_for_consumer(sim: &Sim, claim: &Value) -> Result<bool, SimError> {
-    let class = text(&claim["spec"]["storageClassName"]);
-    if class.is_empty() || !text(&claim["spec"]["volumeName"]).is_empty() {
-        return Ok(false);
-    }
-    let class = Objects::new(&sim.client, "StorageClass", "")
-        .get(class)
-        .await?;
-    Ok(class["volumeBindingMode"] == "WaitForFirstConsumer")
+    choose_unless(sim, &wish, &|node| refusal(pod, &json!(node), &rivals)).await
 }
 
 /// The other pods that have a node and have not ended.
@@ -83,12 +48,6 @@ async fn others(sim: &Sim, pod: &Value, namespace: &str) -> Result<Vec<Value>, S
 }
 
 fn refusal(pod: &Value, node: &Value, rivals: &[Value]) -> Option<String> {
-    let required =
-        &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
-    let fits = |term| selects(term, &node["metadata"]["labels"]);
-    if !required.is_null() && !items(&required["nodeSelectorTerms"]).any(fits) {
-        return Some("does not match the pod's node affinity".into());
-    }
     let here = rivals
         .iter()
         .filter(|p| p["spec"]["nodeName"] == node["metadata"]["name"]);

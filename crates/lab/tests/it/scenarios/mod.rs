@@ -17,6 +17,7 @@ mod interruption;
 mod links;
 mod metrics;
 mod nodes;
+mod placement;
 mod protection;
 mod rights;
 mod test_failover;

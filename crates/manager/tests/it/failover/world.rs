@@ -150,7 +150,7 @@ impl World {
             )
             .await;
         }
-        make(&client, json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": format!("{cluster}-1")}, "spec": {}})).await;
+        make(&client, json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": format!("{cluster}-1"), "labels": {"kubevirt.io/schedulable": "true"}}, "spec": {}})).await;
         make(&client, json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {"name": "agent", "namespace": "ops", "labels": {"siterecovery.trilio.io/zone": "m", "app.kubernetes.io/component": "drbd-node-agent"}},
@@ -164,7 +164,7 @@ impl World {
         self.mirror(cluster, "shop", if active { "running" } else { "stopped" })
             .await;
         for vm in ["db01", "web01"] {
-            make(&client, json!({"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachine", "metadata": {"name": vm, "namespace": "shop"}, "spec": {"running": active}})).await;
+            make(&client, json!({"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachine", "metadata": {"name": vm, "namespace": "shop"}, "spec": {"running": active, "template": {"spec": {"tolerations": [{"key": "team"}]}}}})).await;
             let name = format!("drbd-shop-{vm}-01234567");
             let peer = if active { "west" } else { "east" };
             let role = if active { "Primary" } else { "Secondary" };

@@ -1,0 +1,191 @@
+//! What a VM and its volumes require of a node, read from their objects.
+
+use std::collections::BTreeMap;
+
+use farshore_api::DRBDResource;
+use farshore_api::meta::annotations;
+use k8s_openapi::api::core::v1::{
+    NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
+    PersistentVolumeClaim, Toleration,
+};
+use k8s_openapi::api::storage::v1::StorageClass;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The label by which a VM and a PersistentVolume select one node. Its value need not be the node's name.
+pub const HOSTNAME: &str = "kubernetes.io/hostname";
+/// On a claim: the node for which its volume is provisioned.
+pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+
+/// The scheduling constraints of a VM. A DRBDResource carries them as JSON, because its node is chosen before the standby
+/// VM exists.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Constraints {
+    /// Labels that the node must have.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_selector: BTreeMap<String, String>,
+    /// Required and preferred node affinity.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node_affinity: Option<NodeAffinity>,
+    /// Taints that the node may have.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tolerations: Vec<Toleration>,
+    /// The least that the launcher pod requests, as quantities by resource name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub requests: BTreeMap<String, String>,
+}
+
+impl Constraints {
+    /// Those of a VirtualMachine.
+    pub fn of_vm(vm: &Value) -> Self {
+        let spec = &vm["spec"]["template"]["spec"];
+        let mut node_selector: BTreeMap<String, String> = parse(&spec["nodeSelector"]);
+        if let Some(architecture) = spec["architecture"].as_str().filter(|a| !a.is_empty()) {
+            node_selector.insert("kubernetes.io/arch".into(), architecture.to_lowercase());
+        }
+        Self {
+            node_selector,
+            node_affinity: parse(&spec["affinity"]["nodeAffinity"]),
+            tolerations: parse(&spec["tolerations"]),
+            requests: requests(&spec["domain"]),
+        }
+    }
+
+    /// Those of the standby of a VirtualMachine. A selector for a host name names a node of the VM's own cluster.
+    pub fn of_standby(vm: &Value) -> Self {
+        let mut constraints = Self::of_vm(vm);
+        constraints.node_selector.remove(HOSTNAME);
+        constraints
+    }
+
+    /// Those that the manager has put on a DRBDResource.
+    ///
+    /// # Errors
+    /// If the annotation is not what [`Self::annotation`] writes.
+    pub fn of_resource(resource: &DRBDResource) -> Result<Self, serde_json::Error> {
+        let all = resource.metadata.annotations.as_ref();
+        all.and_then(|a| a.get(annotations::NODE_CONSTRAINTS))
+            .map_or_else(|| Ok(Self::default()), |text| serde_json::from_str(text))
+    }
+
+    /// The value of the annotation `node-constraints`; none if nothing is required.
+    pub fn annotation(&self) -> Option<String> {
+        let text = serde_json::to_string(self).ok();
+        text.filter(|_| *self != Self::default())
+    }
+}
+
+/// A field that KubeVirt's schema has validated, or that is absent.
+fn parse<T: DeserializeOwned + Default>(value: &Value) -> T {
+    T::deserialize(value).unwrap_or_default()
+}
+
+/// A lower bound: KubeVirt adds an overhead, and an instance type is not resolved.
+fn requests(domain: &Value) -> BTreeMap<String, String> {
+    let quantity = |value: &Value| match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(number) => Some(number.to_string()),
+        _ => None,
+    };
+    let mut all = BTreeMap::new();
+    // A limit stands for the request where there is none.
+    for kind in ["limits", "requests"] {
+        let listed = domain["resources"][kind].as_object().into_iter().flatten();
+        all.extend(listed.filter_map(|(name, value)| Some((name.clone(), quantity(value)?))));
+    }
+    if let Some(guest) = quantity(&domain["memory"]["guest"])
+        && domain["resources"]["requests"]["memory"].is_null()
+    {
+        all.insert("memory".into(), guest);
+    }
+    if let Some(size) = domain["memory"]["hugepages"]["pageSize"].as_str()
+        && let Some(memory) = all.remove("memory")
+    {
+        all.insert(format!("hugepages-{size}"), memory);
+    }
+    let cpu = &domain["cpu"];
+    if cpu["dedicatedCpuPlacement"] == true {
+        let counts = ["sockets", "cores", "threads"].map(|n| cpu[n].as_u64().unwrap_or(1).max(1));
+        let count = counts.into_iter().fold(1, u64::saturating_mul);
+        all.entry("cpu".into()).or_insert(count.to_string());
+    }
+    let mut devices: BTreeMap<&str, usize> = BTreeMap::new();
+    for kind in ["gpus", "hostDevices"] {
+        let listed = domain["devices"][kind].as_array().into_iter().flatten();
+        for name in listed.filter_map(|device| device["deviceName"].as_str()) {
+            *devices.entry(name).or_default() += 1;
+        }
+    }
+    all.extend(devices.iter().map(|(k, n)| (k.to_string(), n.to_string())));
+    all
+}
+
+/// The nodes from which a volume can be used, or on which one can be provisioned.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Topology {
+    /// Kind and name of the object that imposes it.
+    pub of: String,
+    /// A node must match one of them.
+    pub terms: Vec<NodeSelectorTerm>,
+}
+
+impl Topology {
+    /// That of a claim: the node affinity of its volume, or the node for which that is being provisioned.
+    pub fn of_claim(
+        claim: &PersistentVolumeClaim,
+        volume: Option<&PersistentVolume>,
+    ) -> Option<Self> {
+        let terms = match volume {
+            Some(volume) => {
+                let affinity = volume.spec.as_ref()?.node_affinity.as_ref()?;
+                affinity.required.as_ref()?.node_selector_terms.clone()
+            }
+            None => {
+                let node = claim.metadata.annotations.as_ref()?.get(SELECTED_NODE)?;
+                vec![NodeSelectorTerm {
+                    match_fields: Some(vec![one_of("metadata.name", vec![node.clone()])]),
+                    match_expressions: None,
+                }]
+            }
+        };
+        let of = format!("PVC {}", claim.metadata.name.as_deref()?);
+        Some(Self { of, terms })
+    }
+
+    /// The `allowedTopologies` of a class.
+    pub fn of_class(class: &StorageClass) -> Option<Self> {
+        let allowed = class
+            .allowed_topologies
+            .as_ref()
+            .filter(|a| !a.is_empty())?;
+        let terms = allowed.iter().map(|term| {
+            let labels = term.match_label_expressions.iter().flatten();
+            NodeSelectorTerm {
+                match_expressions: Some(labels.map(|l| one_of(&l.key, l.values.clone())).collect()),
+                match_fields: None,
+            }
+        });
+        Some(Self {
+            of: format!("StorageClass {}", class.metadata.name.as_deref()?),
+            terms: terms.collect(),
+        })
+    }
+}
+
+fn one_of(key: &str, values: Vec<String>) -> NodeSelectorRequirement {
+    NodeSelectorRequirement {
+        key: key.into(),
+        operator: "In".into(),
+        values: Some(values),
+    }
+}
+
+/// The value of the label `kubernetes.io/hostname` of the node that a resource is bound to.
+pub fn hostname(resource: &DRBDResource) -> Option<&str> {
+    let node = resource.spec.node_name.as_deref()?;
+    let all = resource.metadata.annotations.as_ref();
+    let label = all.and_then(|a| a.get(annotations::NODE_HOSTNAME));
+    Some(label.map_or(node, String::as_str))
+}

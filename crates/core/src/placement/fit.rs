@@ -1,0 +1,311 @@
+//! Whether a node can hold a VM and its disks: the scheduler's filters, applied before there is a pod to schedule.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use farshore_api::meta::{components, taints};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{
+    self as core, NodeSelectorRequirement, NodeSelectorTerm, Pod, Taint, Toleration,
+};
+use serde::{Deserialize, Serialize};
+
+use super::constraints::{Constraints, HOSTNAME, Topology};
+use crate::{pod, quantity};
+
+/// KubeVirt adds this label, with the value `true`, to the selector of every launcher pod.
+const SCHEDULABLE: &str = "kubevirt.io/schedulable";
+
+/// A node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Node {
+    /// Name.
+    pub name: String,
+    /// Labels.
+    pub labels: BTreeMap<String, String>,
+    /// Its InternalIP.
+    pub address: Option<String>,
+    /// Whether its condition Ready is True.
+    pub ready: bool,
+    /// Since when Ready is what it is.
+    pub since: Option<Timestamp>,
+    /// Whether it is cordoned.
+    pub cordoned: bool,
+    /// Its taints NoSchedule and NoExecute.
+    pub taints: Vec<Taint>,
+    /// `status.allocatable`; empty until its kubelet has reported.
+    pub allocatable: BTreeMap<String, String>,
+    /// Whether a node agent is Ready on it.
+    pub agent: bool,
+    /// Whether another node has the same label `kubernetes.io/hostname`.
+    pub shares_hostname: bool,
+    /// DRBDResources bound to it.
+    pub bound: usize,
+}
+
+impl Node {
+    /// What a Node object says by itself.
+    pub fn of(node: &core::Node) -> Self {
+        let (spec, status) = (node.spec.as_ref(), node.status.as_ref());
+        let mut conditions = status.iter().flat_map(|s| s.conditions.iter().flatten());
+        let ready = conditions.find(|c| c.type_ == "Ready");
+        let mut addresses = status.iter().flat_map(|s| s.addresses.iter().flatten());
+        let address = addresses.find(|a| a.type_ == "InternalIP");
+        let taints = spec.iter().flat_map(|s| s.taints.iter().flatten());
+        let allocatable = status.iter().flat_map(|s| s.allocatable.iter().flatten());
+        Self {
+            name: node.metadata.name.clone().unwrap_or_default(),
+            labels: node.metadata.labels.clone().unwrap_or_default(),
+            address: address.map(|a| a.address.clone()),
+            ready: ready.is_some_and(|c| c.status == "True"),
+            since: ready.and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
+            cordoned: spec.is_some_and(|s| s.unschedulable == Some(true)),
+            taints: taints
+                .filter(|t| t.effect != "PreferNoSchedule")
+                .cloned()
+                .collect(),
+            allocatable: allocatable.map(|(k, v)| (k.clone(), v.0.clone())).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The nodes of a cluster, given the pods of its node agents.
+    pub fn all(nodes: &[core::Node], agents: &[Pod]) -> Vec<Self> {
+        let ready = agents.iter().filter(|p| pod::is_ready(p));
+        let agents: BTreeSet<&String> = ready
+            .filter_map(|p| p.spec.as_ref()?.node_name.as_ref())
+            .collect();
+        let mut all: Vec<Self> = nodes.iter().map(Self::of).collect();
+        let mut hostnames: BTreeMap<String, usize> = BTreeMap::new();
+        for hostname in all.iter().filter_map(Self::hostname) {
+            *hostnames.entry(hostname.into()).or_default() += 1;
+        }
+        for node in &mut all {
+            node.agent = agents.contains(&node.name);
+            node.shares_hostname = node.hostname().is_some_and(|h| hostnames[h] > 1);
+        }
+        all
+    }
+
+    /// Its label `kubernetes.io/hostname`.
+    pub fn hostname(&self) -> Option<&str> {
+        self.labels.get(HOSTNAME).map(String::as_str)
+    }
+
+    /// Why it cannot take the disks of a VM. A cause that lasts is named before one that passes.
+    pub fn misfit(&self, vm: &Constraints, volumes: &[Topology]) -> Option<Misfit> {
+        let mut all = Vec::new();
+        all.extend((!self.ready).then_some(Misfit::NotReady));
+        all.extend(self.cordoned.then_some(Misfit::Cordoned));
+        // The startup taint goes when the node's agent has converged.
+        all.extend(self.launcher_misfits(vm, &[taints::NOT_READY]));
+        let unreachable = volumes.iter().filter(|v| !self.matches_any(&v.terms));
+        all.extend(unreachable.map(|v| Misfit::Topology {
+            of: v.of.clone(),
+            terms: describe(&v.terms),
+        }));
+        let unique = self.hostname().is_some() && !self.shares_hostname;
+        all.extend((!unique).then_some(Misfit::NoUniqueHostname));
+        all.extend((!self.agent).then_some(Misfit::NoAgent));
+        all.extend(self.address.is_none().then_some(Misfit::NoAddress));
+        all.into_iter().min_by_key(Misfit::is_temporary)
+    }
+
+    /// Why the scheduler would not put the VM's launcher pod here once the taints `removed` are gone.
+    pub fn launcher_misfits(&self, vm: &Constraints, removed: &[&str]) -> Vec<Misfit> {
+        let mut all = Vec::new();
+        for (key, value) in &vm.node_selector {
+            if self.labels.get(key) != Some(value) {
+                all.push(Misfit::Selector(format!("{key}={value}")));
+            }
+        }
+        let affinity = vm.node_affinity.as_ref();
+        if let Some(required) = affinity.and_then(|a| {
+            a.required_during_scheduling_ignored_during_execution
+                .as_ref()
+        }) && !self.matches_any(&required.node_selector_terms)
+        {
+            all.push(Misfit::Affinity(describe(&required.node_selector_terms)));
+        }
+        for taint in &self.taints {
+            let tolerated = vm.tolerations.iter().any(|t| tolerates(t, taint));
+            if !tolerated && !removed.contains(&taint.key.as_str()) {
+                all.push(Misfit::Taint(taint.key.clone()));
+            }
+        }
+        for (resource, request) in &vm.requests {
+            let has = self.allocatable.get(resource).and_then(|q| millis(q));
+            if !self.allocatable.is_empty() && millis(request) > has.or(Some(0)) {
+                all.push(Misfit::Resource(format!("{resource}={request}")));
+            }
+        }
+        if self.labels.get(SCHEDULABLE).is_none_or(|v| v != "true") {
+            all.push(Misfit::NotSchedulable);
+        }
+        all
+    }
+
+    /// The sum of the weights of the VM's preferred node affinities that it matches.
+    pub fn preference(&self, vm: &Constraints) -> i64 {
+        let affinity = vm.node_affinity.iter();
+        let terms = affinity.flat_map(|a| {
+            a.preferred_during_scheduling_ignored_during_execution
+                .iter()
+        });
+        let matched = terms.flatten().filter(|t| self.matches(&t.preference));
+        matched.map(|t| i64::from(t.weight)).sum()
+    }
+
+    fn matches_any(&self, terms: &[NodeSelectorTerm]) -> bool {
+        terms.iter().any(|term| self.matches(term))
+    }
+
+    /// An empty term matches no node.
+    fn matches(&self, term: &NodeSelectorTerm) -> bool {
+        let mut labels = term.match_expressions.iter().flatten();
+        let mut fields = term.match_fields.iter().flatten();
+        requirements(term).next().is_some()
+            && labels.all(|r| holds(r, self.labels.get(&r.key)))
+            && fields.all(|r| holds(r, (r.key == "metadata.name").then_some(&self.name)))
+    }
+}
+
+fn requirements(term: &NodeSelectorTerm) -> impl Iterator<Item = &NodeSelectorRequirement> {
+    let both = term.match_expressions.iter().chain(&term.match_fields);
+    both.flatten()
+}
+
+fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
+    let values = requirement.values.as_deref().unwrap_or_default();
+    let number = |text: Option<&String>| text?.parse::<i64>().ok();
+    let numbers = number(value).zip(number(values.first()));
+    match requirement.operator.as_str() {
+        "In" => value.is_some_and(|v| values.contains(v)),
+        "NotIn" => value.is_none_or(|v| !values.contains(v)),
+        "Exists" => value.is_some(),
+        "DoesNotExist" => value.is_none(),
+        "Gt" => numbers.is_some_and(|(has, bound)| has > bound),
+        "Lt" => numbers.is_some_and(|(has, bound)| has < bound),
+        _ => false,
+    }
+}
+
+fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
+    let any_or =
+        |field: &Option<String>, is: &str| field.as_deref().is_none_or(|f| f.is_empty() || f == is);
+    let value = |value: &Option<String>| value.clone().unwrap_or_default();
+    any_or(&toleration.effect, &taint.effect)
+        && any_or(&toleration.key, &taint.key)
+        && (toleration.operator.as_deref() == Some("Exists")
+            || value(&toleration.value) == value(&taint.value))
+}
+
+/// Thousandths of a quantity.
+fn millis(text: &str) -> Option<i128> {
+    match (text.strip_suffix('m'), text.parse::<f64>()) {
+        (Some(millis), _) => quantity::bytes(millis).map(i128::from),
+        (None, Ok(plain)) => Some((plain * 1000.0).round() as i128),
+        (None, Err(_)) => quantity::bytes(text).map(|units| i128::from(units) * 1000),
+    }
+}
+
+/// `zone In [a, b] and gpu Exists or …`
+fn describe(terms: &[NodeSelectorTerm]) -> String {
+    let one = |r: &NodeSelectorRequirement| match r.values.as_deref().unwrap_or_default() {
+        [] => format!("{} {}", r.key, r.operator),
+        values => format!("{} {} [{}]", r.key, r.operator, values.join(", ")),
+    };
+    let term = |t| requirements(t).map(one).collect::<Vec<_>>().join(" and ");
+    terms.iter().map(term).collect::<Vec<_>>().join(" or ")
+}
+
+/// Why a node is not eligible. It reads as a clause after the node's name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Misfit {
+    /// It lacks this label of the VM's `nodeSelector`.
+    Selector(String),
+    /// It does not match these terms of the VM's required node affinity.
+    Affinity(String),
+    /// It is outside the topology of a claim or a class.
+    Topology {
+        /// The object.
+        of: String,
+        /// What that requires.
+        terms: String,
+    },
+    /// It cannot allocate this request.
+    Resource(String),
+    /// No selector can single it out.
+    NoUniqueHostname,
+    /// Its condition Ready is not True.
+    NotReady,
+    /// It is cordoned.
+    Cordoned,
+    /// The VM does not tolerate the taint with this key.
+    Taint(String),
+    /// KubeVirt starts no VM on it.
+    NotSchedulable,
+    /// No node agent is Ready on it.
+    NoAgent,
+    /// It has no address to replicate over.
+    NoAddress,
+}
+
+impl Misfit {
+    /// Whether it is a state that nodes pass through, not a matter of configuration.
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Selector(_)
+            | Self::Affinity(_)
+            | Self::Topology { .. }
+            | Self::Resource(_)
+            | Self::NoUniqueHostname => false,
+            Self::Taint(key) => {
+                key.starts_with("node.kubernetes.io/") || taints::QUORUM.contains(&key.as_str())
+            }
+            Self::NotReady
+            | Self::Cordoned
+            | Self::NotSchedulable
+            | Self::NoAgent
+            | Self::NoAddress => true,
+        }
+    }
+}
+
+impl fmt::Display for Misfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Selector(label) => write!(f, "does not match the VM's nodeSelector {label}"),
+            Self::Affinity(terms) => write!(f, "does not match the VM's node affinity ({terms})"),
+            Self::Topology { of, terms } => write!(f, "is outside the topology of {of} ({terms})"),
+            Self::Resource(request) => write!(f, "cannot allocate the VM's request {request}"),
+            Self::NoUniqueHostname => write!(f, "has no unique label {HOSTNAME}"),
+            Self::NotReady => f.write_str("is NotReady"),
+            Self::Cordoned => f.write_str("is cordoned"),
+            Self::Taint(key) => write!(f, "has the taint {key}, which the VM does not tolerate"),
+            Self::NotSchedulable => write!(f, "lacks the label {SCHEDULABLE}=true"),
+            Self::NoAgent => write!(f, "has no Ready {}", components::DRBD_NODE_AGENT),
+            Self::NoAddress => f.write_str("has no InternalIP"),
+        }
+    }
+}
+
+/// Why none of these nodes is eligible, each cause once: `node a (and 2 more) is cordoned; node d is NotReady`.
+pub fn explain<'a>(misfits: impl IntoIterator<Item = (&'a Node, Misfit)>) -> String {
+    let mut causes: BTreeMap<Misfit, BTreeSet<&str>> = BTreeMap::new();
+    for (node, misfit) in misfits {
+        causes.entry(misfit).or_default().insert(&node.name);
+    }
+    let clause = |(misfit, nodes): (&Misfit, &BTreeSet<&str>)| {
+        let first = nodes.first().copied().unwrap_or_default();
+        match nodes.len() - 1 {
+            0 => format!("node {first} {misfit}"),
+            more => format!("node {first} (and {more} more) {misfit}"),
+        }
+    };
+    match causes.is_empty() {
+        true => "the cluster has no nodes".into(),
+        false => causes.iter().map(clause).collect::<Vec<_>>().join("; "),
+    }
+}

@@ -1,0 +1,311 @@
+//! Which nodes a VM and its standby get. In every lab here a node's name differs from its label `kubernetes.io/hostname`.
+
+use farshore_api::conditions::request::{NO_ELIGIBLE_NODE, NODE_NOT_READY, VALIDATED};
+use farshore_api::test_failover::TestPhase;
+use farshore_api::{DRBDResource, ProtectionRequest};
+use farshore_core::conditions;
+use farshore_lab::lab::Lab;
+use farshore_lab::objects::Objects;
+use farshore_lab::sim::vmi_resource;
+use farshore_lab::story::{Vm, eventually};
+use kube::api::{Api, DynamicObject};
+use serde_json::{Value, json};
+
+use super::{assert_whole, lab, user, with_zone};
+use crate::setting::pass;
+
+const HOSTNAME: &str = "kubernetes.io/hostname";
+
+async fn site() -> Lab {
+    let lab = lab().await;
+    for node in ["east-1", "east-2", "west-1", "west-2"] {
+        label(&lab, node, HOSTNAME, json!(format!("host-{node}"))).await;
+    }
+    with_zone(lab).await
+}
+
+async fn patch_node(lab: &Lab, node: &str, patch: Value) {
+    let (cluster, _) = node.split_once('-').unwrap();
+    let nodes = Objects::new(&lab.cluster(cluster).admin, "Node", "");
+    nodes.patch(node, patch).await.unwrap();
+}
+
+async fn label(lab: &Lab, node: &str, key: &str, value: Value) {
+    patch_node(
+        lab,
+        node,
+        json!({ "metadata": { "labels": { key: value } } }),
+    )
+    .await;
+}
+
+async fn cordon(lab: &Lab, node: &str, cordoned: bool) {
+    patch_node(lab, node, json!({ "spec": { "unschedulable": cordoned } })).await;
+}
+
+fn vm() -> Vm {
+    Vm::new("shop", "db01", 2, 16)
+}
+
+/// Starts the VM on east-2, with disks of this class and these fields in its template. Its root disk is a DataVolume.
+async fn start(lab: &Lab, class: &str, fields: Value) {
+    let mut manifests = vm().manifests();
+    let mut machine = manifests.pop().unwrap();
+    for claim in &mut manifests[1..] {
+        claim["spec"]["storageClassName"] = json!(class);
+    }
+    let root = manifests.remove(1);
+    machine["spec"]["dataVolumeTemplates"] =
+        json!([{ "metadata": { "name": "db01-0" }, "spec": { "storage": root["spec"] } }]);
+    let spec = &mut machine["spec"]["template"]["spec"];
+    spec["volumes"][0] = json!({ "name": "db01-0", "dataVolume": { "name": "db01-0" } });
+    for (field, value) in fields.as_object().unwrap() {
+        spec[field] = value.clone();
+    }
+    cordon(lab, "east-1", true).await;
+    for manifest in manifests.iter().chain([&machine]) {
+        user(lab).apply("east", manifest).await.unwrap();
+    }
+    runs_on(lab, "east-2").await;
+    cordon(lab, "east-1", false).await;
+}
+
+/// Waits for the VM to run on the cluster of this node, and asserts the node. Returns the UID of the instance.
+async fn runs_on(lab: &Lab, node: &str) -> Option<String> {
+    let (cluster, _) = node.split_once('-').unwrap();
+    user(lab).vm_runs(cluster, &vm()).await.unwrap();
+    let client = lab.cluster(cluster).admin.clone();
+    let instances: Api<DynamicObject> = Api::namespaced_with(client, "shop", &vmi_resource());
+    let instance = instances.get("db01").await.unwrap();
+    assert_eq!(instance.data["status"]["nodeName"], node);
+    instance.metadata.uid
+}
+
+async fn request(lab: &Lab, mode: &str, placement: Value) {
+    let mut manifest = user(lab).protection_manifest(&vm(), "east", mode);
+    manifest["spec"]["placement"] = placement;
+    user(lab).apply("hub", &manifest).await.unwrap();
+}
+
+async fn protected(lab: &Lab) {
+    user(lab).protected(&vm()).await.unwrap();
+    user(lab).create_group("shop", &[vm()]).await.unwrap();
+    runs_on(lab, "east-2").await;
+}
+
+async fn protect(lab: &Lab) {
+    request(lab, "Offline", json!({})).await;
+    protected(lab).await;
+}
+
+async fn fail_over(lab: &Lab, node: &str) {
+    let (cluster, _) = node.split_once('-').unwrap();
+    user(lab).group_ready("shop").await.unwrap();
+    let name = format!("to-{cluster}");
+    user(lab).fail_over(&name, "shop", cluster).await.unwrap();
+    runs_on(lab, node).await;
+}
+
+async fn spec(lab: &Lab) -> Value {
+    let machine = user(lab).machines("east", "shop").get("db01").await;
+    machine.unwrap().data["spec"].clone()
+}
+
+/// Protects, fails over to this node, fails back and unprotects. The VM ends as it began, with all of its data.
+async fn round_trip(lab: &Lab, mode: &str, standby: &str) {
+    let before = spec(lab).await;
+    request(lab, mode, json!({})).await;
+    protected(lab).await;
+    fail_over(lab, standby).await;
+    fail_over(lab, "east-2").await;
+    user(lab).unprotect(&vm()).await.unwrap();
+    runs_on(lab, "east-2").await;
+    assert_eq!(spec(lab).await, before);
+    assert_whole(lab, "east", &[vm()]).await;
+}
+
+/// Requests protection and asserts that validation stops for this reason, names this cause, and leaves the VM running.
+async fn refused(lab: &Lab, reason: &str, cause: &str) {
+    let instance = runs_on(lab, "east-2").await;
+    request(lab, "Offline", json!({})).await;
+    let requests: Api<ProtectionRequest> = user(lab).api();
+    let message = eventually(reason, || async {
+        let status = requests.get("db01").await?.status.unwrap_or_default();
+        let validated = conditions::get(&status.conditions, VALIDATED);
+        Ok(validated
+            .filter(|c| c.reason == reason)
+            .map(|c| c.message.clone()))
+    });
+    let message = message.await.unwrap();
+    assert!(message.contains(cause), "{message}");
+    pass(20).await;
+    assert_eq!(runs_on(lab, "east-2").await, instance);
+    let resources: Api<DRBDResource> = Api::all(lab.cluster("west").admin.clone());
+    assert_eq!(resources.list(&Default::default()).await.unwrap().items, []);
+}
+
+fn zones(values: &[&str]) -> Value {
+    let zone = json!({ "key": "topology.kubernetes.io/zone", "operator": "In", "values": values });
+    json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": {
+        "nodeSelectorTerms": [{ "matchExpressions": [zone] }],
+    } } })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vm_on_node_local_storage_fails_over_and_back() {
+    for mode in ["Offline", "Online"] {
+        let lab = site().await;
+        start(&lab, "lab-local", json!({})).await;
+        round_trip(&lab, mode, "west-1").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vm_that_could_run_anywhere_stays_on_its_node() {
+    let lab = site().await;
+    start(&lab, "lab-block", json!({})).await;
+    protect(&lab).await;
+    let selector = &spec(&lab).await["template"]["spec"]["nodeSelector"];
+    assert_eq!(*selector, json!({ HOSTNAME: "host-east-2" }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_halted_vm_is_bound_to_the_node_of_its_volumes() {
+    let lab = site().await;
+    start(&lab, "lab-local", json!({})).await;
+    let run = async |strategy: &str| {
+        let patch = kube::api::Patch::Merge(json!({ "spec": { "runStrategy": strategy } }));
+        let machines = user(&lab).machines("east", "shop");
+        machines
+            .patch("db01", &Default::default(), &patch)
+            .await
+            .unwrap();
+    };
+    run("Halted").await;
+    let stopped = || async { Ok(lab.guests.places("shop/db01").is_empty().then_some(())) };
+    eventually("the stop", stopped).await.unwrap();
+    // A hint that contradicts the volumes is not followed.
+    request(&lab, "Offline", json!({ "sourceNode": "east-1" })).await;
+    user(&lab).protected(&vm()).await.unwrap();
+    run("Always").await;
+    runs_on(&lab, "east-2").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_owners_selector_affinity_and_tolerations_are_followed_and_kept() {
+    let lab = site().await;
+    for node in ["east-2", "west-2"] {
+        label(&lab, node, "gpu", json!("yes")).await;
+        let taint = json!({ "key": "dedicated", "value": "vms", "effect": "NoSchedule" });
+        patch_node(&lab, node, json!({ "spec": { "taints": [taint] } })).await;
+    }
+    let fields = json!({
+        "nodeSelector": { "gpu": "yes", HOSTNAME: "host-east-2" },
+        "affinity": zones(&["east", "west"]),
+        "tolerations": [{ "key": "dedicated", "value": "vms" }],
+    });
+    start(&lab, "lab-block", fields).await;
+    round_trip(&lab, "Offline", "west-2").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_selector_that_no_standby_node_matches_is_refused_until_one_does() {
+    let lab = site().await;
+    label(&lab, "east-2", "gpu", json!("yes")).await;
+    start(
+        &lab,
+        "lab-block",
+        json!({ "nodeSelector": { "gpu": "yes" } }),
+    )
+    .await;
+    refused(&lab, NO_ELIGIBLE_NODE, "nodeSelector gpu=yes").await;
+    label(&lab, "west-2", "gpu", json!("yes")).await;
+    protected(&lab).await;
+    fail_over(&lab, "west-2").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_affinity_to_the_source_site_is_refused() {
+    let lab = site().await;
+    start(&lab, "lab-block", json!({ "affinity": zones(&["east"]) })).await;
+    refused(
+        &lab,
+        NO_ELIGIBLE_NODE,
+        "topology.kubernetes.io/zone In [east]",
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn protection_waits_for_a_node_on_which_kubevirt_starts_vms() {
+    let lab = site().await;
+    start(&lab, "lab-block", json!({})).await;
+    for node in ["west-1", "west-2"] {
+        label(&lab, node, "kubevirt.io/schedulable", json!("false")).await;
+    }
+    refused(&lab, NODE_NOT_READY, "kubevirt.io/schedulable=true").await;
+    label(&lab, "west-2", "kubevirt.io/schedulable", json!("true")).await;
+    protected(&lab).await;
+    fail_over(&lab, "west-2").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_standby_is_placed_within_the_allowed_topologies_of_its_class() {
+    let lab = site().await;
+    start(&lab, "lab-local", json!({})).await;
+    let allowed = json!([{ "matchLabelExpressions": [{ "key": "disks", "values": ["nvme"] }] }]);
+    let classes = Objects::new(&lab.cluster("west").admin, "StorageClass", "");
+    let patched = classes.patch("lab-local", json!({ "allowedTopologies": allowed }));
+    patched.await.unwrap();
+    refused(
+        &lab,
+        NO_ELIGIBLE_NODE,
+        "StorageClass lab-local (disks In [nvme])",
+    )
+    .await;
+    label(&lab, "west-2", "disks", json!("nvme")).await;
+    protected(&lab).await;
+    fail_over(&lab, "west-2").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_failover_to_a_node_that_no_longer_fits_stops_nothing() {
+    let lab = site().await;
+    for node in ["east-2", "west-2"] {
+        label(&lab, node, "gpu", json!("yes")).await;
+    }
+    start(
+        &lab,
+        "lab-block",
+        json!({ "nodeSelector": { "gpu": "yes" } }),
+    )
+    .await;
+    protect(&lab).await;
+    let instance = runs_on(&lab, "east-2").await;
+    label(&lab, "west-2", "gpu", Value::Null).await;
+    let failed = user(&lab).fail_over("refused", "shop", "west").await;
+    let why = failed.unwrap_err().to_string();
+    assert!(
+        why.contains("west-2") && why.contains("nodeSelector gpu=yes"),
+        "{why}"
+    );
+    assert_eq!(runs_on(&lab, "east-2").await, instance);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_failover_runs_on_node_local_storage() {
+    let lab = site().await;
+    start(&lab, "lab-local", json!({})).await;
+    request(&lab, "Online", json!({ "targetNode": "west-2" })).await;
+    protected(&lab).await;
+    let test = json!({
+        "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "TestFailover",
+        "metadata": { "name": "drill", "namespace": user(&lab).namespace() },
+        "spec": { "protectionGroupRef": { "name": "shop" } },
+    });
+    user(&lab).apply("hub", &test).await.unwrap();
+    user(&lab)
+        .test_in_phase("drill", TestPhase::Running)
+        .await
+        .unwrap();
+}
