@@ -1,0 +1,55 @@
+#!/bin/sh
+# Process 1 of a node. The kernel's command line gives NODE, HOST, ADDRESS, GATEWAY, PODS, SERVER and TOKEN.
+set -e
+export PATH=/usr/sbin:/usr/bin:/sbin:/bin
+mount -t proc proc /proc
+mount -t sysfs sysfs /sys
+mount -t devtmpfs devtmpfs /dev
+mkdir -p /dev/pts /dev/shm /etc/cni/net.d
+mount -t devpts devpts /dev/pts
+mount -t tmpfs tmpfs /dev/shm
+mount -t tmpfs tmpfs /run
+mount -t cgroup2 cgroup2 /sys/fs/cgroup
+mount --make-rshared /
+mkdir /run/lock
+modprobe -a virtio_pci virtio_net virtio_blk dm_mod loop overlay br_netfilter veth nf_conntrack
+
+hostname "$HOST"
+ip link set lo up
+ip address add "$ADDRESS/16" dev eth0
+ip link set eth0 up
+ip route add default via "$GATEWAY"
+echo 1 >/proc/sys/net/ipv4/ip_forward
+
+vgchange --activate y bed 2>/dev/null || vgcreate bed /dev/vda
+
+cat >/etc/cni/net.d/10-bed.conflist <<EOF
+{"cniVersion": "1.0.0", "name": "bed", "plugins": [{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true,
+  "ipam": {"type": "host-local", "dataDir": "/run/cni", "ranges": [[{"subnet": "$PODS"}]]}}]}
+EOF
+for user in kubelet proxy; do
+    cat >/run/$user.kubeconfig <<EOF
+{"apiVersion": "v1", "kind": "Config", "current-context": "bed",
+ "clusters": [{"name": "bed", "cluster": {"server": "https://$SERVER:6443", "certificate-authority": "/etc/bed/ca.crt"}}],
+ "users": [{"name": "bed", "user": {"token": "$TOKEN-$user"}}],
+ "contexts": [{"name": "bed", "context": {"cluster": "bed", "user": "bed"}}]}
+EOF
+done
+
+# Memory is cheap here, and emulated garbage collection is not.
+export GOGC=400
+service() {
+    while :; do
+        "$@" >>"/var/log/$1.log" 2>&1 || sleep 2
+    done
+}
+service containerd &
+service kube-proxy --kubeconfig /run/proxy.kubeconfig --hostname-override "$NODE" --proxy-mode nftables \
+    --conntrack-max-per-core 0 --iptables-sync-period 5m &
+until [ -S /run/containerd/containerd.sock ]; do sleep 1; done
+service kubelet --config /etc/bed/kubelet.yaml --kubeconfig /run/kubelet.kubeconfig --hostname-override "$NODE" \
+    --node-ip "$ADDRESS" --node-labels "kubernetes.io/hostname=$HOST" --housekeeping-interval 5m &
+
+# The bed's way to run commands here. Only its own network namespace reaches the port.
+service busybox nc -ll -p 2222 -e /bin/sh &
+wait

@@ -1,0 +1,116 @@
+//! Starts and kills whole clusters. Control planes run beside the virtual machines, where nothing is emulated.
+
+use anyhow::ensure;
+
+use crate::api::{Api, CORE, is_ready};
+use crate::layout::{Cluster, Node};
+use crate::shell::{progress, until};
+use crate::{daemons, kubevirt, network, nodes};
+
+/// Starts all clusters for the first time.
+pub async fn create() -> anyhow::Result<()> {
+    progress("Starting three control planes and four nodes");
+    for node in Node::all() {
+        nodes::create_disks(node).await?;
+    }
+    let all = Cluster::ALL.map(async |cluster| {
+        start_control_plane(cluster).await?;
+        if cluster != Cluster::Hub {
+            kubevirt::install(cluster).await?;
+        }
+        start_the_rest(cluster).await?;
+        progress(&format!("Cluster {} is ready", cluster.name()));
+        anyhow::Ok(())
+    });
+    futures::future::try_join_all(all).await.map(drop)
+}
+
+/// Starts a cluster from what its disks hold.
+pub async fn power_on(cluster: Cluster) -> anyhow::Result<()> {
+    start_control_plane(cluster).await?;
+    start_the_rest(cluster).await
+}
+
+/// Kills a cluster's nodes and its control plane at one moment.
+pub async fn power_off(cluster: Cluster) -> anyhow::Result<()> {
+    network::set_reachable(cluster, false).await?;
+    daemons::kill(cluster, "*").await
+}
+
+async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
+    let (name, address, loopback) = (cluster.name(), cluster.address(), cluster.loopback());
+    let services = format!("{}.0/24", cluster.service_prefix());
+    network::set_reachable(cluster, true).await?;
+    let etcd = format!(
+        "etcd --data-dir etcd --unsafe-no-fsync --log-level warn --heartbeat-interval 1000 --election-timeout 5000
+         --listen-client-urls http://{loopback}:2379 --advertise-client-urls http://{loopback}:2379
+         --listen-peer-urls http://{loopback}:2380"
+    );
+    daemons::start(cluster, "etcd", &etcd)?;
+    // Without kube-proxy beside it, the API server reaches webhooks by their pods' addresses: aggregator routing.
+    let apiserver = format!(
+        "kube-apiserver --etcd-servers http://{loopback}:2379 --bind-address {loopback} --advertise-address {address}
+         --tls-cert-file tls/server.crt --tls-private-key-file tls/server.key --token-auth-file tokens.csv
+         --client-ca-file ../pki/ca.crt --requestheader-client-ca-file ../pki/ca.crt --requestheader-allowed-names front-proxy
+         --authorization-mode Node,RBAC --allow-privileged
+         --enable-admission-plugins NodeRestriction,OwnerReferencesPermissionEnforcement
+         --service-account-issuer https://{name}.bed.example --service-account-key-file tls/tokens.pub
+         --service-account-signing-key-file tls/tokens.key --service-cluster-ip-range {services}
+         --enable-aggregator-routing --kubelet-preferred-address-types InternalIP"
+    );
+    daemons::start(cluster, "kube-apiserver", &apiserver)?;
+    daemons::start(cluster, "relay", &format!("farshore-bed relay {name}"))?;
+    for node in cluster.nodes() {
+        nodes::power_on(node)?;
+    }
+    let api = Api::new(cluster, "admin").await?;
+    let default = format!("{CORE}/namespaces/default/services/kubernetes");
+    until(&format!("the API server of {name}"), async || {
+        api.get(&default).await
+    })
+    .await?;
+    let common = "--kubeconfig admin.kubeconfig --leader-elect=false --secure-port 0";
+    let manager = format!(
+        "kube-controller-manager {common} --use-service-account-credentials
+         --service-account-private-key-file tls/tokens.key --root-ca-file ../pki/ca.crt"
+    );
+    daemons::start(cluster, "kube-controller-manager", &manager)?;
+    daemons::start(
+        cluster,
+        "kube-scheduler",
+        &format!("kube-scheduler {common}"),
+    )
+}
+
+async fn start_the_rest(cluster: Cluster) -> anyhow::Result<()> {
+    if cluster == Cluster::Hub {
+        daemons::start(cluster, "ledger", "farshore-bed ledger")?;
+    } else {
+        kubevirt::start(cluster)?;
+        daemons::start(
+            cluster,
+            "stand-ins",
+            &format!("farshore-bed stand-ins {}", cluster.name()),
+        )?;
+    }
+    let api = Api::new(cluster, "admin").await?;
+    for node in cluster.nodes() {
+        wait_for_node(&api, node).await?;
+    }
+    Ok(())
+}
+
+/// Waits until the kubelet of the node's current boot reports Ready. An earlier boot's status may still be stored.
+pub async fn wait_for_node(api: &Api, node: Node) -> anyhow::Result<()> {
+    until(&format!("node {}", node.hostname()), async || {
+        let object = api.get(&format!("{CORE}/nodes/{}", node.name())).await?;
+        ensure!(is_ready(&object), "it is not Ready");
+        let boot = nodes::run(node, "cat /proc/sys/kernel/random/boot_id").await?;
+        ensure!(
+            object["status"]["nodeInfo"]["bootID"] == boot,
+            "its kubelet has not reported since the boot"
+        );
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,155 @@
+//! Builds the product's programs and images, and the disk that every node boots from.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use serde_json::Value;
+use tokio::process::Command;
+
+use crate::layout;
+use crate::packages::Packages;
+use crate::peers::Peers;
+use crate::shell::{progress, quote, run};
+
+/// The registry that `docs/install.md` uses as its example. Nodes have the images already and never contact it.
+pub const REGISTRY: &str = "registry.example:5000/dr";
+pub const LAUNCHER: &str = "localhost/launcher:latest";
+const PRODUCT: &str = "protectionzone tsr-manager workload-manager drbd-node-agent anchor";
+
+/// Builds the programs in release mode and returns their folder.
+pub async fn build_programs() -> anyhow::Result<PathBuf> {
+    progress("Building the programs");
+    let built = Command::new("cargo")
+        .args("build --release --locked -p farshore-operator -p farshore-cli".split(' '))
+        .current_dir(layout::repository())
+        .kill_on_drop(true)
+        .status()
+        .await?;
+    ensure!(built.success(), "the programs do not build");
+    let metadata = run(
+        layout::repository(),
+        "cargo metadata --no-deps --format-version 1",
+    )
+    .await?;
+    let metadata: Value = serde_json::from_str(&metadata)?;
+    let target = metadata["target_directory"]
+        .as_str()
+        .context("cargo names no target folder")?;
+    Ok(Path::new(target).join("release"))
+}
+
+/// Fills the bed's `bin` folder, which is first in the `PATH` of all that runs in it.
+pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> anyhow::Result<()> {
+    let bin = layout::state().join("bin");
+    fs::create_dir_all(&bin)?;
+    let mut links = vec![
+        (
+            &packages.control_plane,
+            "etcd kube-apiserver kube-controller-manager helm",
+        ),
+        (&packages.kubernetes, "kube-scheduler kubectl"),
+    ];
+    links.extend(
+        peers
+            .kubevirt
+            .iter()
+            .map(|folder| (folder, "virt-api virt-controller")),
+    );
+    for (folder, names) in links {
+        for name in names.split(' ') {
+            ensure!(
+                folder.join(name).is_file(),
+                "{} has no {name}",
+                folder.display()
+            );
+            symlink(folder.join(name), bin.join(name))?;
+        }
+    }
+    // Copies, because a build may replace the originals while the bed runs.
+    for name in ["farshore-operator", "pgctl", "tsrctl", "gather"] {
+        let program = programs.join(name);
+        fs::copy(&program, bin.join(name))
+            .with_context(|| format!("copying {}", program.display()))?;
+    }
+    fs::copy(std::env::current_exe()?, bin.join("farshore-bed"))?;
+    Ok(())
+}
+
+/// Leaves `node.img` and `vmlinuz` in the bed's folder.
+pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Result<()> {
+    let work = layout::state().join("build");
+    fs::create_dir_all(work.join("tmp"))?;
+    let repository = quote(layout::repository());
+    let (base, node, kubernetes) = (
+        quote(&packages.base),
+        quote(&packages.node),
+        quote(&packages.kubernetes),
+    );
+    let version = env!("CARGO_PKG_VERSION");
+
+    progress("Building the images from the Containerfile");
+    let images = format!(
+        r#"export TMPDIR=$PWD/tmp BUILDAH_ISOLATION=chroot
+        buildah() {{ command buildah --root "$PWD/storage" --runroot "$PWD/run" --storage-driver overlay "$@"; }}
+        build() {{ buildah build --quiet --layers --pull-never "$@"; }}
+        cp -r {repository}/testing/bed/files own && cp {base} own/base.tar
+        (cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest.rs)
+        mkdir programs archives && cp ../bin/{{farshore-operator,gather}} programs
+        build --target base --tag localhost/base own
+        for image in pause launcher; do
+            build --target $image --tag localhost/$image own
+            buildah push --quiet localhost/$image docker-archive:archives/$image:localhost/$image:latest
+        done
+        for image in {PRODUCT}; do
+            build --target $image --tag $image --build-arg BASE=localhost/base --build-context programs=programs {repository}
+            buildah push --quiet $image docker-archive:archives/$image:{REGISTRY}/$image:{version}
+        done"#
+    );
+    fs::write(work.join("images.sh"), images)?;
+    // In a mount namespace, so that no mount outlives an interrupted build.
+    run(&work, "unshare --mount bash -euo pipefail images.sh").await?;
+
+    progress("Building the nodes' disk");
+    let system = format!(
+        "cp -a {node} root && mkdir -p root/etc/bed
+        cp {kubernetes}/{{kubelet,kube-proxy}} own/guest root/usr/bin
+        cp own/init.sh root/sbin/init && cp own/kubelet.yaml ../pki/ca.crt root/etc/bed
+        cp own/containerd.toml root/etc/containerd/config.toml && cp own/lvm.conf root/etc/lvm
+        cat /proc/sys/kernel/random/uuid | tr -d - >root/etc/machine-id
+        cp root/boot/vmlinuz-* ../vmlinuz"
+    );
+    run(&work, &system).await?;
+    let kernel = run(&work, "ls root/lib/modules").await?;
+    if let Some(drbd) = &peers.drbd {
+        let folder = quote(drbd);
+        let built_for = run(&work, &format!("modinfo --field vermagic {folder}/drbd.ko")).await?;
+        ensure!(
+            built_for.split(' ').next() == Some(&kernel),
+            "FARSHORE_PEERS: drbd/drbd.ko was built for {built_for}, and the nodes run {kernel}"
+        );
+        run(
+            &work,
+            &format!("cp -rL {folder} root/lib/modules/{kernel}/updates"),
+        )
+        .await?;
+    }
+    // Unpacking images under emulation takes minutes, so the nodes' containerd does it here, without its CRI plugin.
+    let import = format!(
+        r#"depmod --basedir root {kernel}
+        mv archives root/archives
+        echo 'disabled_plugins = ["cri"]' >root/archives/.config
+        unshare --mount --net --pid --fork --kill-child bash -euo pipefail -c '
+            mount --bind root root && mount -t proc proc root/proc && mount -t tmpfs tmpfs root/run
+            chroot root containerd --config /archives/.config 2>containerd.log &
+            for image in root/archives/*; do
+                chroot root ctr --connect-timeout 2m --namespace k8s.io images import "${{image#root}}"
+            done
+            kill $! && wait'
+        rm -r root/archives
+        mke2fs -q -t ext4 -d root ../node.img 4G"#
+    );
+    run(&work, &import).await?;
+    Ok(fs::remove_dir_all(work)?)
+}

@@ -1,0 +1,117 @@
+//! The bed's clusters, nodes, addresses and folders.
+
+use std::path::{Path, PathBuf};
+
+/// The network namespace that holds the whole bed. It has no route out.
+pub const NAMESPACE: &str = "farshore-bed";
+/// The address of the bridge, and the nodes' default route.
+pub const GATEWAY: &str = "10.77.0.1";
+/// Where guests report their writes.
+pub const LEDGER: &str = "10.77.0.1:9100";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Cluster {
+    Hub = 1,
+    East = 2,
+    West = 3,
+}
+
+impl Cluster {
+    pub const ALL: [Self; 3] = [Self::Hub, Self::East, Self::West];
+    pub const SITES: [Self; 2] = [Self::East, Self::West];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Hub => "hub",
+            Self::East => "east",
+            Self::West => "west",
+        }
+    }
+
+    pub fn nodes(self) -> impl Iterator<Item = Node> {
+        let count = if self == Self::East { 2 } else { 1 };
+        (1..=count).map(move |number| Node {
+            cluster: self,
+            number,
+        })
+    }
+
+    /// Where nodes, pods and users reach the API server, through a relay that can delay its answers.
+    pub fn address(self) -> String {
+        format!("10.77.{}.1", self as u8)
+    }
+
+    /// Where the control plane itself listens.
+    pub fn loopback(self) -> String {
+        format!("127.0.{}.1", self as u8)
+    }
+
+    /// The first three bytes of the Services' addresses.
+    pub fn service_prefix(self) -> String {
+        format!("10.{}.0", 110 + self as u8)
+    }
+
+    pub fn folder(self) -> PathBuf {
+        state().join(self.name())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Node {
+    pub cluster: Cluster,
+    pub number: u8,
+}
+
+impl Node {
+    pub fn all() -> impl Iterator<Item = Self> {
+        Cluster::ALL.into_iter().flat_map(Cluster::nodes)
+    }
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::all().find(|node| node.name() == name || node.hostname() == name)
+    }
+
+    /// The label `kubernetes.io/hostname`.
+    pub fn hostname(self) -> String {
+        format!("{}-{}", self.cluster.name(), self.number)
+    }
+
+    /// The name of the Node. It differs from the hostname label, as it does with most cloud providers.
+    pub fn name(self) -> String {
+        format!("{}.bed.example", self.hostname())
+    }
+
+    pub fn address(self) -> String {
+        format!("10.77.{}.{}", self.cluster as u8, 10 + self.number)
+    }
+
+    pub fn pod_range(self) -> String {
+        format!("10.{}.{}.0/24", 100 + self.cluster as u8, self.number)
+    }
+}
+
+pub fn repository() -> &'static Path {
+    let bed = Path::new(env!("CARGO_MANIFEST_DIR"));
+    bed.ancestors().nth(2).unwrap_or(bed)
+}
+
+fn cache() -> PathBuf {
+    let home = || std::env::home_dir().unwrap_or_default().join(".cache");
+    let cache = std::env::var_os("XDG_CACHE_HOME").map_or_else(home, PathBuf::from);
+    cache.join("farshore")
+}
+
+/// What was fetched from package archives. It outlives a bed.
+pub fn packages() -> PathBuf {
+    cache().join("bed-packages")
+}
+
+/// Everything of the running bed. `down` removes it.
+pub fn state() -> PathBuf {
+    cache().join("bed")
+}
+
+/// Logs and objects of the last test that failed.
+pub fn evidence() -> PathBuf {
+    cache().join("bed-failure")
+}

@@ -1,0 +1,108 @@
+//! The record of acknowledged writes. It is kept outside the nodes, so it survives a site.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write;
+
+use anyhow::{bail, ensure};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::TcpListener;
+
+use crate::layout::{self, LEDGER};
+
+/// Appends the guests' reports to one file, in the order of their arrival.
+pub async fn serve() -> anyhow::Result<()> {
+    let listener = TcpListener::bind(LEDGER).await?;
+    loop {
+        let mut file = File::options()
+            .create(true)
+            .append(true)
+            .open(layout::state().join("ledger"))?;
+        let mut lines = BufReader::new(listener.accept().await?.0).lines();
+        tokio::spawn(async move {
+            while let Some(line) = lines.next_line().await? {
+                file.write_all(format!("{line}\n").as_bytes())?;
+            }
+            anyhow::Ok(())
+        });
+    }
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Disk {
+    /// The UID of the instance that opened the disk last.
+    pub instance: String,
+    pub acknowledged: u64,
+}
+
+/// The state of each disk, by `<vm>/<volume>`.
+///
+/// # Errors
+/// When an instance started without a block that was acknowledged, or two instances wrote at once.
+pub fn read() -> anyhow::Result<BTreeMap<String, Disk>> {
+    replay(&fs::read_to_string(layout::state().join("ledger"))?)
+}
+
+fn replay(ledger: &str) -> anyhow::Result<BTreeMap<String, Disk>> {
+    let mut disks = BTreeMap::<String, Disk>::new();
+    for line in ledger
+        .split_inclusive('\n')
+        .filter_map(|line| line.strip_suffix('\n'))
+    {
+        let [event, instance, name, blocks] = line.split(' ').collect::<Vec<_>>()[..] else {
+            bail!("the ledger has an unreadable line: {line}");
+        };
+        let blocks: u64 = blocks.parse()?;
+        let disk = disks.entry(name.into()).or_default();
+        if event == "found" {
+            ensure!(
+                blocks >= disk.acknowledged,
+                "data loss: instance {instance} found {blocks} blocks on {name}, and {} were acknowledged",
+                disk.acknowledged
+            );
+            disk.instance = instance.into();
+        } else {
+            ensure!(
+                disk.instance == instance,
+                "two instances ran at once: {instance} wrote to {name} after {} had started",
+                disk.instance
+            );
+            disk.acknowledged = blocks;
+        }
+    }
+    Ok(disks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FIRST: &str = "found a db/root 0\nwrote a db/root 1\nwrote a db/root 2\n";
+
+    #[test]
+    fn a_block_that_was_written_but_not_acknowledged_may_be_there() {
+        let disks = replay(&format!(
+            "{FIRST}found b db/root 3\nwrote b db/root 4\nwrote b db/ro"
+        ))
+        .unwrap();
+        assert_eq!(
+            disks["db/root"],
+            Disk {
+                instance: "b".into(),
+                acknowledged: 4
+            }
+        );
+    }
+
+    #[test]
+    fn a_missing_block_is_data_loss() {
+        let error = replay(&format!("{FIRST}found b db/root 1\nwrote b db/root 2\n")).unwrap_err();
+        assert!(error.to_string().starts_with("data loss"), "{error}");
+    }
+
+    #[test]
+    fn a_write_of_the_previous_instance_is_a_violation() {
+        let error = replay(&format!("{FIRST}found b db/root 2\nwrote a db/root 3\n")).unwrap_err();
+        assert!(error.to_string().starts_with("two instances"), "{error}");
+    }
+}

@@ -1,0 +1,259 @@
+//! The test bed: a hub and two sites with real control planes, and real nodes under QEMU. See `docs/development/test-bed.md`.
+
+mod api;
+mod clusters;
+mod credentials;
+mod daemons;
+mod evidence;
+mod images;
+mod kubevirt;
+mod layout;
+mod ledger;
+mod network;
+mod nodes;
+mod packages;
+mod peers;
+mod relay;
+mod shell;
+mod stand_ins;
+mod story;
+
+use std::fs;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+
+use anyhow::{Context, anyhow, ensure};
+use clap::{Args, Parser, ValueEnum};
+use tokio::signal::unix::{SignalKind, signal};
+
+use layout::{Cluster, Node};
+use peers::Peers;
+use shell::progress;
+use story::Step;
+
+/// A hub and two sites with real control planes, and real nodes under QEMU.
+///
+/// FARSHORE_PEERS names a folder with virt-api, virt-controller and drbd/*.ko; FARSHORE_UPSTREAM_CRDS one with the peers' CRDs.
+#[derive(Parser)]
+#[command(name = "cargo xtask bed", bin_name = "cargo xtask bed")]
+enum Command {
+    /// Start the clusters, without Farshore, and leave them running
+    Up(Build),
+    /// Stop the bed and remove all of it, except fetched packages
+    Down,
+    /// Start a bed, run an engine's story on it, and remove it
+    Test {
+        #[arg(default_value = "site-recovery")]
+        engine: Engine,
+        #[command(flatten)]
+        build: Build,
+        /// Run the story with late API answers and little CPU in place of the main one
+        #[arg(long)]
+        slow: bool,
+        /// Leave the bed running afterwards
+        #[arg(long)]
+        keep: bool,
+        /// Continue on the running bed from this step, and leave it running
+        #[arg(long)]
+        from: Option<Step>,
+    },
+    /// Run a command with the bed's network, kubeconfig and tools, such as: exec kubectl get nodes
+    Exec {
+        #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
+        command: Vec<String>,
+    },
+    /// Run a shell script as root on a node, such as: node east-1 'cat /proc/drbd'
+    Node { name: String, script: String },
+    #[command(hide = true)]
+    Create,
+    #[command(hide = true)]
+    Story { steps: Vec<Step> },
+    #[command(hide = true)]
+    Relay { cluster: Cluster },
+    #[command(hide = true)]
+    StandIns { site: Cluster },
+    #[command(hide = true)]
+    Ledger,
+}
+
+#[derive(Args)]
+struct Build {
+    /// Take farshore-operator, pgctl, tsrctl and gather from this folder in place of building them
+    #[arg(long, value_name = "FOLDER")]
+    programs: Option<PathBuf>,
+}
+
+#[derive(Clone, ValueEnum)]
+enum Engine {
+    SiteRecovery,
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> std::process::ExitCode {
+    match run(Command::parse()).await {
+        Ok(()) => std::process::ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error:#}");
+            std::process::ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run(command: Command) -> anyhow::Result<()> {
+    if !matches!(
+        command,
+        Command::Up(_) | Command::Down | Command::Test { .. }
+    ) && !is_inside()?
+    {
+        let arguments: Vec<_> = std::env::args().skip(1).collect();
+        return Err(inside(&arguments)?.as_std_mut().exec().into());
+    }
+    match command {
+        Command::Up(build) => {
+            check_can_start().await?;
+            let started = interruptible(up(build)).await;
+            if started.is_err() {
+                down().await?;
+            }
+            started.map(|()| {
+                progress(
+                    "The bed is ready. Run: cargo xtask bed exec kubectl --context east get nodes",
+                )
+            })
+        }
+        Command::Down => down().await,
+        Command::Test {
+            engine: Engine::SiteRecovery,
+            build,
+            slow,
+            keep,
+            from,
+        } => test(build, slow, keep, from).await,
+        Command::Exec { command } => {
+            let error = shell::in_bed(&command[0])
+                .args(&command[1..])
+                .as_std_mut()
+                .exec();
+            Err(error).with_context(|| format!("starting {}", command[0]))
+        }
+        Command::Node { name, script } => {
+            let names: Vec<_> = Node::all().map(Node::hostname).collect();
+            let node = Node::named(&name)
+                .with_context(|| format!("no node {name}; the bed has {}", names.join(", ")))?;
+            println!("{}", nodes::run(node, &script).await?);
+            Ok(())
+        }
+        Command::Create => evidence::on_failure(clusters::create().await).await,
+        Command::Story { steps } => evidence::on_failure(story::run(&steps).await).await,
+        Command::Relay { cluster } => relay::serve(cluster).await,
+        Command::StandIns { site } => stand_ins::serve(site).await,
+        Command::Ledger => ledger::serve().await,
+    }
+}
+
+async fn test(build: Build, slow: bool, keep: bool, from: Option<Step>) -> anyhow::Result<()> {
+    let steps = Step::story(slow, from)?;
+    if from.is_none() {
+        check_can_start().await?;
+    }
+    let result = interruptible(async {
+        if from.is_none() {
+            up(build).await?;
+        }
+        let names = steps.iter().map(|step| step.name());
+        run_inside(
+            &["story".to_owned()]
+                .into_iter()
+                .chain(names)
+                .collect::<Vec<_>>(),
+        )
+        .await
+    })
+    .await;
+    let summary = fs::read_to_string(layout::state().join("summary")).unwrap_or_default();
+    if !keep && from.is_none() {
+        down().await?;
+    }
+    result.map(|()| progress(&format!("Passed {} steps with {summary}", steps.len())))
+}
+
+async fn check_can_start() -> anyhow::Result<()> {
+    packages::check().await?;
+    Peers::from_environment()?;
+    ensure!(
+        !network::path().exists() && !layout::state().exists(),
+        "a bed exists already. Run: cargo xtask bed down"
+    );
+    Ok(())
+}
+
+async fn up(build: Build) -> anyhow::Result<()> {
+    let peers = Peers::from_environment()?;
+    progress(&format!("Starting a bed with {}", peers.summary()));
+    let packages = packages::fetch().await?;
+    let programs = match build.programs {
+        Some(folder) => folder,
+        None => images::build_programs().await?,
+    };
+    fs::DirBuilder::new().mode(0o700).create(layout::state())?;
+    fs::write(layout::state().join("summary"), peers.summary())?;
+    credentials::create()?;
+    images::link_programs(&programs, &packages, &peers)?;
+    images::build_node_disk(&packages, &peers).await?;
+    network::create().await?;
+    run_inside(&["create".into()]).await
+}
+
+async fn down() -> anyhow::Result<()> {
+    network::remove().await?;
+    let remove = format!(
+        "rm -rf --one-file-system {}",
+        shell::quote(&layout::state())
+    );
+    shell::run(layout::repository(), &remove).await?;
+    progress("The bed is removed");
+    Ok(())
+}
+
+/// Turns a signal into an error, so that the caller can remove the bed.
+async fn interruptible(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        result = work => result,
+        _ = interrupt.recv() => Err(anyhow!("interrupted")),
+        _ = terminate.recv() => Err(anyhow!("terminated")),
+    }
+}
+
+fn is_inside() -> anyhow::Result<bool> {
+    let bed =
+        fs::metadata(network::path()).context("no bed is running. Run: cargo xtask bed up")?;
+    Ok(fs::metadata("/proc/self/ns/net")?.ino() == bed.ino())
+}
+
+/// This program again, in the bed's network namespace.
+fn inside(arguments: &[String]) -> anyhow::Result<tokio::process::Command> {
+    let mut command = shell::in_bed("nsenter");
+    command
+        .arg(format!("--net={}", network::path().display()))
+        .arg(std::env::current_exe()?)
+        .args(arguments)
+        .env(shell::ELAPSED, shell::elapsed_seconds().to_string());
+    Ok(command)
+}
+
+async fn run_inside(arguments: &[String]) -> anyhow::Result<()> {
+    ensure!(
+        network::path().exists(),
+        "no bed is running. Run: cargo xtask bed up"
+    );
+    let status = inside(arguments)?.kill_on_drop(true).status().await?;
+    ensure!(
+        status.success(),
+        "the bed failed; logs and objects are in {}",
+        layout::evidence().display()
+    );
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! A node: one virtual machine under QEMU.
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::layout::{GATEWAY, Node};
+use crate::{daemons, shell};
+
+pub async fn create_disks(node: Node) -> anyhow::Result<()> {
+    let host = node.hostname();
+    let script =
+        format!("cp --sparse=always ../node.img {host}.root && truncate --size 16G {host}.data");
+    shell::run(&node.cluster.folder(), &script).await.map(drop)
+}
+
+pub fn power_on(node: Node) -> anyhow::Result<()> {
+    let host = node.hostname();
+    // With random addresses, QEMU would translate each program again whenever it starts.
+    let kernel = format!(
+        "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet panic=-1 no_timer_check mitigations=off norandmaps
+         apparmor=0 audit=0 ipv6.disable=1 init_on_alloc=0 nowatchdog nvme_core.io_timeout=600
+         NODE={} HOST={host} ADDRESS={} GATEWAY={GATEWAY} PODS={} SERVER={} TOKEN={host}",
+        node.name(),
+        node.address(),
+        node.pod_range(),
+        node.cluster.address(),
+    );
+    // Emulated even where /dev/kvm exists: nested in some hypervisors, the kernel hangs with it. The root disk is NVMe
+    // because that driver is built in. What a guest has sent to a disk survives QEMU's death in this machine's cache.
+    let qemu = format!(
+        "qemu-system-x86_64 -M q35 -accel tcg -cpu Westmere,+rdrand -m 4096 -nodefaults -no-user-config -display none
+         -no-reboot -serial stdio -kernel ../vmlinuz -append '{kernel}'
+         -drive file={host}.root,id=root,if=none,format=raw,cache=unsafe -device nvme,drive=root,serial=root
+         -drive file={host}.data,id=data,if=none,format=raw,cache=unsafe -device virtio-blk-pci,drive=data
+         -netdev tap,id=net,ifname={host},script=no,downscript=no
+         -device virtio-net-pci,netdev=net,mac=52:54:00:00:{:02}:{:02},romfile=",
+        node.cluster as u8, node.number,
+    );
+    daemons::start(node.cluster, &host, &qemu)
+}
+
+pub async fn power_off(node: Node) -> anyhow::Result<()> {
+    daemons::kill(node.cluster, &node.hostname()).await
+}
+
+/// Runs a script as root on the node and returns what it printed.
+pub async fn run(node: Node, script: &str) -> anyhow::Result<String> {
+    let exchange = async {
+        let mut stream = TcpStream::connect((node.address(), 2222)).await?;
+        let framed = format!("({script}\n) </dev/null 2>&1; printf '\\n%s' $?; exit\n");
+        stream.write_all(framed.as_bytes()).await?;
+        let mut output = Vec::new();
+        stream.read_to_end(&mut output).await?;
+        anyhow::Ok(String::from_utf8_lossy(&output).into_owned())
+    };
+    let on = || format!("running `{script}` on {}", node.hostname());
+    let output = timeout(Duration::from_secs(180), exchange)
+        .await
+        .with_context(on)?
+        .with_context(on)?;
+    let (output, code) = output.rsplit_once('\n').with_context(on)?;
+    ensure!(
+        code == "0",
+        "{} failed with exit code {code}: {output}",
+        on()
+    );
+    Ok(output.trim().into())
+}

@@ -1,0 +1,113 @@
+//! What the bed is made from: programs of this machine, and packages that are fetched once.
+
+use std::fs;
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+
+use crate::layout;
+use crate::shell::{progress, quote, run};
+
+const KUBERNETES: &str = "1.34";
+/// Programs of this machine, each with its Debian package.
+const TOOLS: [(&str, &str); 8] = [
+    ("qemu-system-x86_64", "qemu-system-x86"),
+    ("mmdebstrap", "mmdebstrap"),
+    ("buildah", "buildah"),
+    ("ip", "iproute2"),
+    ("mke2fs", "e2fsprogs"),
+    ("depmod", "kmod"),
+    ("nsenter", "util-linux"),
+    ("pkill", "procps"),
+];
+
+/// Names everything that this machine lacks, with the command that installs it.
+pub async fn check() -> anyhow::Result<()> {
+    let here = layout::repository();
+    let found = async |program: &str| run(here, &format!("command -v {program}")).await.is_ok();
+    let mut problems = Vec::new();
+    if run(here, "uname -sm").await? != "Linux x86_64" {
+        problems.push("It runs on Debian for x86_64.".to_owned());
+    }
+    if run(here, "id -u").await? != "0" {
+        problems.push("It needs root, for its network namespace and its root file systems.".into());
+    }
+    let mut missing = Vec::new();
+    for (program, package) in TOOLS {
+        if !found(program).await {
+            missing.push(package);
+        }
+    }
+    if !missing.is_empty() {
+        problems.push(format!(
+            "Packages are missing. Run: apt-get install --no-install-recommends {}",
+            missing.join(" ")
+        ));
+    }
+    if !layout::packages().join("kubernetes").exists() && !found("micromamba").await {
+        problems.push("micromamba is missing. It fetches Kubernetes from conda-forge.".into());
+    }
+    ensure!(
+        problems.is_empty(),
+        "cannot start the test bed:\n  {}",
+        problems.join("\n  ")
+    );
+    Ok(())
+}
+
+pub struct Packages {
+    /// The folder with etcd, kube-apiserver, kube-controller-manager and helm.
+    pub control_plane: PathBuf,
+    /// The folder with kube-scheduler, kubelet, kube-proxy and kubectl.
+    pub kubernetes: PathBuf,
+    /// An archive of a minimal Debian, which stands for `debian:bookworm-slim`.
+    pub base: PathBuf,
+    /// A node's root file system, with the kernel.
+    pub node: PathBuf,
+}
+
+pub async fn fetch() -> anyhow::Result<Packages> {
+    let control_plane = match std::env::var_os("KUBEBUILDER_ASSETS") {
+        Some(folder) => std::path::absolute(folder)?,
+        None => run(layout::repository(), "hack/kube-assets").await?.into(),
+    };
+    let kubernetes = format!(
+        "micromamba create --yes --quiet --prefix \"$PWD/conda\" --channel conda-forge \
+             kubernetes-server={KUBERNETES} kubernetes-node={KUBERNETES} kubernetes-client={KUBERNETES}
+         mkdir out && cp conda/bin/{{kube-scheduler,kubelet,kube-proxy,kubectl}} out"
+    );
+    let debian = "mmdebstrap --quiet --variant=apt --dpkgopt='path-exclude=/usr/share/doc/*' \
+                  --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*'";
+    let base = format!("{debian} --format=tar bookworm out");
+    // Installing the kernel's package would build an initramfs, which the nodes do not need.
+    let node = format!(
+        "{debian} --format=directory --include=containerd,crun,containernetworking-plugins,lvm2,nftables,iproute2,kmod,busybox,mount,e2fsprogs bookworm out
+         apt-get download -qq $(apt-cache depends linux-image-cloud-amd64 | awk '/Depends/ && !seen++ {{ print $2 }}')
+         dpkg-deb --fsys-tarfile linux-image-*.deb | tar -x --keep-directory-symlink -C out"
+    );
+    Ok(Packages {
+        control_plane,
+        kubernetes: once("kubernetes", "Kubernetes", &kubernetes).await?,
+        base: once("base.tar", "the base image", &base).await?,
+        node: once("node", "the nodes' system", &node).await?,
+    })
+}
+
+/// Runs a script that leaves its result in `out`, unless the cache has that result already.
+async fn once(name: &str, what: &str, script: &str) -> anyhow::Result<PathBuf> {
+    let cache = layout::packages();
+    let result = cache.join(name);
+    if !result.exists() {
+        progress(&format!("Fetching {what} into {}, once", result.display()));
+        let work = cache.join(format!("{name}.partial"));
+        let remove = format!("rm -rf --one-file-system {}", quote(&work));
+        run(layout::repository(), &remove).await?;
+        fs::create_dir_all(&work)?;
+        run(&work, script)
+            .await
+            .with_context(|| format!("fetching {what}"))?;
+        fs::rename(work.join("out"), &result)?;
+        run(&cache, &remove).await?;
+    }
+    Ok(result)
+}

@@ -1,0 +1,48 @@
+//! Controllers that play the parts of a site which the bed does not have.
+
+mod cdi;
+mod provisioner;
+mod virt_controller;
+mod virt_handler;
+
+use std::time::Duration;
+
+use crate::api::Api;
+use crate::kubevirt;
+use crate::layout::Cluster;
+
+pub async fn serve(site: Cluster) -> anyhow::Result<()> {
+    let admin = Api::new(site, "admin").await?;
+    let handler = Api::new(site, "virt-handler").await?;
+    let controller = async {
+        if !kubevirt::is_real() {
+            let api = Api::new(site, "virt-controller").await?;
+            repeat("virt-controller", async || {
+                virt_controller::reconcile(&api).await
+            })
+            .await?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(
+        controller,
+        repeat("provisioner", async || provisioner::reconcile(&admin).await),
+        repeat("cdi", async || cdi::reconcile(&admin).await),
+        repeat("virt-handler", async || virt_handler::reconcile(&handler)
+            .await),
+    )
+    .map(drop)
+}
+
+/// With a handful of objects, polling is simpler than watching and costs as little.
+async fn repeat(
+    name: &str,
+    mut reconcile: impl AsyncFnMut() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    loop {
+        if let Err(error) = reconcile().await {
+            eprintln!("{name}: {error:#}");
+        }
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+}

@@ -1,0 +1,59 @@
+//! Runs the commands of `docs/install.md` as they are printed.
+
+use anyhow::{Context, ensure};
+
+use super::command;
+use crate::layout;
+
+/// Runs the first code block below a heading, line by line.
+pub async fn follow(heading: &str) -> anyhow::Result<()> {
+    let page = std::fs::read_to_string(layout::repository().join("docs/install.md"))?;
+    for line in commands(&page, heading)? {
+        command(&line).await?;
+    }
+    Ok(())
+}
+
+fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
+    let section = page
+        .split("\n## ")
+        .find(|section| section.lines().next() == Some(heading));
+    let block = section.and_then(|section| section.split("```").nth(1));
+    let block =
+        block.with_context(|| format!("docs/install.md has no commands below \"{heading}\""))?;
+    let commands: Vec<String> = block
+        .replace("\\\n", "")
+        .lines()
+        .skip(1)
+        .map(Into::into)
+        .collect();
+    ensure!(
+        !commands.is_empty(),
+        "docs/install.md has an empty block below \"{heading}\""
+    );
+    Ok(commands)
+}
+
+pub const CONTROLLER: &str = "2. Install the controller";
+pub const ZONE: &str = "3. Create a zone";
+pub const UNINSTALL: &str = "Uninstall";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_installation_page_has_the_sections_that_the_bed_follows() {
+        let page = include_str!("../../../../docs/install.md");
+        assert!(commands(page, CONTROLLER).unwrap()[0].starts_with("helm install"));
+        assert!(commands(page, ZONE).unwrap()[0].starts_with("tsrctl"));
+        assert!(
+            commands(page, UNINSTALL)
+                .unwrap()
+                .last()
+                .unwrap()
+                .starts_with("helm uninstall")
+        );
+        assert!(page.contains(&format!("export REGISTRY={}", crate::images::REGISTRY)));
+    }
+}

@@ -1,0 +1,203 @@
+//! Site Recovery's story, as a user would type it.
+
+mod checks;
+mod manual;
+
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::ValueEnum;
+
+use crate::api::Api;
+use crate::images::REGISTRY;
+use crate::layout::Cluster::{self, East, West};
+use crate::shell::{progress, until, user};
+use crate::{clusters, nodes, relay};
+
+const BOTH: &[Cluster] = &Cluster::SITES;
+const VMS: &[&str] = &["db01", "web01"];
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Step {
+    Install,
+    StartVms,
+    Protect,
+    Failover,
+    Failback,
+    LoseSite,
+    SiteReturns,
+    RebootStandby,
+    Unprotect,
+    Uninstall,
+    ProtectOne,
+    LimitCpu,
+    SlowFailover,
+}
+
+impl Step {
+    pub fn story(slow: bool, from: Option<Self>) -> anyhow::Result<&'static [Self]> {
+        use Step::*;
+        let steps: &[Self] = if slow {
+            &[Install, StartVms, ProtectOne, LimitCpu, SlowFailover]
+        } else {
+            &[
+                Install,
+                StartVms,
+                Protect,
+                Failover,
+                Failback,
+                LoseSite,
+                SiteReturns,
+                RebootStandby,
+                Unprotect,
+                Uninstall,
+            ]
+        };
+        let first = from.map_or(Some(0), |from| steps.iter().position(|step| *step == from));
+        Ok(&steps[first.context("--from: that step belongs to the other story; see --slow")?..])
+    }
+
+    pub fn name(self) -> String {
+        self.to_possible_value()
+            .map(|value| value.get_name().into())
+            .unwrap_or_default()
+    }
+}
+
+pub async fn run(steps: &[Step]) -> anyhow::Result<()> {
+    for &step in steps {
+        progress(&format!("Step {}", step.name()));
+        take(step)
+            .await
+            .with_context(|| format!("step {}", step.name()))?;
+    }
+    Ok(())
+}
+
+async fn take(step: Step) -> anyhow::Result<()> {
+    match step {
+        Step::Install => {
+            manual::follow(manual::CONTROLLER).await?;
+            manual::follow(manual::ZONE).await
+        }
+        Step::StartVms => {
+            command("kubectl --context east label node east-2.bed.example tier=database").await?;
+            command("kubectl --context west label node west-1.bed.example tier=database").await?;
+            command("kubectl --context east apply -f testing/bed/files/vms.yaml").await?;
+            checks::vms(VMS, East, BOTH, &[East]).await
+        }
+        Step::Protect => {
+            command("pgctl protect shop/db01 shop/web01 --zone metro --source east --wait").await?;
+            command("pgctl group create shop --vm db01,web01").await?;
+            protected_on(East).await
+        }
+        Step::Failover => {
+            command("pgctl failover shop --to west --yes --wait").await?;
+            protected_on(West).await
+        }
+        Step::Failback => {
+            command("pgctl failback shop --yes --wait").await?;
+            protected_on(East).await?;
+            checks::no_restarts().await
+        }
+        Step::LoseSite => {
+            progress("  East loses power: its nodes and its control plane");
+            clusters::power_off(East).await?;
+            command("pgctl failover shop --to west --type unplanned --yes --wait").await?;
+            checks::vms(VMS, West, &[West], &[West]).await
+        }
+        Step::SiteReturns => {
+            clusters::power_on(East).await?;
+            protected_on(West).await
+        }
+        Step::RebootStandby => {
+            let (node, _) = checks::volume_of(East, "db01").await?;
+            progress(&format!(
+                "  {} loses power, and boots again",
+                node.hostname()
+            ));
+            nodes::power_off(node).await?;
+            checks::vms(VMS, West, BOTH, &[West]).await?;
+            nodes::power_on(node)?;
+            clusters::wait_for_node(&Api::new(East, "admin").await?, node).await?;
+            protected_on(West).await
+        }
+        Step::Unprotect => {
+            command("pgctl group delete shop --yes --wait").await?;
+            command("pgctl unprotect web01 --zone metro --yes --wait").await?;
+            checks::vms(&["web01"], West, BOTH, &[West]).await
+        }
+        Step::Uninstall => {
+            // The page begins by unprotecting db01.
+            manual::follow(manual::UNINSTALL).await?;
+            checks::vms(VMS, West, BOTH, &[West]).await?;
+            checks::owners_choices(West, true).await?;
+            checks::no_drbd_devices().await
+        }
+        Step::ProtectOne => {
+            command("pgctl protect db01 -n shop --zone metro --source east --wait").await?;
+            command("pgctl group create shop --vm db01").await?;
+            command("pgctl status shop --wait").await
+        }
+        Step::LimitCpu => limit_cpu().await,
+        Step::SlowFailover => {
+            progress("  Every API server answers 3 s late");
+            for cluster in Cluster::ALL {
+                relay::set_delay(cluster, Duration::from_secs(3))?;
+            }
+            command("pgctl failover shop --to west --budget 30m --timeout 35m --yes --wait")
+                .await?;
+            checks::vms(&["db01"], West, BOTH, BOTH).await?;
+            checks::no_restarts().await
+        }
+    }
+}
+
+/// Waits until the product reports the group as protected, and then checks that it is.
+async fn protected_on(site: Cluster) -> anyhow::Result<()> {
+    command("pgctl status shop --wait").await?;
+    checks::vms(VMS, site, BOTH, BOTH).await?;
+    checks::owners_choices(site, false).await
+}
+
+/// Gives each of the product's processes a tenth of a core.
+async fn limit_cpu() -> anyhow::Result<()> {
+    let values = ["", "manager.", "workload.", "workload.agent."]
+        .map(|chart| format!("--set {chart}resources.limits.cpu=100m"));
+    command(&format!(
+        "helm upgrade site-recovery charts/site-recovery-protectionzone-controller --namespace site-recovery-system \
+         --reset-then-reuse-values {} --wait",
+        values.join(" ")
+    ))
+    .await?;
+    for cluster in Cluster::ALL {
+        let api = Api::new(cluster, "admin").await?;
+        until(
+            &format!("the limited pods on {}", cluster.name()),
+            async || {
+                for pod in api
+                    .list("/api/v1/pods?fieldSelector=metadata.namespace!%3Dshop")
+                    .await?
+                {
+                    let limit = crate::api::text(&pod, "/spec/containers/0/resources/limits/cpu");
+                    anyhow::ensure!(
+                        limit == "100m" && crate::api::is_ready(&pod),
+                        "{} is not replaced and Ready",
+                        crate::api::name(&pod)
+                    );
+                }
+                Ok(())
+            },
+        )
+        .await?;
+    }
+    command("pgctl status shop --wait").await
+}
+
+/// Shows and runs a user's command, which has to succeed.
+async fn command(line: &str) -> anyhow::Result<()> {
+    progress(&format!("  $ {line}"));
+    user(&format!("export REGISTRY={REGISTRY}\n{line}"))
+        .await
+        .map(drop)
+}
