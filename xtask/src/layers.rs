@@ -11,8 +11,10 @@ const LAYERS: [&[&str]; 7] = [
     &[
         "farshore-api",
         "farshore-apiserver",
+        "farshore-bed",
         "farshore-chart",
         "farshore-detshim",
+        "farshore-needs",
         "farshore-velero-sim",
     ],
     &["farshore-core"],
@@ -33,11 +35,12 @@ const LAYERS: [&[&str]; 7] = [
 ];
 
 /// Crates that may depend on nothing of ours.
-const ALONE: [&str; 2] = ["farshore-apiserver", "farshore-velero-sim"];
+const ALONE: [&str; 3] = ["farshore-apiserver", "farshore-bed", "farshore-velero-sim"];
 
 /// Crates that one other alone may use: the lab is no library, and the determinism shim must never
 /// reach a shipped binary.
-const RESERVED: [(&str, &str); 3] = [
+const RESERVED: [(&str, &str); 4] = [
+    ("farshore-bed", "nobody"),
     ("farshore-lab", "farshore-sim"),
     ("farshore-detshim", "farshore-sim"),
     ("farshore-sim", "nobody"),
@@ -73,7 +76,8 @@ pub fn breaches() -> anyhow::Result<Vec<String>> {
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
             let used = dependency["name"].as_str().unwrap_or_default();
             // Tests may stand on the API server; it is the world that reconcilers are tested in.
-            let for_tests = dependency["kind"] == "dev" && used == "farshore-apiserver";
+            let for_tests = dependency["kind"] == "dev"
+                && matches!(used, "farshore-apiserver" | "farshore-needs");
             let Some(theirs) = level.get(used).filter(|_| !for_tests) else {
                 continue;
             };

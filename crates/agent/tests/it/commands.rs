@@ -6,6 +6,7 @@ use farshore_agent::host::Host;
 use farshore_agent::kernel::Kernel;
 use farshore_api::drbd::DiskState;
 use farshore_core::drbd::model::{ResourceState, Series};
+use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::node::{Node, RES_FILE, assert_says};
@@ -14,6 +15,7 @@ async fn state(host: &Host) -> ResourceState {
     host.status().await.unwrap().remove(0)
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn the_life_of_a_resource_is_these_commands() {
     for node in Node::both() {
@@ -54,6 +56,7 @@ async fn the_life_of_a_resource_is_these_commands() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn what_is_so_already_is_not_asked_of_the_kernel() {
     for node in Node::both() {
@@ -67,6 +70,7 @@ async fn what_is_so_already_is_not_asked_of_the_kernel() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_split_brain_is_known_from_its_event_until_it_is_resolved_also_to_the_next_agent() {
     for node in Node::both() {
@@ -100,11 +104,10 @@ async fn a_split_brain_is_known_from_its_event_until_it_is_resolved_also_to_the_
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn the_next_agent_knows_who_was_primary_last_or_doubts_the_data() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     state(&node.up("05-connected-uptodate.a").await).await;
     node.is_in("13-peer-gone.a");
     assert_eq!(
@@ -118,11 +121,10 @@ async fn the_next_agent_knows_who_was_primary_last_or_doubts_the_data() {
     );
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn several_disks_are_disconnected_behind_a_barrier_that_is_always_lifted() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     let host = node.up("05-connected-uptodate.b").await;
     host.create_metadata(&node.config(1), false).await.unwrap();
     let both = ["r0".to_owned(), "r1".to_owned()];
@@ -159,11 +161,10 @@ async fn several_disks_are_disconnected_behind_a_barrier_that_is_always_lifted()
     assert_eq!(node.verbs(), ["add"]);
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_volume_has_no_device_until_the_kubelet_has_mounted_one() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     let host = node.host().await;
     assert_says(host.volume_device("uid", "pv").await, "--root-dir");
     node.write(
@@ -175,6 +176,7 @@ async fn a_volume_has_no_device_until_the_kubelet_has_mounted_one() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_standby_that_is_paused_is_outdated_whichever_side_leaves_first() {
     for (situation, verbs) in [
@@ -182,19 +184,16 @@ async fn a_standby_that_is_paused_is_outdated_whichever_side_leaves_first() {
         ("13-peer-gone.b", &["disconnect", "outdate"]),
         ("13-peer-gone.a", &["disconnect"]),
     ] {
-        let Some(node) = Node::with(Series::V84) else {
-            return;
-        };
+        let node = Node::with(Series::V84);
         node.up(situation).await.disconnect("r0").await.unwrap();
         assert_eq!(node.verbs(), verbs, "{situation}");
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_split_brain_from_before_a_boot_does_not_keep_the_primary_down() {
-    let Some(mut node) = Node::with(Series::V9) else {
-        return;
-    };
+    let mut node = Node::with(Series::V9);
     state(&node.up("16-split-brain-standalone.a").await).await;
     let record = "var/lib/drbd/farshore/r0.json";
     node.write(

@@ -7,10 +7,11 @@ use std::sync::LazyLock;
 use farshore_core::drbd::model::{ResourceConfig, Series};
 use farshore_core::drbd::node::{self, Observed};
 use farshore_core::drbd::res_file::render;
+use farshore_needs::needs;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use crate::node::{has_tools, version};
+use crate::node::version;
 
 /// The cases of the agent's decisions: a base, and merge patches by name.
 static CASES: LazyLock<Value> = LazyLock::new(|| {
@@ -85,11 +86,9 @@ fn assert_understood(config: &ResourceConfig) {
     }
 }
 
+#[needs(drbdadm)]
 #[test]
 fn the_file_of_every_case_is_understood_by_both_parsers_on_both_sides() {
-    if !has_tools() {
-        return;
-    }
     let all = CASES["cases"]
         .as_object()
         .unwrap()
@@ -190,6 +189,7 @@ fn a_bad_configuration_is_refused_before_drbdadm_sees_it() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
+    #[needs(drbdadm)]
     #[test]
     fn whatever_our_checks_let_through_drbdadm_understands(
         name in "[a-z][a-z0-9.-]{0,62}|disk|resource",
@@ -208,8 +208,6 @@ proptest! {
             "net": {"pingIntervalSeconds": net.0, "pingTimeoutTenths": net.1, "connectIntervalSeconds": net.2, "timeoutTenths": net.3},
         }}}));
         prop_assume!(!all.is_empty());
-        if has_tools() {
-            all.iter().for_each(assert_understood);
-        }
+        all.iter().for_each(assert_understood);
     }
 }

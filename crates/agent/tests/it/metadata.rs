@@ -2,12 +2,14 @@
 
 use farshore_agent::kernel::Kernel;
 use farshore_core::drbd::model::Series;
+use farshore_needs::needs;
 
 use crate::node::{Node, assert_says};
 
 /// The generation of metadata that was just made.
 const NO_GENERATION: &str = "0x0000000000000004;";
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn fresh_metadata_claims_no_data_unless_it_is_the_first_generation() {
     for node in Node::both() {
@@ -26,11 +28,10 @@ async fn fresh_metadata_claims_no_data_unless_it_is_the_first_generation() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn the_stamp_on_disks_is_the_same_in_every_version() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     node.host()
         .await
         .create_metadata(&node.config(0), false)
@@ -40,16 +41,16 @@ async fn the_stamp_on_disks_is_the_same_in_every_version() {
     assert_eq!(node.drbdmeta(&["read-dev-uuid"]), "45B9BDF9C50DFB39");
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn metadata_that_a_crash_left_unclean_is_there() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     let host = node.up("00-module-loaded-no-resource.a").await;
     node.drbdmeta(&["--node-id=1", "set-gi", "1235:0:0:0:1:1:1:0:0"]);
     assert_eq!(host.has_metadata(&node.config(0)).await, Ok(true));
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn metadata_of_an_earlier_life_is_none_in_whatever_format() {
     for mut node in Node::both() {
@@ -63,11 +64,10 @@ async fn metadata_of_an_earlier_life_is_none_in_whatever_format() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn metadata_that_cannot_be_read_is_not_absent() {
-    let Some(mut node) = Node::with(Series::V9) else {
-        return;
-    };
+    let mut node = Node::with(Series::V9);
     let (host, config) = (node.host().await, node.config(0));
     host.create_metadata(&config, true).await.unwrap();
     node.load(Series::V84);
@@ -81,11 +81,10 @@ async fn metadata_that_cannot_be_read_is_not_absent() {
     assert_says(host.has_metadata(&config).await, "No such file");
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn metadata_is_never_written_over_a_disk_with_data() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     let host = node.up("05-connected-uptodate.a").await;
     let mut config = node.config(1);
     for (disk, words) in [
@@ -104,6 +103,7 @@ async fn metadata_is_never_written_over_a_disk_with_data() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn the_file_system_of_an_earlier_volume_does_not_stand_in_the_way() {
     for node in Node::both() {

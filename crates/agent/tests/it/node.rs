@@ -16,14 +16,6 @@ pub const SECRET: &str = "sesame \"open\" up";
 pub const HELPER: &str = "sys/module/drbd/parameters/usermode_helper";
 pub const RES_FILE: &str = "var/lib/drbd/farshore/r0.res";
 
-pub fn has_tools() -> bool {
-    let there = Path::new("/sbin/drbdadm").exists();
-    if !there {
-        println!("skipped: there is no /sbin/drbdadm on this machine (package drbd-utils)");
-    }
-    there
-}
-
 pub fn version(series: Series) -> &'static str {
     match series {
         Series::V9 => "9.2.12",
@@ -37,12 +29,13 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node with this module loaded and no resource; `None` without drbd-utils.
-    pub fn with(series: Series) -> Option<Self> {
-        let mut node = has_tools().then(|| Self {
+    /// A node with this module loaded and no resource.
+    pub fn with(series: Series) -> Self {
+        assert!(Path::new("/sbin/drbdadm").exists(), "install drbd-utils");
+        let mut node = Self {
             folder: tempfile::tempdir().unwrap(),
             series,
-        })?;
+        };
         node.load(series);
         node.write(HELPER, "/bin/true\n");
         node.write("sys/module/drbd_transport_tcp/refcnt", "0\n");
@@ -68,12 +61,12 @@ impl Node {
             std::os::unix::fs::symlink(script, node.path("bin").join(name)).unwrap();
         }
         node.pipe("events");
-        Some(node)
+        node
     }
 
     /// One of each series.
     pub fn both() -> impl Iterator<Item = Self> {
-        [Series::V9, Series::V84].into_iter().filter_map(Self::with)
+        [Series::V9, Series::V84].into_iter().map(Self::with)
     }
 
     pub fn load(&mut self, series: Series) {

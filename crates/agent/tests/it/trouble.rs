@@ -5,9 +5,11 @@ use std::time::Duration;
 use farshore_agent::host::{Host, Options};
 use farshore_agent::kernel::{Kernel, KernelError};
 use farshore_core::drbd::model::Series;
+use farshore_needs::needs;
 
 use crate::node::{HELPER, Node, RES_FILE, SECRET, assert_says};
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_refusal_is_known_by_the_kernels_number() {
     for node in Node::both() {
@@ -68,6 +70,7 @@ async fn a_refusal_is_known_by_the_kernels_number() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn the_shared_secret_is_in_no_error_and_no_report() {
     for node in Node::both() {
@@ -95,11 +98,10 @@ async fn the_shared_secret_is_in_no_error_and_no_report() {
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_command_that_hangs_is_killed_with_its_children_and_holds_up_its_own_resource_alone() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     drop(node.up("05-connected-uptodate.a").await);
     let host = Host::open(Options {
         deadline: Duration::from_secs(15),
@@ -126,11 +128,10 @@ async fn a_command_that_hangs_is_killed_with_its_children_and_holds_up_its_own_r
         .unwrap();
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn the_deadline_of_drbdadm_itself_is_a_time_out_too() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     let host = node.up("16-split-brain-standalone.a").await;
     let file = node.read(RES_FILE);
     node.write(
@@ -145,11 +146,10 @@ async fn the_deadline_of_drbdadm_itself_is_a_time_out_too() {
     );
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn the_module_and_its_transport_are_loaded_before_anything_is_asked() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     std::fs::rename(node.path("proc/drbd"), node.path("version")).unwrap();
     std::fs::remove_dir_all(node.path("sys/module/drbd_transport_tcp")).unwrap();
     node.write(HELPER, "/sbin/drbdadm\n");
@@ -175,11 +175,10 @@ async fn the_module_and_its_transport_are_loaded_before_anything_is_asked() {
     assert_eq!(node.read(HELPER), "/bin/true");
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_module_that_is_too_old_or_is_somebody_elses_is_refused() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     node.write(HELPER, "/sbin/drbdadm\n");
     node.is_in("05-connected-uptodate.a");
     assert_says(
@@ -194,6 +193,7 @@ async fn a_module_that_is_too_old_or_is_somebody_elses_is_refused() {
     assert_says(host.status().await, "is DRBD 8.3.16; load DRBD 9");
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_bad_file_is_not_installed_and_a_broken_one_stops_no_other_resource() {
     for node in Node::both() {
@@ -212,11 +212,10 @@ async fn a_bad_file_is_not_installed_and_a_broken_one_stops_no_other_resource() 
     }
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_resource_that_is_up_is_not_taken_over_by_name_or_minor() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     let host = node.up("05-connected-uptodate.a").await;
     let (mut namesake, mut neighbour) = (node.config(0), node.config(1));
     (namesake.owner, neighbour.minor) = ("a later one".into(), 10);
@@ -225,11 +224,10 @@ async fn a_resource_that_is_up_is_not_taken_over_by_name_or_minor() {
     assert_eq!(node.calls(), [""; 0]);
 }
 
+#[needs(drbdadm)]
 #[tokio::test]
 async fn a_second_agent_begins_when_the_first_has_ended() {
-    let Some(node) = Node::with(Series::V9) else {
-        return;
-    };
+    let node = Node::with(Series::V9);
     let first = node.host().await;
     let mut second = std::pin::pin!(node.host());
     assert!(futures::poll!(&mut second).is_pending());

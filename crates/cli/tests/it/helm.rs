@@ -1,18 +1,14 @@
 //! What the zone controller installs, in the hands of the real Helm.
 
 use farshore_api::meta::WORKLOAD_NAMESPACE;
+use farshore_needs::needs;
 
 use crate::terminal::{Terminal, commands_of_the_readme};
 
+#[needs(kubectl, helm)]
 #[test]
 fn helm_lists_shows_and_removes_what_the_zone_controller_installed() {
-    let Some(terminal) = Terminal::open() else {
-        return;
-    };
-    if !terminal.types("helm version").0 {
-        println!("skipped: there is no helm on this machine; hack/kube-assets provides it");
-        return;
-    }
+    let terminal = Terminal::open();
     for chart in farshore_chart::Chart::names() {
         let lint = terminal.does(&format!("helm lint charts/{chart}"));
         assert!(lint.contains("0 chart(s) failed"), "{lint}");

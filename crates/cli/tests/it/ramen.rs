@@ -1,13 +1,14 @@
 //! Ramen's pages, typed beside one lab.
 
+use farshore_needs::needs;
+
 use crate::reader::Reader;
 use crate::terminal::{Terminal, says};
 
+#[needs(kubectl)]
 #[test]
 fn the_commands_of_the_ramen_pages_work_as_they_stand() {
-    let Some(terminal) = Terminal::open_with(&["--ramen"]) else {
-        return;
-    };
+    let terminal = Terminal::open_with(&["--ramen"]);
     let [mut readme, mut runbook] =
         ["README", "runbook"].map(|name| Reader::of(&terminal, &format!("docs/ramen/{name}.md")));
     readme.follow("1-policy.yaml", &["global-replication-group-01", "Primary"]);

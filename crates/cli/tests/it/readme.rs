@@ -1,13 +1,14 @@
 //! The README's second terminal: every command that it prints is run, with the real kubectl against
 //! the real binary.
 
+use farshore_needs::needs;
+
 use crate::terminal::{Terminal, commands_of_the_readme, on_tty, page};
 
+#[needs(kubectl, script)]
 #[test]
 fn the_commands_of_the_readme_work_as_they_stand() {
-    let Some(terminal) = Terminal::open() else {
-        return;
-    };
+    let terminal = Terminal::open();
     let commands = commands_of_the_readme();
     assert!(commands.len() >= 12, "{commands:?}");
     for command in &commands {

@@ -1,14 +1,15 @@
 //! The runbook, followed by somebody who types what stands there, in the nights that it is for.
 
+use farshore_needs::needs;
+
 use crate::terminal::{Terminal, blocks, commands_of_the_readme, page};
 
 const COMPLIANT: &str = "kubectl -n dr-metro wait --for=jsonpath='{.status.rpoStatus}'=Compliant rgs/shop-replication --timeout=120s";
 
+#[needs(kubectl)]
 #[test]
 fn the_commands_of_the_runbook_work_as_they_stand() {
-    let Some(terminal) = Terminal::open() else {
-        return;
-    };
+    let terminal = Terminal::open();
     // The group of the examples, as the README makes it.
     for command in commands_of_the_readme()
         .iter()

@@ -73,22 +73,13 @@ pub fn commands_of_the_readme() -> Vec<String> {
 }
 
 impl Terminal {
-    /// Starts a lab; `None` where there is no kubectl.
-    pub fn open() -> Option<Self> {
+    /// Starts a lab. The test must be marked `#[needs(kubectl)]`.
+    pub fn open() -> Self {
         Self::open_with(&[])
     }
 
     /// As [`Self::open`], with more arguments for `farshore up`.
-    pub fn open_with(arguments: &[&str]) -> Option<Self> {
-        if Command::new(kubectl())
-            .arg("version")
-            .arg("--client")
-            .output()
-            .is_err()
-        {
-            println!("skipped: there is no kubectl on this machine");
-            return None;
-        }
+    pub fn open_with(arguments: &[&str]) -> Self {
         let place = tempfile::tempdir().unwrap();
         for folder in ["examples", "charts", "deploy"] {
             std::os::unix::fs::symlink(root().join(folder), place.path().join(folder)).unwrap();
@@ -103,7 +94,7 @@ impl Terminal {
             .unwrap();
         let mut lines = BufReader::new(up.stdout.take().unwrap()).lines();
         assert!(lines.any(|line| line.unwrap().starts_with("lab is ready")));
-        Some(Self { up, place })
+        Self { up, place }
     }
 
     /// Where commands are typed.

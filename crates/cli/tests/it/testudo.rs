@@ -1,5 +1,7 @@
 //! Testudo's pages and the troubleshooting commands of [S3], typed beside one lab.
 
+use farshore_needs::needs;
+
 use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, blocks, page, says};
 
@@ -12,11 +14,10 @@ kubectl -n disaster-system get apprestores -w --output-watch-events \
 done
 "#;
 
+#[needs(kubectl)]
 #[test]
 fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand() {
-    let Some(terminal) = Terminal::open_with(&["--testudo"]) else {
-        return;
-    };
+    let terminal = Terminal::open_with(&["--testudo"]);
     std::fs::write(terminal.folder().join("hurry"), HURRY).unwrap();
     let _hurry = Running::start(&terminal, "sh hurry 2>/dev/null");
     let [mut readme, mut runbook, mut velero] = ["README", "runbook", "velero"]

@@ -1,6 +1,4 @@
 //! `farshore up` from outside, above all with the engine `kube`: real API servers as child processes.
-//!
-//! Where KUBEBUILDER_ASSETS is not set there are no real ones to start.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -38,14 +36,6 @@ impl Up {
         let sent = Command::new("kill").args([signal, &pid]).status().unwrap();
         assert!(sent.success());
     }
-}
-
-fn assets() -> bool {
-    let there = std::env::var_os("KUBEBUILDER_ASSETS").is_some();
-    if !there {
-        println!("skipped: KUBEBUILDER_ASSETS is not set");
-    }
-    there
 }
 
 /// Processes that work in a folder.
@@ -140,10 +130,8 @@ fn faults_on_the_wire_are_set_told_and_healed_from_outside() {
 }
 
 #[test]
+#[ignore = "needs real API servers: cargo xtask verify scenarios"]
 fn a_stopped_lab_leaves_no_process_and_no_folder() {
-    if !assets() {
-        return;
-    }
     let place = tempfile::tempdir().unwrap();
     let dir = place.path().canonicalize().unwrap().join("lab");
     let mut up = Up::start("kube", &dir);
@@ -165,10 +153,8 @@ fn a_stopped_lab_leaves_no_process_and_no_folder() {
 }
 
 #[test]
+#[ignore = "needs real API servers: cargo xtask verify scenarios"]
 fn the_servers_of_a_killed_lab_die_and_the_next_lab_cleans_up() {
-    if !assets() {
-        return;
-    }
     let place = tempfile::tempdir().unwrap();
     let dir = place.path().canonicalize().unwrap().join("lab");
     let mut up = Up::start("kube", &dir);

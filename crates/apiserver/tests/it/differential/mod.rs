@@ -3,8 +3,8 @@
 //! `tests/differential/*.yaml` are scripts of requests, one file per area; `*.answers.json` beside them is what
 //! kube-apiserver v1.34 answered; `explained.yaml` says where this server differs and why.
 //!
-//! `KUBEBUILDER_ASSETS` (a folder with `etcd`, `kube-apiserver` and `kube-controller-manager`) lets the record be
-//! checked against the real server, and `UPDATE_RECORD=1` rewrites it. `DIFFERENTIAL=<text>` restricts both tests to
+//! `KUBEBUILDER_ASSETS` (a folder with `etcd`, `kube-apiserver` and `kube-controller-manager`) and `--include-ignored`
+//! check the record against the real server, and `UPDATE_RECORD=1` rewrites it. `DIFFERENTIAL=<text>` restricts both tests to
 //! the scripts whose name contains the text.
 
 mod difference;
@@ -95,14 +95,9 @@ fn the_readme_says_how_much_is_compared() {
 }
 
 #[tokio::test]
+#[ignore = "needs a real API server: cargo xtask verify differential"]
 async fn the_record_is_what_a_real_kube_apiserver_answers() {
-    let Some(assets) = real::assets() else {
-        eprintln!(
-            "KUBEBUILDER_ASSETS names no folder with {}: the record of the real server is not checked",
-            real::PROGRAMS.join(", ")
-        );
-        return;
-    };
+    let assets = real::assets();
     let update = std::env::var("UPDATE_RECORD").is_ok_and(|v| v == "1");
     let filter = filter();
     let areas = Area::read_all(&folder());

@@ -16,17 +16,20 @@ use tokio::time::{Instant, sleep};
 
 use super::run::Target;
 
-pub const PROGRAMS: [&str; 3] = ["etcd", "kube-apiserver", "kube-controller-manager"];
+const PROGRAMS: [&str; 3] = ["etcd", "kube-apiserver", "kube-controller-manager"];
 const START: Duration = Duration::from_secs(180);
 /// The bearer token of the administrator.
 pub const ADMIN: &str = "differential-admin";
 const CONTROLLERS: &str = "differential-controllers";
 
-/// The folder that KUBEBUILDER_ASSETS names, if all programs are there.
-pub fn assets() -> Option<PathBuf> {
-    let folder = PathBuf::from(std::env::var_os("KUBEBUILDER_ASSETS")?);
-    let complete = PROGRAMS.iter().all(|p| folder.join(p).is_file());
-    complete.then(|| folder.canonicalize().unwrap())
+/// The folder that KUBEBUILDER_ASSETS names.
+pub fn assets() -> PathBuf {
+    let folder = PathBuf::from(std::env::var_os("KUBEBUILDER_ASSETS").unwrap_or_default());
+    assert!(
+        PROGRAMS.iter().all(|p| folder.join(p).is_file()),
+        "KUBEBUILDER_ASSETS names no folder with {PROGRAMS:?}; hack/kube-assets provides one"
+    );
+    folder.canonicalize().unwrap()
 }
 
 /// Killed, and its files removed, when dropped.

@@ -22,13 +22,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// `None`, and a printed line, where there is none.
-    pub async fn find() -> Option<Self> {
+    /// With `CI=true`, it must be the version of the transcripts.
+    pub async fn find() -> Self {
         let named = std::env::var("KUBECTL").unwrap_or_else(|_| "kubectl".into());
-        let Some(program) = on_path(&named) else {
-            println!("skipped: there is no {named}");
-            return None;
-        };
+        let program = on_path(&named).unwrap_or_else(|| panic!("there is no {named}"));
         // Unless one is named: some installations have a `kubectl` that chooses by the server's version among those beside it; the client
         // must be the same for both servers.
         let beside = program.with_file_name(format!("kubectl.1.{MINOR}"));
@@ -47,8 +44,9 @@ impl Client {
                 program.display(),
                 version["clientVersion"]["gitVersion"]
             );
+            assert_ne!(std::env::var("CI").as_deref(), Ok("true"));
         }
-        Some(Self { program, exact })
+        Self { program, exact }
     }
 }
 

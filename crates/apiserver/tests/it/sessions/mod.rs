@@ -4,7 +4,7 @@
 //! 1.32 with kube-apiserver v1.34 printed. What no two runs share (ages, uids, times, revisions, addresses, tokens) has
 //! a name in `<>` there. `differences.yaml` says where this server's answers print otherwise, and why that is right.
 //!
-//! The client comes from `KUBECTL` (default `kubectl`). `KUBEBUILDER_ASSETS` lets the transcripts be checked against the
+//! The client comes from `KUBECTL` (default `kubectl`). `KUBEBUILDER_ASSETS` and `--include-ignored` check the transcripts against the
 //! real server, and `UPDATE_RECORD=1` rewrites them from it. `SESSION=<text>` restricts both tests to the files whose
 //! name contains the text.
 
@@ -17,6 +17,7 @@ mod transcript;
 use std::path::PathBuf;
 
 use farshore_apiserver::{ApiServer, Options, Tls};
+use farshore_needs::needs;
 use futures::{StreamExt, stream};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -77,11 +78,10 @@ async fn here(client: &Client, session: Session) -> (Session, Vec<String>) {
     (session, outputs)
 }
 
+#[needs(kubectl, curl)]
 #[tokio::test]
 async fn kubectl_prints_what_it_prints_of_a_real_kube_apiserver() {
-    let Some(client) = Client::find().await else {
-        return;
-    };
+    let client = Client::find().await;
     let ran: Vec<_> = stream::iter(sessions())
         .map(|session| here(&client, session))
         .buffered(AT_ONCE)
@@ -123,20 +123,14 @@ fn no_transcript_tells_how_long_ago_something_was() {
 }
 
 #[tokio::test]
+#[ignore = "needs a real API server: cargo xtask verify differential"]
 async fn the_transcripts_are_what_a_real_kube_apiserver_lets_kubectl_print() {
-    let Some(assets) = real::assets() else {
-        println!(
-            "skipped: KUBEBUILDER_ASSETS names no folder with {}",
-            real::PROGRAMS.join(", ")
-        );
-        return;
-    };
-    let Some(client) = Client::find().await else {
-        return;
-    };
-    if !client.exact {
-        return;
-    }
+    let assets = real::assets();
+    let client = Client::find().await;
+    assert!(
+        client.exact,
+        "the transcripts need their own version of kubectl"
+    );
     let update = std::env::var("UPDATE_RECORD").is_ok_and(|v| v == "1");
     let started = real::RealServer::start(&assets).await;
     let server = Server {

@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::terminal::{Terminal, blocks, page};
@@ -57,11 +58,10 @@ fn secrets(terminal: &Terminal) -> Vec<(String, String)> {
     all
 }
 
+#[needs(kubectl)]
 #[test]
 fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_down() {
-    let Some(terminal) = Terminal::open() else {
-        return;
-    };
+    let terminal = Terminal::open();
     let page = page("docs/site-recovery/gather.md");
     let commands: Vec<&str> = blocks(&page)
         .into_iter()

@@ -2,17 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use farshore_needs::needs;
+
 use crate::terminal::{Terminal, blocks, page};
 
+#[needs(kubectl, helm)]
 #[test]
 fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() {
-    let Some(terminal) = Terminal::open_with(&["--bare"]) else {
-        return;
-    };
-    if !terminal.types("helm version").0 {
-        println!("skipped: there is no helm on this machine; hack/kube-assets provides it");
-        return;
-    }
+    let terminal = Terminal::open_with(&["--bare"]);
     let page = page("docs/install.md");
     let [
         registry,

@@ -1,12 +1,13 @@
 //! docs/site-recovery/pgctl.md from top to bottom, by a person at a terminal who answers yes.
 
+use farshore_needs::needs;
+
 use crate::terminal::{Steps, Terminal, on_tty, says};
 
+#[needs(kubectl, script)]
 #[test]
 fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_other_command() {
-    let Some(t) = Terminal::open() else {
-        return;
-    };
+    let t = Terminal::open();
     let mut page = Steps::of("docs/site-recovery/pgctl.md");
     // What watches is ended by a reader who has seen enough.
     let mut follow = |words: &str| {

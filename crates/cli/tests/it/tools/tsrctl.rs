@@ -1,6 +1,7 @@
 //! The life of a credential, as docs/site-recovery/credentials.md tells it, and what goes wrong on the way.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::terminal::{Running, Steps, Terminal, says};
@@ -64,11 +65,10 @@ fn is_revoked(t: &Terminal, cluster: &str, token: &str) {
     says(&t.exits(1, &asks), &["logged in"]);
 }
 
+#[needs(kubectl)]
 #[test]
 fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
-    let Some(terminal) = Terminal::open() else {
-        return;
-    };
+    let terminal = Terminal::open();
     let t = &terminal;
     let mut page = Steps::of("docs/site-recovery/credentials.md");
     // The lab has granted the rights already.

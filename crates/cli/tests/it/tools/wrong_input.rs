@@ -1,14 +1,14 @@
 //! What goes wrong around pgctl: each ends with a sentence that says what to do, and an exit code.
 
+use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::terminal::{Running, Terminal, on_tty, says};
 
+#[needs(kubectl, script)]
 #[test]
 fn wrong_input_gets_a_sentence_and_an_exit_code() {
-    let Some(t) = Terminal::open() else {
-        return;
-    };
+    let t = Terminal::open();
     let zone = "pgctl deployment create metro --primary east --dr west --wait";
     says(&t.exits(1, "pgctl status"), &["no zone", "zone create"]);
     says(&t.exits(4, zone), &["tsrctl zone-credential create"]);

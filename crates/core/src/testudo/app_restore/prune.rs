@@ -94,48 +94,54 @@ mod tests {
 
     #[test]
     fn the_script_removes_what_the_restore_did_not_write_and_nothing_else() {
-        // BusyBox's shell prefers its own tools.
-        let busybox = Command::new("busybox").output().is_ok();
-        let shells = [Some(&["sh"][..]), busybox.then_some(&["busybox", "sh"])];
+        prunes_with(&["sh"]);
+    }
+
+    /// BusyBox's shell prefers its own tools.
+    #[farshore_needs::needs(busybox)]
+    #[test]
+    fn the_script_does_the_same_in_busybox() {
+        prunes_with(&["busybox", "sh"]);
+    }
+
+    fn prunes_with(shell: &[&str]) {
         let container = container(&[]);
-        for shell in shells.into_iter().flatten() {
-            let folder = tempfile::tempdir().unwrap();
-            let run = |script: &str| {
-                let mut command = Command::new(shell[0]);
-                command
-                    .args(&shell[1..])
-                    .args(["-c", script, NAME, "v", "pod", "report"]);
-                command
-                    .env("TESTUDO_VOLUMES", "data=8 empty=0 unwritten=4")
-                    .env("LC_ALL", "C");
-                let output = command.current_dir(&folder).output().unwrap();
-                assert!(
-                    output.status.success() && output.stderr.is_empty(),
-                    "{output:?}"
-                );
-                String::from_utf8(output.stdout).unwrap()
-            };
-            run(SCENE);
-            run(text(&container["command"][2]));
-            assert_eq!(
-                run("cd v; find ../outside * -mindepth 1 | sort | xargs").trim(),
-                "../outside/file data/.velero data/.velero/done data/always-empty data/emptied data/kept data/kept/file \
+        let folder = tempfile::tempdir().unwrap();
+        let run = |script: &str| {
+            let mut command = Command::new(shell[0]);
+            command
+                .args(&shell[1..])
+                .args(["-c", script, NAME, "v", "pod", "report"]);
+            command
+                .env("TESTUDO_VOLUMES", "data=8 empty=0 unwritten=4")
+                .env("LC_ALL", "C");
+            let output = command.current_dir(&folder).output().unwrap();
+            assert!(
+                output.status.success() && output.stderr.is_empty(),
+                "{output:?}"
+            );
+            String::from_utf8(output.stdout).unwrap()
+        };
+        run(SCENE);
+        run(text(&container["command"][2]));
+        assert_eq!(
+            run("cd v; find ../outside * -mindepth 1 | sort | xargs").trim(),
+            "../outside/file data/.velero data/.velero/done data/always-empty data/emptied data/kept data/kept/file \
                  data/latest data/new unwritten/only-copy"
-            );
-            let (report, none) = (run("cat report"), Report::default());
-            let of = |volume| Report::parse(&report, volume).unwrap();
-            assert_eq!(
-                of("data"),
-                Report {
-                    files: 3,
-                    bytes: 8,
-                    removed: 6,
-                    link_bytes: 3,
-                    ..none
-                }
-            );
-            assert_eq!(of("empty"), Report { removed: 1, ..none });
-            assert_eq!(of("unwritten"), Report { left: 1, ..none });
-        }
+        );
+        let (report, none) = (run("cat report"), Report::default());
+        let of = |volume| Report::parse(&report, volume).unwrap();
+        assert_eq!(
+            of("data"),
+            Report {
+                files: 3,
+                bytes: 8,
+                removed: 6,
+                link_bytes: 3,
+                ..none
+            }
+        );
+        assert_eq!(of("empty"), Report { removed: 1, ..none });
+        assert_eq!(of("unwritten"), Report { left: 1, ..none });
     }
 }

@@ -22,10 +22,8 @@ async fn seen(user: &User, wanted: &[&str]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_oracle_sees_each_promise_broken() -> Result<()> {
-    if !engine().is_virtual() {
-        return Ok(());
-    }
+async fn the_oracle_sees_each_promise_broken_in_virtual_time() -> Result<()> {
+    assert!(engine().is_virtual(), "use --skip in_virtual_time");
     let (user, apps) = (bare().await?, ["one", "two"].map(App::global));
     let [one, two] = &apps;
     let member = |mut object: serde_json::Value| {

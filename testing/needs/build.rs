@@ -1,0 +1,48 @@
+//! Looks for the programs that tests need. Every rerun recompiles those tests, so it watches as little as it can.
+
+use std::env;
+use std::path::PathBuf;
+
+const PROGRAMS: [&str; 7] = [
+    "busybox", "curl", "drbdadm", "helm", "kubectl", "openssl", "script",
+];
+
+fn main() {
+    let missing = Vec::from_iter(PROGRAMS.into_iter().filter(|name| !is_installed(name)));
+    let strict = !missing.is_empty() && watched("CI").is_some_and(|value| value == "true");
+    let skipped = if strict { &[][..] } else { &missing };
+    println!("cargo::rustc-env=NEEDS_KNOWN={}", PROGRAMS.join(" "));
+    println!("cargo::rustc-env=NEEDS_SKIPPED={}", skipped.join(" "));
+}
+
+/// Looks where the tests do.
+fn is_installed(name: &str) -> bool {
+    let path = || Vec::from_iter(env::split_paths(&watched("PATH").unwrap_or_default()));
+    match name {
+        "drbdadm" => is_in(name, vec!["/sbin".into()]),
+        "kubectl" => is_in(&watched("KUBECTL").unwrap_or(name.into()), path()),
+        "helm" if !path().iter().any(|folder| folder.join(name).is_file()) => {
+            let assets = watched("KUBEBUILDER_ASSETS").map(PathBuf::from);
+            is_in(name, path().into_iter().chain(assets).collect())
+        }
+        _ => is_in(name, path()),
+    }
+}
+
+fn is_in(name: &str, folders: Vec<PathBuf>) -> bool {
+    let mut files = folders.iter().map(|folder| folder.join(name));
+    if let Some(file) = files.find(|file| file.is_file()) {
+        println!("cargo::rerun-if-changed={}", file.display());
+        return true;
+    }
+    // Cargo takes a path that does not exist for one that has changed.
+    for folder in folders.iter().filter(|f| f.is_absolute() && f.is_dir()) {
+        println!("cargo::rerun-if-changed={}", folder.display());
+    }
+    false
+}
+
+fn watched(variable: &str) -> Option<String> {
+    println!("cargo::rerun-if-env-changed={variable}");
+    env::var(variable).ok()
+}
