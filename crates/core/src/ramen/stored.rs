@@ -108,3 +108,12 @@ pub fn portable(kind: Kind, object: &Value) -> Value {
     }
     json!({"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": object["spec"]})
 }
+
+/// A VolumeGroupReplicationContent without the reference to its group, which has another UID on the other cluster.
+/// csi-addons refuses a reference without a UID, and fills in one that is absent.
+pub(super) fn unbound(mut content: Value) -> Value {
+    if let Some(Value::Object(spec)) = content.get_mut("spec") {
+        spec.remove("volumeGroupReplicationRef");
+    }
+    content
+}

@@ -56,8 +56,15 @@ pub(super) fn site(client: &kube::Client) -> Vec<Value> {
         group[name] = fixed(string(), name);
     }
     let class = json!({ "provisioner": fixed(string(), "provisioner"), "parameters": fixed(strings.clone(), "parameters") });
+    let mut reference = object(
+        json!({ "apiVersion": string(), "kind": string(), "name": string(), "namespace": string(), "uid": string(), "resourceVersion": string() }),
+        "",
+    );
+    reference["x-kubernetes-validations"] = json!([{
+        "rule": "has(self.name) && has(self.__namespace__) && has(self.uid)", "message": "name, namespace and uid must be set",
+    }]);
     let content = json!({
-        "volumeGroupReplicationRef": open(), "volumeGroupReplicationHandle": string(), "provisioner": string(),
+        "volumeGroupReplicationRef": reference, "volumeGroupReplicationHandle": string(), "provisioner": string(),
         "volumeGroupReplicationClassName": string(), "volumeGroupAttributes": fixed(strings, "volumeGroupAttributes"),
         "source": object(json!({ "volumeHandles": list(string()) }), "volumeHandles"),
     });

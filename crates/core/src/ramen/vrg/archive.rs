@@ -189,11 +189,8 @@ fn destination<'a>(content: &'a Value, handle: &Value) -> Option<&'a Value> {
 }
 
 fn portable_content(content: &Value) -> Value {
-    let mut stored = portable(kinds::VGR_CONTENT, content);
+    let mut stored = stored::unbound(portable(kinds::VGR_CONTENT, content));
     let spec = &mut stored["spec"];
-    if let Some(Value::Object(reference)) = spec.get_mut("volumeGroupReplicationRef") {
-        reference.retain(|key, _| key != "uid" && key != "resourceVersion");
-    }
     if let Some(Value::Array(handles)) = spec.pointer_mut("/source/volumeHandles") {
         for handle in handles {
             *handle = destination(content, handle).unwrap_or(handle).clone();

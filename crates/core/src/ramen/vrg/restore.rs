@@ -131,12 +131,14 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         return false;
     }
     if last(o).is_none() && groups(pass, stored) {
-        pass.report.say(
-            CLUSTER_DATA_READY,
-            false,
-            "Progressing",
-            "Restoring VolumeGroupReplications",
-        );
+        let wait = Wait {
+            what: "Restoring VolumeGroupReplications".into(),
+            by: "the groups and their contents are being created".into(),
+            since: None,
+            next: "The volumes are promoted when all groups are there",
+            command: o.describe(),
+        };
+        pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
         return false;
     }
     let message = match claims.len() {
@@ -303,7 +305,9 @@ fn groups(pass: &mut Pass, stored: &Stored) -> bool {
             let contents = stored.of(VGR_CONTENT).filter(|content| {
                 vgr["spec"]["volumeGroupReplicationContentName"] == name(content)
             });
-            pass.write(contents.map(|content| Write::create(VGR_CONTENT, content.clone())));
+            // Release 0.1.0 stored a part of the reference.
+            let contents = contents.cloned().map(stored::unbound);
+            pass.write(contents.map(|content| Write::create(VGR_CONTENT, content)));
             pass.write([Write::create(
                 VGR,
                 json!({"metadata": unit.metadata(o), "spec": vgr["spec"]}),

@@ -215,7 +215,7 @@ impl Controller {
             self.site.objects(CONTENT, ""),
             text(&group["spec"][CONTENT_NAME]),
         );
-        let own = json!({
+        let mut own = json!({
             "volumeGroupReplicationRef": {
                 "apiVersion": group["apiVersion"], "kind": VGR, "namespace": namespace_of(group), "name": name_of(group),
                 "uid": group["metadata"]["uid"],
@@ -232,6 +232,10 @@ impl Controller {
             json!({ "metadata": { "name": name }, "spec": spec }),
         )
         .await?;
+        // csi-addons fills in the reference only where there is none.
+        if let bound @ Value::Object(_) = &content["spec"]["volumeGroupReplicationRef"] {
+            own["volumeGroupReplicationRef"] = bound.clone();
+        }
         if farshore_chart::merged(&content["spec"], &own) != content["spec"] {
             content = contents.patch(name, json!({ "spec": own })).await?;
         }

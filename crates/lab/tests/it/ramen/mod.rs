@@ -7,6 +7,7 @@ mod bad_input;
 mod claims;
 mod coverage;
 mod enabling;
+mod group_content;
 mod hub_loss;
 mod moving;
 mod oracle;
