@@ -106,7 +106,7 @@ fn secret(name: &str, data: Value) -> Value {
 async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
     for name in CLUSTERS {
         let admin = &lab.cluster(name).admin;
-        let (mut all, own) = match name {
+        let (peers, own) = match name {
             "hub" => (
                 crds::hub(admin, options.transport),
                 json!(farshore_api::ramen::crds::hub()),
@@ -116,6 +116,8 @@ async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
                 json!(farshore_api::ramen::crds::cluster()),
             ),
         };
+        let peers = peers.into_iter().map(crate::upstream::or_own);
+        let mut all = peers.collect::<Result<Vec<_>>>()?;
         all.extend(items(&own).cloned().chain([namespace(NAMESPACE)]));
         apply_each(lab, name, all).await?;
     }
@@ -176,7 +178,10 @@ async fn join(lab: &Lab, site: &str) -> Result<kube::Client> {
     apply(hub, &namespace(site)).await?;
     let clusters = Objects::new(hub, "ManagedCluster", "");
     let cluster = json!({ "metadata": { "name": site }, "spec": { "hubAcceptsClient": true } });
-    let cluster = clusters.create(cluster).await?;
+    let cluster = match clusters.get(site).await? {
+        Value::Null => clusters.create(cluster).await?,
+        joined => joined,
+    };
     let system = Objects::new(admin, "Namespace", "")
         .get("kube-system")
         .await?;

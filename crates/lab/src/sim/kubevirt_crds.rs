@@ -51,7 +51,7 @@ pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
         ),
     ];
     for kind in kinds {
-        let kind = serde_json::from_value(kind).map_err(|e| SimError::Other(e.to_string()))?;
+        let kind = super::peer_crd(kind)?;
         present_is_fine(crds.create(&PostParams::default(), &kind).await)?;
     }
     Ok(())

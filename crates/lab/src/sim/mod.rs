@@ -110,6 +110,12 @@ pub enum SimError {
     Other(String),
 }
 
+/// A peer's CRD as it is installed.
+fn peer_crd<Crd: DeserializeOwned>(own: serde_json::Value) -> Result<Crd, SimError> {
+    let crd = crate::upstream::or_own(own).and_then(|crd| Ok(serde_json::from_value(crd)?));
+    crd.map_err(|error| SimError::Other(format!("{error:#}")))
+}
+
 impl Sim {
     /// Whether a node has power.
     pub fn is_up(&self, node: &str) -> bool {

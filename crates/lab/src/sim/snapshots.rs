@@ -48,8 +48,7 @@ pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
         ("VolumeSnapshotContent", "vsc", "Cluster"),
         ("VolumeSnapshotClass", "vsclass", "Cluster"),
     ] {
-        let crd = serde_json::from_value(crd(name, short, scope))
-            .map_err(|e| SimError::Other(e.to_string()))?;
+        let crd = super::peer_crd(crd(name, short, scope))?;
         present_is_fine(crds.create(&PostParams::default(), &crd).await)?;
     }
     let classes: Api<DynamicObject> =

@@ -37,6 +37,13 @@ impl Testudo {
         for name in SITES {
             let sim = &lab.cluster(name).sim;
             let apps = sim.apps.clone().context("the lab runs no applications")?;
+            // Velero's installation leaves these as they are.
+            let definitions = Objects::new(&sim.client, "CustomResourceDefinition", "");
+            for own in velero::crds() {
+                if definitions.get(name_of(&own)).await?.is_null() {
+                    definitions.create(crate::upstream::or_own(own)?).await?;
+                }
+            }
             velero::install(&sim.client, options.velero.version).await?;
             let (own, client) = (endpoint.clone(), store.client());
             let velero = Velero::new(velero::Options {
