@@ -8,6 +8,8 @@ export default defineConfig({
   // Each file has a lab of its own, and its tests tell one story.
   workers: 2,
   forbidOnly: true,
+  // A flaky test is a fault to find.
+  retries: 0,
   reporter: "list",
   // Patience, and no measure: a loaded machine must not fail a test.
   timeout: 600_000,

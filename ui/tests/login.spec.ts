@@ -58,7 +58,16 @@ async function startProvider() {
       });
     },
   ).listen(port, "127.0.0.1");
-  return provider.issuer;
+  return provider;
+}
+
+/** The status with which the hub answers a new token of the provider. */
+async function statusOfHub(hub: string, provider: Provider) {
+  const token = new provider.IdToken({ sub: "olga" }, { client: await provider.Client.find("console") });
+  token.set("sub", "olga");
+  const bearer = await token.issue({ use: "idtoken", expiresAt: Math.floor(Date.now() / 1000) + 60 });
+  return lab.run(`curl --silent --noproxy '*' --output /dev/null --write-out '%{http_code}' --cacert $LAB/ca.crt \\
+    --header 'Authorization: Bearer ${bearer}' ${hub}/apis || true`);
 }
 
 async function startHub(issuer: string) {
@@ -98,7 +107,8 @@ async function startHub(issuer: string) {
   return `https://localhost:${port}`;
 }
 
-test.skip(!ASSETS, "there is no kube-apiserver; hack/kube-assets provides it for KUBEBUILDER_ASSETS");
+const MISSING = "needs kube-apiserver; hack/kube-assets provides it for KUBEBUILDER_ASSETS";
+test.skip(!ASSETS && process.env.CI !== "true", MISSING);
 test.use({ ignoreHTTPSErrors: true });
 test.afterAll(async () => {
   await Promise.all(programs.map((program) => program.kill("SIGKILL") && once(program, "exit")));
@@ -110,22 +120,27 @@ test.afterAll(async () => {
 test("a person logs in at the provider, is known to the hub, and stays so beyond the token's life", async ({
   page,
 }) => {
+  expect(ASSETS, MISSING).not.toBe("");
   await lab.start("--bare");
   await lab.run(`cd $LAB
     openssl req -x509 -newkey rsa:2048 -noenc -keyout ca.key -out ca.crt -subj /CN=test
     openssl req -x509 -newkey rsa:2048 -noenc -keyout tls.key -out tls.crt -subj /CN=localhost -CA ca.crt -CAkey ca.key \\
       -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE`);
-  const issuer = await startProvider();
+  const provider = await startProvider();
+  const { issuer } = provider;
   const hub = await startHub(issuer);
+  // The API server takes a while to start and to fetch the provider's keys.
+  await expect.poll(() => statusOfHub(hub, provider)).toBe("200");
   await lab.run(`kubectl -n site-recovery-system set env deployment/site-recovery-backend \\
     HUB_SERVER=${hub} HUB_AUTHORITY="$(cat $LAB/ca.crt)" LOGIN_AUTHORITY="$(cat $LAB/ca.crt)" \\
     LOGIN=oidc LOGIN_ISSUER=${issuer} LOGIN_CLIENT_ID=console LOGIN_CLIENT_SECRET='s&cret'`);
-  // The console starts anew, and the API server takes a while to fetch the provider's keys.
-  await expect(async () => {
-    await page.goto(lab.url);
-    await page.getByRole("link", { name: "Log in with OpenID Connect" }).click({ timeout: 5000 });
-    await expect(page.getByText("sso:olga")).toBeVisible({ timeout: 5000 });
-  }).toPass();
+  // The console restarts with these settings.
+  await expect
+    .poll(() => lab.run(`curl --silent --noproxy '*' ${lab.url}/api/v1/session || true`))
+    .toContain("OpenID Connect");
+  await page.goto(lab.url);
+  await page.getByRole("link", { name: "Log in with OpenID Connect" }).click();
+  await expect(page.getByText("sso:olga")).toBeVisible();
   await expect.poll(() => grants.filter((grant) => grant === "refresh_token").length).toBeGreaterThan(2);
   await page.reload();
   await expect(page.getByText("sso:olga")).toBeVisible();

@@ -6,12 +6,14 @@ import { Lab } from "./lab";
 const lab = new Lab();
 const runningOn = (cluster: string) => lab.run(`kubectl --context ${cluster} -n shop get vmi -o name`);
 const BOTH = /db01\n.*web01$/;
+/** What `.ci/run` runs: the beginning of the story. */
+const SMOKE = { tag: "@smoke" };
 
 test.describe.configure({ mode: "serial" });
 test.beforeAll(() => lab.start());
 test.afterAll(() => lab.stop());
 
-test("the first load is under 500 kB, and an empty hub says how to begin", async ({ page }) => {
+test("the first load is under 500 kB, and an empty hub says how to begin", SMOKE, async ({ page }) => {
   const sizes: Promise<number>[] = [];
   page.on("requestfinished", (request) => sizes.push(request.sizes().then((size) => size.responseBodySize)));
   await logIn(page, lab);
@@ -28,7 +30,7 @@ test("the first load is under 500 kB, and an empty hub says how to begin", async
   await look(page, "login");
 });
 
-test("VMs are protected with the wizard and put into a group", async ({ page }) => {
+test("VMs are protected with the wizard and put into a group", SMOKE, async ({ page }) => {
   await lab.run(`
     kubectl create namespace dr-metro
     for site in east west; do
@@ -76,7 +78,7 @@ test("VMs are protected with the wizard and put into a group", async ({ page }) 
   await expect(state(page)).toHaveText("Protected");
 });
 
-test("three clicks fail a group over, past its plan, and yield a report", async ({ page, context }) => {
+test("three clicks fail a group over, past its plan, and yield a report", SMOKE, async ({ page, context }) => {
   await logIn(page, lab, await lab.user("on-call", "farshore-console-operator"));
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   const plan = page.getByRole("dialog");

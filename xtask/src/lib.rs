@@ -6,3 +6,4 @@ pub mod layers;
 pub mod manifests;
 pub mod mutants;
 pub mod openapi;
+pub mod verify;

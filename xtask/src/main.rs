@@ -6,6 +6,8 @@ use anyhow::{Context, bail};
 
 const USAGE: &str = "\
 usage: cargo xtask <task>
+  verify  run the checks that are too slow for .ci/run: `verify [part …]`, all unless told; `verify --list` names them
+  bed     the test bed with real nodes: `bed up|down|test [engine]`
   docs    write docs/reference/crds.md from the API types, and openapi.json beside it from the console's routes
   manifests
           write the CRDs of the controller's chart from the API types, and deploy/ from that chart
@@ -20,6 +22,7 @@ usage: cargo xtask <task>
   fuzz    fuzz the API server: `fuzz [target …] [--seconds N]`, each target for 600 seconds unless told";
 
 fn main() -> anyhow::Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(2).collect();
     match std::env::args().nth(1).as_deref() {
         Some("docs") => {
             let path = xtask::crd_docs::path();
@@ -39,18 +42,14 @@ fn main() -> anyhow::Result<()> {
             }
             println!("every dependency points down");
         }
-        Some("mutants") => {
-            let named: Vec<String> = std::env::args().skip(2).collect();
-            let survivors = xtask::mutants::survivors(&named)?;
-            if !survivors.is_empty() {
-                bail!("the simulation did not notice {}", survivors.join(", "));
-            }
-            println!("the simulation noticed every deliberate fault it was asked about");
+        Some("verify") => xtask::verify::run(&arguments)?,
+        Some("bed") => {
+            let mut bed = cargo();
+            bed.args(["run", "--quiet", "-p", "farshore-bed", "--"]);
+            std::process::exit(bed.args(arguments).status()?.code().unwrap_or(1));
         }
-        Some("fuzz") => {
-            let arguments: Vec<String> = std::env::args().skip(2).collect();
-            xtask::fuzz::run(&arguments)?;
-        }
+        Some("mutants") => xtask::mutants::check(&arguments)?,
+        Some("fuzz") => xtask::fuzz::run(&arguments)?,
         Some("bench") => run_beside_operator("farshore", std::env::args().skip(1))?,
         Some("e2e-drbd") => run_beside_operator("farshore-e2e-drbd", std::env::args().skip(2))?,
         _ => bail!("{USAGE}"),
@@ -58,13 +57,16 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
+fn cargo() -> Command {
+    Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".into()))
+}
+
 /// Builds a program and `farshore-operator`, which it starts, and runs it.
 fn run_beside_operator(
     program: &str,
     arguments: impl Iterator<Item = String>,
 ) -> anyhow::Result<()> {
-    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".into());
-    let built = Command::new(cargo)
+    let built = cargo()
         .args([
             "build",
             "--release",

@@ -28,8 +28,18 @@ pub fn patches() -> anyhow::Result<Vec<PathBuf>> {
     Ok(all)
 }
 
-/// Runs the simulation with each of the named faults, or with all; the names of those that it did not notice.
-pub fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
+/// Fails unless the simulation notices each of the named faults, or all.
+pub fn check(named: &[String]) -> anyhow::Result<()> {
+    let survivors = survivors(named)?;
+    if !survivors.is_empty() {
+        bail!("the simulation did not notice {}", survivors.join(", "));
+    }
+    println!("the simulation noticed every deliberate fault it was asked about");
+    Ok(())
+}
+
+/// The names of the faults that the simulation did not notice.
+fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
     // One place for all copies, so that what a patch does not touch is built once, and built apart:
     // cargo would take what was made from a copy for what is made from this tree.
     let place = target()?.join("mutants");

@@ -1,0 +1,212 @@
+//! What each part runs.
+
+use anyhow::{Context, Result};
+
+use super::Part;
+use super::shell::{Shell, run, run_each};
+
+const UPSTREAM_CRDS: &str = "FARSHORE_UPSTREAM_CRDS";
+
+pub(super) const PARTS: &[Part] = &[
+    Part {
+        name: "differential",
+        about: "the recorded requests and kubectl sessions, against a real API server",
+        tools: &["kubectl", "curl"],
+        peer: None,
+        run: differential,
+    },
+    Part {
+        name: "scenarios",
+        about: "every scenario of the three engines and of the CLIs, on real API servers",
+        tools: &["kubectl", "bsdutils"],
+        peer: None,
+        run: scenarios,
+    },
+    Part {
+        name: "upstream-crds",
+        about: "each engine's scenarios on the peers' real CRDs, from FARSHORE_UPSTREAM_CRDS",
+        tools: &[],
+        peer: Some(UPSTREAM_CRDS),
+        run: upstream_crds,
+    },
+    Part {
+        name: "crash-points",
+        about: "the simulation of each engine, with a fault at every write and in every state",
+        tools: &[],
+        peer: None,
+        run: crash_points,
+    },
+    Part {
+        name: "seeds",
+        about: "1,500 seeds of Site Recovery and 150 each of Testudo and Ramen, each run twice",
+        tools: &[],
+        peer: None,
+        run: seeds,
+    },
+    Part {
+        name: "mutations",
+        about: "the simulation detects every fault in tests/mutations",
+        tools: &[],
+        peer: None,
+        run: mutations,
+    },
+    Part {
+        name: "browser",
+        about: "every test of the console in Chromium",
+        tools: &["kubectl", "chromium", "curl", "openssl"],
+        peer: None,
+        run: browser,
+    },
+    Part {
+        name: "demos",
+        about: "the demo of each engine, on embedded and on real API servers",
+        tools: &[],
+        peer: None,
+        run: demos,
+    },
+    Part {
+        name: "e2e-drbd",
+        about: "the node agent on a real kernel, in two virtual machines",
+        tools: &[
+            "drbd-utils",
+            "qemu-system-x86",
+            "busybox-static",
+            "cpio",
+            "kmod",
+            "nftables",
+            "binutils",
+        ],
+        peer: None,
+        run: |shell| run(&mut shell.command(shell.release("farshore-e2e-drbd")?)),
+    },
+    Part {
+        name: "upgrade",
+        about: "today's operators on the state that each release has stored",
+        tools: &["kubectl", "drbd-utils"],
+        peer: None,
+        run: upgrade,
+    },
+    Part {
+        name: "install",
+        about: "the CLIs install with cargo install, and run",
+        tools: &[],
+        peer: None,
+        run: install,
+    },
+    Part {
+        name: "bed",
+        about: "Site Recovery on the test bed: real nodes, DRBD and our images",
+        tools: &[],
+        peer: None,
+        run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test site-recovery")),
+    },
+];
+
+/// The lab's scenarios of Site Recovery, Testudo and Ramen.
+const ENGINES: [&str; 3] = ["scenarios::", "testudo::", "ramen::"];
+
+fn differential(shell: &mut Shell) -> Result<()> {
+    shell.kube_assets()?;
+    shell.tests(&["differential::", "sessions::"], &["--include-ignored"])
+}
+
+fn scenarios(shell: &mut Shell) -> Result<()> {
+    let others = ["engine::", "tools::", "readme::", "runbook::", "helm::"];
+    on_real_servers(shell, &[&ENGINES[..], &others].concat())
+}
+
+fn upstream_crds(shell: &mut Shell) -> Result<()> {
+    let folder = std::env::var(UPSTREAM_CRDS)?;
+    // Tests run in their crate's folder.
+    let absolute = std::fs::canonicalize(&folder);
+    let absolute = absolute.with_context(|| format!("{UPSTREAM_CRDS}={folder}"))?;
+    shell.set(UPSTREAM_CRDS, absolute);
+    on_real_servers(shell, &ENGINES)
+}
+
+fn on_real_servers(shell: &mut Shell, filters: &[&str]) -> Result<()> {
+    shell.kube_assets()?;
+    shell.set("FARSHORE_ENGINE", "kube");
+    // Each test has three control planes of its own; with more than one test for each core, they miss their deadlines.
+    let threads = format!("--test-threads={}", std::thread::available_parallelism()?);
+    let options = ["--include-ignored", "--skip", "in_virtual_time", &threads];
+    shell.tests(filters, &options)
+}
+
+fn crash_points(shell: &mut Shell) -> Result<()> {
+    simulate(
+        shell,
+        &[
+            "--every-moment --once",
+            "--story testudo --every-moment --once",
+            "--story ramen --every-moment --once",
+        ],
+    )
+}
+
+fn seeds(shell: &mut Shell) -> Result<()> {
+    simulate(
+        shell,
+        &[
+            "--seeds 0..1500",
+            "--story testudo --seeds 0..150",
+            "--story ramen --seeds 0..150",
+        ],
+    )
+}
+
+fn simulate(shell: &Shell, runs: &[&str]) -> Result<()> {
+    let program = shell.release("farshore-sim")?;
+    run_each(runs.iter().map(|words| {
+        let mut command = shell.command(&program);
+        command.args(words.split(' '));
+        command
+    }))
+}
+
+fn mutations(_: &mut Shell) -> Result<()> {
+    crate::mutants::check(&[])
+}
+
+fn browser(shell: &mut Shell) -> Result<()> {
+    shell.kube_assets()?;
+    let npm = |shell: &Shell, words: &[&str]| {
+        run(shell.command("npm").args(["--prefix", "ui"]).args(words))
+    };
+    npm(shell, &["ci", "--no-audit", "--no-fund"])?;
+    // The program embeds the pages.
+    npm(shell, &["run", "build"])?;
+    shell.set("FARSHORE", shell.release("farshore")?);
+    npm(shell, &["test"])
+}
+
+fn demos(shell: &mut Shell) -> Result<()> {
+    shell.kube_assets()?;
+    let (program, place) = (shell.release("farshore")?, tempfile::tempdir()?);
+    let mut demos = Vec::new();
+    for engine in ["embedded", "kube"] {
+        for story in ["site-recovery", "testudo", "ramen"] {
+            let mut demo = shell.command(&program);
+            demo.args(["demo", "--story", story, "--engine", engine, "--dir"]);
+            demo.arg(place.path().join(format!("{story}-{engine}")));
+            demos.push(demo);
+        }
+    }
+    run_each(demos)
+}
+
+fn upgrade(shell: &mut Shell) -> Result<()> {
+    shell.kube_assets()?;
+    shell.tests(&["upgrade::"], &[])
+}
+
+fn install(shell: &mut Shell) -> Result<()> {
+    let root = tempfile::tempdir()?;
+    let mut install = shell.cargo("install --locked --path crates/cli --root");
+    run(install.arg(root.path()))?;
+    run_each(["pgctl", "tsrctl", "gather"].map(|program| {
+        let mut command = shell.command(root.path().join("bin").join(program));
+        command.arg("--help");
+        command
+    }))
+}

@@ -1,0 +1,116 @@
+//! Runs the commands of one part, in the repository's root and with the environment that the part has set up.
+
+use std::ffi::{OsStr, OsString};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, ensure};
+
+/// Variables that would narrow or change what a part checks.
+const CLEARED: [&str; 7] = [
+    "FARSHORE_ENGINE",
+    "FARSHORE_UPSTREAM_CRDS",
+    "KUBECTL",
+    "DIFFERENTIAL",
+    "SESSION",
+    "UPDATE_RECORD",
+    "UPDATE_DOCS",
+];
+
+pub(super) struct Shell {
+    variables: Vec<(&'static str, OsString)>,
+}
+
+impl Shell {
+    /// Installs the tools that are missing.
+    pub fn with(tools: &[&str]) -> anyhow::Result<Self> {
+        // With CI=true, a test whose program is missing fails instead of being skipped.
+        let variables = vec![("CI", "true".into())];
+        let mut shell = Self { variables };
+        if !tools.is_empty() {
+            let first = PathBuf::from(output(shell.command("hack/tools").args(tools))?);
+            let path = std::env::var_os("PATH").unwrap_or_default();
+            let path = std::iter::once(first).chain(std::env::split_paths(&path));
+            shell.set("PATH", std::env::join_paths(path)?);
+        }
+        Ok(shell)
+    }
+
+    pub fn set(&mut self, variable: &'static str, value: impl Into<OsString>) {
+        self.variables.push((variable, value.into()));
+    }
+
+    /// Provides etcd, kube-apiserver, kube-controller-manager and helm, unless the caller has.
+    pub fn kube_assets(&mut self) -> anyhow::Result<()> {
+        if std::env::var_os("KUBEBUILDER_ASSETS").is_none() {
+            let folder = output(&mut self.command("hack/kube-assets"))?;
+            self.set("KUBEBUILDER_ASSETS", folder);
+        }
+        // Dozens of Go programs share the cores; with one thread each they spend less time waking each other.
+        self.set("GOMAXPROCS", "1");
+        Ok(())
+    }
+
+    pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(crate::crd_docs::root());
+        for variable in CLEARED {
+            command.env_remove(variable);
+        }
+        command.envs(self.variables.iter().cloned());
+        command
+    }
+
+    /// A cargo command; `words` are split at spaces.
+    pub fn cargo(&self, words: &str) -> Command {
+        let mut cargo = self.command(std::env::var_os("CARGO").unwrap_or("cargo".into()));
+        cargo.args(words.split(' '));
+        cargo
+    }
+
+    /// Builds every program, so that all parts share one set of features, and returns the path of one.
+    pub fn release(&self, program: &str) -> anyhow::Result<PathBuf> {
+        run(&mut self.cargo("build --release --locked --workspace --bins"))?;
+        Ok(crate::mutants::target()?.join("release").join(program))
+    }
+
+    /// Runs the integration tests that these filters select. Cargo alone would pass a filter that selects nothing.
+    pub fn tests(&self, filters: &[&str], options: &[&str]) -> anyhow::Result<()> {
+        const TEST: &str = "test --workspace --locked --no-fail-fast --test it --";
+        let listed = output(self.cargo(TEST).arg("--list"))?;
+        for filter in filters {
+            ensure!(listed.contains(filter), "no test matches {filter}");
+        }
+        run(self.cargo(TEST).args(filters).args(options))
+    }
+}
+
+pub(super) fn run(command: &mut Command) -> anyhow::Result<()> {
+    let shown = show(command);
+    println!("$ {shown}");
+    let status = command.status();
+    let status = status.with_context(|| format!("starting `{shown}`"))?;
+    ensure!(status.success(), "`{shown}` ended with {status}");
+    Ok(())
+}
+
+/// Runs all, also after one has failed.
+pub(super) fn run_each(commands: impl IntoIterator<Item = Command>) -> anyhow::Result<()> {
+    let errors = commands.into_iter().filter_map(|mut c| run(&mut c).err());
+    let errors = Vec::from_iter(errors.map(|error| format!("{error:#}")));
+    ensure!(errors.is_empty(), "{}", errors.join("; "));
+    Ok(())
+}
+
+fn output(command: &mut Command) -> anyhow::Result<String> {
+    let shown = show(command);
+    let ran = command.stderr(Stdio::inherit()).output();
+    let ran = ran.with_context(|| format!("starting `{shown}`"))?;
+    ensure!(ran.status.success(), "`{shown}` ended with {}", ran.status);
+    Ok(String::from_utf8(ran.stdout)?.trim_end().into())
+}
+
+fn show(command: &Command) -> String {
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    Vec::from_iter(words.map(OsStr::to_string_lossy)).join(" ")
+}
