@@ -14,8 +14,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
 
 {{- define "site-recovery.webhook" -}}
-# The process answers within four seconds, if only to say why it cannot.
-timeoutSeconds: 5
+# The process answers within 14 s, if only to say why it cannot.
+timeoutSeconds: 15
 sideEffects: None
 matchPolicy: Equivalent
 admissionReviewVersions: ["v1"]

@@ -85,6 +85,9 @@ spec:
               scheme: HTTPS
               port: webhooks
               path: /readyz
+            # A pod that is short of CPU must stay in the Service: without it the webhooks are unreachable.
+            timeoutSeconds: 10
+            failureThreshold: 6
           volumeMounts:
             - name: webhook-certs
               mountPath: /etc/webhook-certs

@@ -11,18 +11,30 @@ use tokio::time::Instant;
 
 use crate::{Process, ProcessError};
 
-/// How long others wait after the holder's last sign of life.
-const LEASE_DURATION: Duration = Duration::from_secs(15);
-/// How long the holder tries to renew before it gives up, from when it asked for the last renewal that was
-/// granted: others count from when that was written, which is later, so it always stops first.
-const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+/// How long others wait after the holder's last renewal. Longer than client-go's 15 s, because these processes are
+/// needed most when API servers are slow and processors are short.
+const LEASE_DURATION: Duration = Duration::from_secs(40);
+/// How long the holder tries to renew before it stops, counted from when it sent the last renewal that
+/// succeeded. Others count from when they saw that write, which is later, so the holder always stops first.
+const RENEW_DEADLINE: Duration = Duration::from_secs(35);
 /// Pause between tries.
 const RETRY: Duration = Duration::from_secs(2);
-/// From asking for one renewal to asking for the next: room for two tries before the deadline, and less than
-/// half the writes of a renewal at every try.
+/// Interval between renewals.
 const RENEW: Duration = Duration::from_secs(5);
-/// Time for one renewal: one that hangs on a connection that is gone leaves time for another.
-const TRY: Duration = Duration::from_secs(3);
+/// Timeout of one request. Two fit before the deadline, so a renewal that hangs leaves time for another. It also
+/// applies to acquiring: a process that could not keep the Lease waits for it instead of crash-looping.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time to release the Lease at shutdown. With the controllers' 10 s it fits a pod's grace period of 30 s.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The answer to one request, or a timeout.
+async fn in_time<T>(request: impl Future<Output = kube::Result<T>>) -> kube::Result<T> {
+    let answer = tokio::time::timeout(REQUEST_TIMEOUT, request).await;
+    answer.unwrap_or_else(|_| {
+        let why = format!("timed out after {} s", REQUEST_TIMEOUT.as_secs());
+        Err(kube::Error::Service(why.into()))
+    })
+}
 
 /// What this process has seen of the Lease.
 #[derive(Clone, Debug, Default)]
@@ -81,64 +93,53 @@ struct Election<'a> {
 }
 
 impl Election<'_> {
-    /// One try to take or renew; whether this process holds the Lease now.
-    async fn attempt(&mut self) -> kube::Result<bool> {
-        if let Some(mut lease) = self.written.take() {
-            lease.spec = Some(self.record(lease.spec.unwrap_or_default()));
-            let renewed = self
-                .api
-                .replace(self.name, &PostParams::default(), &lease)
-                .await;
-            match renewed {
-                Ok(lease) => return Ok(self.wrote(lease)),
+    /// One try to take or renew. If this process holds the Lease now, returns when it sent the write.
+    async fn attempt(&mut self) -> kube::Result<Option<Instant>> {
+        if let Some(lease) = self.written.take() {
+            match self.write(Some(lease)).await {
                 // Somebody else wrote it, or it is gone.
                 Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
-                Err(error) => return Err(error),
+                renewed => return renewed.map(Some),
             }
         }
-        let found = self.api.get_opt(self.name).await?;
+        let found = in_time(self.api.get_opt(self.name)).await?;
         let identity = &self.process.identity;
-        let spec = |l: &Lease| l.spec.clone().unwrap_or_default();
-        let old = found.as_ref().map(spec);
-        let written = match (
-            step(&mut self.observed, Instant::now(), identity, old.as_ref()),
-            found,
-        ) {
-            (Step::Wait, _) => return Ok(false),
-            (Step::Take, Some(mut lease)) => {
-                lease.spec = Some(self.record(old.unwrap_or_default()));
-                self.api
-                    .replace(self.name, &PostParams::default(), &lease)
-                    .await
-            }
-            (_, _) => {
-                let metadata = ObjectMeta {
-                    name: Some(self.name.into()),
-                    ..ObjectMeta::default()
-                };
-                let lease = Lease {
-                    metadata,
-                    spec: Some(self.record(LeaseSpec::default())),
-                };
-                self.api.create(&PostParams::default(), &lease).await
-            }
-        };
-        match written {
-            Ok(lease) => Ok(self.wrote(lease)),
+        let old = found.as_ref().map(|l| l.spec.clone().unwrap_or_default());
+        if step(&mut self.observed, Instant::now(), identity, old.as_ref()) == Step::Wait {
+            return Ok(None);
+        }
+        match self.write(found).await {
             // Somebody else was faster.
-            Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
-            Err(error) => Err(error),
+            Err(kube::Error::Api(status)) if status.code == 409 => Ok(None),
+            written => written.map(Some),
         }
     }
 
-    /// Notes what was written.
-    fn wrote(&mut self, lease: Lease) -> bool {
+    /// Writes this process into the Lease, or creates it. Returns when the request was sent.
+    async fn write(&mut self, found: Option<Lease>) -> kube::Result<Instant> {
+        let (sent, params) = (Instant::now(), PostParams::default());
+        let lease = match found {
+            Some(mut lease) => {
+                lease.spec = Some(self.record(lease.spec.unwrap_or_default()));
+                in_time(self.api.replace(self.name, &params, &lease)).await?
+            }
+            None => {
+                let lease = Lease {
+                    metadata: ObjectMeta {
+                        name: Some(self.name.into()),
+                        ..ObjectMeta::default()
+                    },
+                    spec: Some(self.record(LeaseSpec::default())),
+                };
+                in_time(self.api.create(&params, &lease)).await?
+            }
+        };
         self.observed = Observed {
             record: lease.spec.clone(),
             at: Some(Instant::now()),
         };
         self.written = Some(lease);
-        true
+        Ok(sent)
     }
 
     fn record(&self, old: LeaseSpec) -> LeaseSpec {
@@ -147,7 +148,9 @@ impl Election<'_> {
         let now = self.process.clock.micro_time();
         LeaseSpec {
             holder_identity: Some(identity),
-            lease_duration_seconds: Some(i32::try_from(LEASE_DURATION.as_secs()).unwrap_or(15)),
+            lease_duration_seconds: Some(
+                i32::try_from(LEASE_DURATION.as_secs()).unwrap_or(i32::MAX),
+            ),
             acquire_time: if mine {
                 old.acquire_time
             } else {
@@ -166,16 +169,13 @@ impl Election<'_> {
     async fn acquire(&mut self) -> Option<Instant> {
         let shutdown = self.process.shutdown.clone();
         loop {
-            let asked = Instant::now();
-            let attempt = tokio::time::timeout(RENEW_DEADLINE, self.attempt());
             tokio::select! {
                 biased;
                 () = shutdown.cancelled() => return None,
-                result = attempt => match result {
-                    Ok(Ok(true)) => return Some(asked),
-                    Ok(Ok(false)) => {}
-                    Ok(Err(error)) => tracing::warn!(lease = self.name, %error, "cannot read or write the Lease"),
-                    Err(_) => tracing::warn!(lease = self.name, "the API server does not answer"),
+                result = self.attempt() => match result {
+                    Ok(Some(asked)) => return Some(asked),
+                    Ok(None) => {}
+                    Err(error) => tracing::warn!(lease = self.name, %error, "cannot read or write the Lease"),
                 }
             }
             tokio::select! {
@@ -192,28 +192,22 @@ impl Election<'_> {
         let mut next = asked + RENEW;
         loop {
             tokio::time::sleep_until(next.min(deadline)).await;
-            let asked = Instant::now();
-            let limit = deadline.min(asked + TRY);
-            let result = tokio::time::timeout_at(limit, self.attempt()).await;
-            let now = Instant::now();
-            next = now + RETRY;
-            match result {
-                Ok(Ok(true)) => {
+            // The pause counts from the start of a try, so one that timed out is repeated at once.
+            next = Instant::now() + RETRY;
+            match tokio::time::timeout_at(deadline, self.attempt()).await {
+                Ok(Ok(Some(asked))) => {
                     deadline = asked + RENEW_DEADLINE;
                     next = asked + RENEW;
                 }
                 // Lost only when somebody else holds it now; a lost race is tried again.
-                Ok(Ok(false)) if self.taken() => return,
-                Ok(Ok(false)) => {}
+                Ok(Ok(None)) if self.taken() => return,
+                Ok(Ok(None)) => {}
                 Ok(Err(error)) => {
                     tracing::warn!(lease = self.name, %error, "cannot renew the Lease")
                 }
-                Err(_) => {
-                    tracing::warn!(lease = self.name, "the API server does not answer");
-                    next = now;
-                }
+                Err(_) => return,
             }
-            if now >= deadline {
+            if Instant::now() >= deadline {
                 return;
             }
         }
@@ -273,15 +267,16 @@ pub async fn lead(
     tracing::info!(lease = lease_name, identity = process.identity, "leading");
     let result = tokio::select! {
         biased;
-        result = work => result,
+        // First: busy work would use up the task's cooperative budget, and starve the renewal and its deadline.
         () = election.keep(asked) => {
             return Err(ProcessError::new(format!(
                 "{} lost the Lease {}/{lease_name} and must stop at once; another replica takes over, or this one after its restart",
                 process.name, process.namespace
             )));
         }
+        result = work => result,
     };
-    match tokio::time::timeout(RETRY, election.release()).await {
+    match tokio::time::timeout(RELEASE_TIMEOUT, election.release()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
             tracing::warn!(lease = lease_name, %error, "cannot release the Lease; it expires in {} s", LEASE_DURATION.as_secs())

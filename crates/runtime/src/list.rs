@@ -9,6 +9,7 @@ use kube::api::{ListParams, ObjectList};
 use kube::core::Request;
 use kube::{Api, Client, Resource};
 use serde::de::{DeserializeOwned, IgnoredAny};
+use tokio::time::{error::Elapsed, timeout};
 
 use crate::remote;
 
@@ -25,26 +26,16 @@ pub const NAMESPACES: usize = 16;
 pub async fn filter_map<K, T>(
     api: &Api<K>,
     selected: &ListParams,
-    mut keep: impl FnMut(K) -> Option<T>,
+    keep: impl FnMut(K) -> Option<T>,
 ) -> kube::Result<Vec<T>>
 where
     K: Resource + Clone + DeserializeOwned,
 {
-    let client = api.clone().into_client();
-    let mut params = selected.clone().limit(PAGE);
-    let mut kept = Vec::new();
-    loop {
-        let text = page(&client, api.resource_url(), &params).await?;
-        let page: ObjectList<K> = serde_json::from_str(&text).map_err(kube::Error::SerdeError)?;
-        kept.extend(page.items.into_iter().filter_map(&mut keep));
-        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
-        if params.continue_token.is_none() {
-            return Ok(kept);
-        }
-    }
+    let listed = pages(api, selected, Duration::MAX, keep).await;
+    listed.unwrap_or_else(|elapsed| Err(kube::Error::Service(elapsed.into())))
 }
 
-/// As [`filter_map`], where an error, or no whole answer within `limit`, is Unknown. Never Absent.
+/// As [`filter_map`], where an error, or a page that takes longer than `limit`, is Unknown. Never Absent.
 pub async fn look<K, T>(
     api: &Api<K>,
     selected: &ListParams,
@@ -54,8 +45,38 @@ pub async fn look<K, T>(
 where
     K: Resource + Clone + DeserializeOwned,
 {
-    let listed = async { filter_map(api, selected, keep).await.map(Some) };
-    remote::look(listed, limit).await
+    match pages(api, selected, limit, keep).await {
+        Ok(listed) => remote::look(std::future::ready(listed.map(Some)), limit).await,
+        Err(_) => Seen::Unknown(format!("no answer within {} s", limit.as_secs())),
+    }
+}
+
+/// The timeout is for each page: a slow cluster with many VMs is not an unreachable one.
+async fn pages<K, T>(
+    api: &Api<K>,
+    selected: &ListParams,
+    limit: Duration,
+    mut keep: impl FnMut(K) -> Option<T>,
+) -> Result<kube::Result<Vec<T>>, Elapsed>
+where
+    K: Resource + Clone + DeserializeOwned,
+{
+    let client = api.clone().into_client();
+    let mut params = selected.clone().limit(PAGE);
+    let mut kept = Vec::new();
+    loop {
+        let text = timeout(limit, page(&client, api.resource_url(), &params)).await?;
+        let parse = |text: String| serde_json::from_str(&text).map_err(kube::Error::SerdeError);
+        let page: ObjectList<K> = match text.and_then(parse) {
+            Ok(page) => page,
+            Err(error) => return Ok(Err(error)),
+        };
+        kept.extend(page.items.into_iter().filter_map(&mut keep));
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(Ok(kept));
+        }
+    }
 }
 
 fn page<'a>(

@@ -31,8 +31,9 @@ use crate::wanted::{self, Wanted, Webhooks};
 use crate::watches::Watches;
 use crate::{CONTROLLER, MANAGER, crds, policy, probe, stack};
 
-/// Time for all that is done on one cluster: one that falls silent must not hold up the other.
-const SITE_LIMIT: Duration = Duration::from_secs(25);
+/// Time for all that is done on one cluster: some 40 requests in a row, each perhaps seconds late. A cluster that
+/// becomes unreachable fails sooner, at the timeout of one request.
+const SITE_LIMIT: Duration = Duration::from_secs(180);
 
 /// Shortest time between two looks at a zone that is ready.
 const PACE: Duration = Duration::from_secs(2);

@@ -1,9 +1,14 @@
 //! FailoverRequests.
 
+use std::time::Duration;
+
 use farshore_api::FailoverRequest;
 use farshore_core::Seen;
 use farshore_core::admission::failover_request::{Facts, judge};
 use farshore_core::admission::{Asked, Change, Reason, Verdict};
+use farshore_runtime::controller::ReconcileError;
+use farshore_runtime::webhook::DEADLINE;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Look, unasked};
 use crate::failover::planned;
@@ -14,12 +19,15 @@ use crate::failover::planned;
 ///
 /// A dry run is answered with what the failover would do.
 pub(super) async fn answer(look: &Look, asked: Asked<FailoverRequest>) -> Verdict {
+    let deadline = Instant::now() + DEADLINE - Duration::from_secs(1);
     let mut verdict = judge(&asked, &facts(look, &asked).await);
     if let Change::Create { new } = asked.change
         && asked.dry_run
         && verdict.refusal.is_none()
     {
-        let lines = planned(&look.hub, new).await;
+        // A plan takes many reads. On a slow hub the verdict is returned without it.
+        let lines = timeout_at(deadline, planned(&look.hub, new)).await;
+        let lines = lines.unwrap_or_else(|_| Err(ReconcileError::new("reading the hub timed out")));
         verdict
             .warnings
             .extend(lines.unwrap_or_else(|why| vec![format!("it cannot be planned now: {why}")]));

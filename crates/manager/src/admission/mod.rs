@@ -167,13 +167,15 @@ impl Look {
         let Some(cluster) = zone.spec.clusters.iter().find(|c| c.name == cluster) else {
             return Seen::Unknown(format!("the zone has no cluster {cluster}"));
         };
-        let reached = tokio::time::timeout(FACT_LIMIT, self.hub.reach(cluster)).await;
+        // Two requests: the Secret, and the cluster's identity.
+        let limit = FACT_LIMIT * 2;
+        let reached = tokio::time::timeout(limit, self.hub.reach(cluster)).await;
         let client = match reached {
             Ok(Seen::Present(client)) => client,
             Ok(Seen::Absent) => return Seen::Unknown("no client".into()),
             Ok(Seen::Unknown(why)) => return Seen::Unknown(why),
             Err(_) => {
-                return Seen::Unknown(format!("no answer within {} s", FACT_LIMIT.as_secs()));
+                return Seen::Unknown(format!("no answer within {} s", limit.as_secs()));
             }
         };
         let vms = kubevirt::vms(&client, &vm.namespace);

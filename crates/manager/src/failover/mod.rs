@@ -27,8 +27,8 @@ use crate::hub::Hub;
 
 /// Pause after somebody else wrote first.
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
-/// How long a plan waits for a cluster. A lost site is what one is made for, and the webhook that tells it must have
-/// answered after 4 s, with some looks at the hub beside.
+/// How long a plan waits for a cluster. A lost site is what one is made for, and a user waits for the dry run
+/// that returns it.
 const PLAN_PATIENCE: Duration = Duration::from_secs(2);
 /// Failovers carried out at the same time.
 const CONCURRENCY: u16 = 8;

@@ -36,11 +36,11 @@ pub use listener::{CERT_DIR, serve};
 
 /// Largest review that is read: two objects of the size that etcd takes, many times over.
 const LARGEST: usize = 8 * 1024 * 1024;
-/// How long a judge may think. The configurations say `timeoutSeconds: 5`; who calls shall still hear
-/// why there is no answer.
-pub const DEADLINE: Duration = Duration::from_secs(4);
+/// Timeout of a check: four reads in a row from an API server that is 3 s late. It is below the configurations'
+/// `timeoutSeconds: 15`, so that the caller still hears why there is no verdict.
+pub const DEADLINE: Duration = Duration::from_secs(14);
 /// How long a judge may look for one fact: an answer that names the fact is better than the deadline.
-pub const FACT_LIMIT: Duration = Duration::from_secs(3);
+pub const FACT_LIMIT: Duration = crate::remote::LOOK_LIMIT;
 /// Where the server says that it listens, for the pod's readiness.
 pub const READY: &str = "/readyz";
 

@@ -105,7 +105,7 @@ async fn a_dead_holder_is_followed_only_after_the_lease_has_expired() {
     let began = record.of("b")[0].0;
     // The last renewal was up to 5 s before the death; the next look is up to 2 s after the expiry.
     assert!(
-        (died + 10..=died + 17).contains(&began),
+        (died + 35..=died + 42).contains(&began),
         "died at {died}, followed at {began}"
     );
 }
@@ -136,13 +136,13 @@ async fn a_holder_that_cannot_renew_stops_before_anybody_else_may_lead() {
     let cut = record.1.elapsed().as_secs();
     let error = first.await.unwrap().unwrap_err();
     let stopped = record.of("a")[1].0;
-    assert!(stopped <= cut + 10, "cut at {cut}, stopped at {stopped}");
+    assert!(stopped <= cut + 35, "cut at {cut}, stopped at {stopped}");
     assert!(
         error.to_string().contains("lost the Lease default/lock"),
         "{error}"
     );
     server.set_down(false);
-    sleep(Duration::from_secs(30)).await;
+    sleep(Duration::from_secs(60)).await;
     assert!(record.of("b")[0].0 >= stopped);
     assert_eq!(record.leaders(), 1);
 }
@@ -188,7 +188,7 @@ async fn a_holder_whose_answers_come_late_counts_from_when_it_asked() {
     first.await.unwrap().unwrap_err();
     let (last, stopped) = (*asked.lock().unwrap().last().unwrap(), Instant::now());
     // The answer to the last renewal came 2.9 s after it was written, which is when others began to count.
-    assert_eq!(stopped - last, Duration::from_secs(10));
+    assert_eq!(stopped - last, Duration::from_secs(35));
     sleep(Duration::from_secs(60)).await;
     assert_eq!(record.leaders(), 1);
     assert!(record.of("b")[0].0 >= record.of("a")[1].0 + 5);
@@ -224,8 +224,49 @@ async fn a_renewal_that_hangs_leaves_time_for_another() {
     a.client = Client::new(service, "default");
     let first = contend(a.clone(), record.clone());
     sleep(Duration::from_secs(600)).await;
-    assert!(*renewals.lock().unwrap() > 50);
+    assert!(*renewals.lock().unwrap() > 40);
     assert_eq!(record.of("a"), [(0, true)], "it led all the time");
     a.shutdown.cancel();
     first.await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_api_server_never_ends_the_process() {
+    for (seconds, leads) in [(3, true), (8, true), (14, true), (16, false), (25, false)] {
+        let server = support::server();
+        server.set_latency(Duration::from_secs(seconds));
+        let record = Record::new();
+        let process = contend(support::process(&server, "a"), record.clone());
+        sleep(Duration::from_secs(600)).await;
+        assert!(!process.is_finished(), "{seconds} s late");
+        assert_eq!(record.leaders() == 1, leads, "{seconds} s late");
+        process.abort();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_work_does_not_starve_the_renewal() {
+    let server = support::server();
+    let process = support::process(&server, "a");
+    let work = async {
+        loop {
+            tokio::task::coop::consume_budget().await;
+        }
+    };
+    let leading = tokio::spawn(async move { leader::lead(&process, "lock", work).await });
+    let leases = Api::<Lease>::namespaced(support::client(&server), "default");
+    for _ in 0..100 {
+        // Paused time does not advance by itself while a task is busy.
+        tokio::time::advance(Duration::from_secs(1)).await;
+        tokio::task::yield_now().await;
+    }
+    let spec = leases.get("lock").await.unwrap().spec.unwrap();
+    let held = spec
+        .renew_time
+        .unwrap()
+        .0
+        .duration_since(spec.acquire_time.unwrap().0);
+    assert!(held.as_secs() > 60, "{held}");
+    assert!(!leading.is_finished());
+    leading.abort();
 }

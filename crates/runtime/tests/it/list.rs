@@ -26,6 +26,10 @@ async fn a_long_list_is_whole_but_for_managed_fields_or_it_is_unknown() {
     let mine = ListParams::default().labels("managedFields=mine");
     assert_eq!(list::filter_map(&maps, &mine, Some).await.unwrap(), made);
 
+    server.set_latency(Duration::from_secs(3));
+    let slow = list::look(&maps, &mine, Duration::from_secs(5), Some).await;
+    assert_eq!(slow.present(), Some(&made), "the timeout is for each page");
+
     let lost_after_one_page = |map| {
         server.set_down(true);
         Some(map)

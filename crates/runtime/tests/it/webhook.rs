@@ -106,7 +106,7 @@ impl Asking {
         let all: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
         let configuration = json!({"metadata": {"name": "groups"}, "webhooks": [{
             "name": "groups.siterecovery.trilio.io", "sideEffects": "None", "admissionReviewVersions": ["v1"],
-            "timeoutSeconds": 5, "failurePolicy": failure_policy,
+            "timeoutSeconds": 15, "failurePolicy": failure_policy,
             "clientConfig": {"service": {"namespace": "default", "name": "hook", "path": PATH}, "caBundle": BASE64_STANDARD.encode(bundle)},
             "rules": [{"operations": ["CREATE", "UPDATE", "DELETE"], "apiGroups": ["siterecovery.trilio.io"], "apiVersions": ["v1alpha1"], "resources": ["protectiongroups"]}],
         }]});
@@ -426,7 +426,7 @@ async fn a_judge_without_a_verdict_in_time_is_no_answer() {
         status["message"]
             .as_str()
             .unwrap()
-            .contains("no verdict within 4 s"),
+            .contains("no verdict within 14 s"),
         "{said}"
     );
 }
