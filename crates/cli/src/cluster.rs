@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use farshore_runtime::kubeconfig::local;
+use farshore_runtime::{ConnectError, failure};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
 use kube::client::Body;
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::config::Kubeconfig;
 use kube::{Client, Config};
 
 use crate::exit::Exit;
@@ -35,7 +37,8 @@ impl Access {
     /// A client of the cluster that sentences call `name`. Nothing is sent yet. In a pod without a kubeconfig it is the
     /// pod's own cluster. Fails with [`Exit::Usage`] if the kubeconfig cannot be used.
     pub async fn connect(&self, name: &str) -> anyhow::Result<Cluster> {
-        let config = match self.config().await {
+        let context = self.context.as_deref();
+        let config = match self.file().and_then(|file| local::config(&file, context)) {
             Ok(config) => config,
             Err(error) => {
                 let named = self.kubeconfig.is_some()
@@ -55,17 +58,8 @@ impl Access {
     }
 
     /// The kubeconfig, with all its contexts.
-    pub fn file(&self) -> Result<Kubeconfig, KubeconfigError> {
-        let named = self.kubeconfig.as_ref();
-        named.map_or_else(Kubeconfig::read, Kubeconfig::read_from)
-    }
-
-    async fn config(&self) -> Result<Config, KubeconfigError> {
-        let options = KubeConfigOptions {
-            context: self.context.clone(),
-            ..KubeConfigOptions::default()
-        };
-        Config::from_custom_kubeconfig(self.file()?, &options).await
+    pub fn file(&self) -> Result<Kubeconfig, ConnectError> {
+        local::read(&local::files(self.kubeconfig.as_deref()))
     }
 }
 
@@ -97,19 +91,10 @@ fn obliging(client: Client) -> Client {
     Client::new(service, namespace)
 }
 
-fn unusable(name: &str, error: &KubeconfigError) -> anyhow::Error {
-    Exit::Usage.because(match error {
-        // The parser quotes the text around the place, which may be a credential.
-        KubeconfigError::Parse(_) => {
-            format!("the kubeconfig of {name} is not valid. Check it with: kubectl config view")
-        }
-        KubeconfigError::LoadContext(context) => format!(
-            "the kubeconfig has no context {context} for {name}. List them with: kubectl config get-contexts"
-        ),
-        error => format!(
-            "there is no usable kubeconfig for {name}: {error}. Name one in KUBECONFIG (that of a lab is .farshore/kubeconfig)"
-        ),
-    })
+fn unusable(name: &str, why: &ConnectError) -> anyhow::Error {
+    Exit::Usage.because(format!(
+        "there is no usable kubeconfig for {name}: {why}. KUBECONFIG names the files to use (that of a lab is .farshore/kubeconfig)"
+    ))
 }
 
 impl Cluster {
@@ -138,6 +123,9 @@ impl Cluster {
             )),
             kube::Error::Api(_) if why.contains("failed calling webhook") => Exit::Unreachable.because(format!(
                 "{who} cannot check the request: {why}. See whether the zone's manager runs, then try again"
+            )),
+            _ if failure::is_certificate(cause) => Exit::Unreachable.because(format!(
+                "{who} responds, but the TLS certificate check failed: {why}. Check the CA, the server name and the client certificate in the kubeconfig"
             )),
             _ if is_silence(cause) => Exit::Unreachable.because(format!(
                 "{who} cannot be reached: {why}. Check the network, and the address and certificate in your kubeconfig, then try again"
@@ -175,11 +163,7 @@ pub fn reason(error: &kube::Error) -> String {
     if let kube::Error::Api(status) = error {
         return status.message.clone();
     }
-    let mut cause: &dyn std::error::Error = error;
-    while let Some(deeper) = cause.source() {
-        cause = deeper;
-    }
-    cause.to_string()
+    failure::cause(error)
 }
 
 /// Checks the name of an object on the command line: it becomes part of a URL.

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use farshore_apiserver::{ApiBody, ApiServer};
+use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::{Connector, PatienceLayer};
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use kube::Client;
 use kube::client::{Body, ClientBuilder};
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::json;
 use tower::{BoxError, Layer, Service};
 
@@ -109,9 +109,7 @@ impl Wire {
 
     /// A client over TLS.
     async fn network(&self, cluster: &str, token: &str) -> anyhow::Result<Client> {
-        let kubeconfig = Kubeconfig::from_yaml(&self.kubeconfig(&[(cluster, token)])?)?;
-        let config =
-            kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+        let config = Stored::parse(self.kubeconfig(&[(cluster, token)])?.as_bytes())?.config()?;
         Ok(ClientBuilder::try_from(config)?.build())
     }
 

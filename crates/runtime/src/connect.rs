@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::header::{HeaderValue, USER_AGENT};
-use kube::client::ClientBuilder;
+use kube::client::{AuthError, ClientBuilder};
+use kube::config::ExecConfig;
 use kube::{Client, Config};
 
-use crate::kubeconfig::Stored;
+use crate::kubeconfig::{Stored, local};
 use crate::patience::{ANSWER_LIMIT, PatienceLayer};
+use crate::proxy;
 
 /// Time to open a connection: a dead cluster fails fast.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -83,13 +85,18 @@ impl Connector {
     }
 }
 
-/// The client of a process for the cluster that it runs in; outside of one, for that of KUBECONFIG.
+/// The client of a process for the cluster that it runs in; outside of one, for that of KUBECONFIG. A pod reaches its
+/// own API server without a proxy: the variables are set there for other hosts, and NO_PROXY rarely lists the Service's IP.
 pub async fn own_cluster(user_agent: &str) -> Result<Client, ConnectError> {
-    let config = Config::infer().await.map_err(|e| {
-        ConnectError::Invalid(format!(
-            "there is neither a ServiceAccount token nor a kubeconfig: {e}. Run it in a pod, or set KUBECONFIG"
-        ))
-    })?;
+    let config = local::read(&local::files(None))
+        .and_then(|file| local::config(&file, None))
+        .or_else(|why| {
+            Config::incluster().map_err(|pod| {
+                ConnectError::Invalid(format!(
+                    "there is neither a ServiceAccount token ({pod}) nor a usable kubeconfig ({why}). Run it in a pod, or set KUBECONFIG"
+                ))
+            })
+        })?;
     client(config, user_agent)
 }
 
@@ -101,10 +108,53 @@ pub fn client(mut config: Config, user_agent: &str) -> Result<Client, ConnectErr
     let agent = HeaderValue::from_str(user_agent)
         .map_err(|_| ConnectError::Invalid(format!("{user_agent:?} is no User-Agent")))?;
     config.headers.push((USER_AGENT, agent));
-    let builder = ClientBuilder::try_from(config).map_err(|e| {
-        ConnectError::Invalid(format!(
-            "kubeconfig cannot be used: {e}; check its certificate and key data"
-        ))
-    })?;
-    Ok(builder.with_layer(&PatienceLayer).build())
+    let plugin = config.auth_info.exec.clone();
+    let client = match &config.proxy_url {
+        None => ClientBuilder::try_from(config)
+            .map(|builder| builder.with_layer(&PatienceLayer).build()),
+        Some(url) => proxy::service(&config, url, CONNECT_TIMEOUT).map(|service| {
+            ClientBuilder::new(service, &config.default_namespace)
+                .with_layer(&PatienceLayer)
+                .build()
+        }),
+    };
+    client.map_err(|error| {
+        ConnectError::Invalid(match (error, plugin) {
+            (kube::Error::Auth(error), Some(plugin)) => plugin_failure(&plugin, &error),
+            (kube::Error::Auth(error), None) => {
+                format!("the credential of the kubeconfig cannot be used: {error}")
+            }
+            (error, _) => {
+                format!("kubeconfig cannot be used: {error}; check its certificate and key data")
+            }
+        })
+    })
+}
+
+/// kube's own messages do not name the plugin, or quote its environment and output, which may hold a credential.
+fn plugin_failure(plugin: &ExecConfig, error: &AuthError) -> String {
+    let what = match error {
+        AuthError::AuthExecStart(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            let hint = plugin
+                .install_hint
+                .as_deref()
+                .unwrap_or("Install it, or add its folder to PATH");
+            format!("is not installed. {}", hint.trim())
+        }
+        AuthError::AuthExecStart(error) => format!("cannot be started: {error}"),
+        AuthError::AuthExecRun { out, .. } => {
+            format!(
+                "failed ({}). {}",
+                out.status,
+                String::from_utf8_lossy(&out.stderr).trim()
+            )
+        }
+        AuthError::AuthExecParse(_) => "printed no valid ExecCredential".into(),
+        error => format!("failed: {error}"),
+    };
+    let command = plugin.command.as_deref().unwrap_or_default();
+    format!(
+        "the kubeconfig's login plugin {command} {}",
+        what.trim_end()
+    )
 }

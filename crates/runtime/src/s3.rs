@@ -14,6 +14,7 @@ use rusty_s3::{Credentials, S3Action, UrlStyle};
 use serde_json::json;
 
 use crate::Clock;
+use crate::failure::cause;
 use crate::frame::{Connection, Frame, kubeconfig};
 
 /// How long a signature holds, and so how far the store's clock may be ahead.
@@ -66,7 +67,7 @@ impl Bucket {
             connection: Connection::new(
                 client.map_err(|why| why.replace("kubeconfig", described_by))?,
             ),
-            credentials: Credentials::new(at.keys[0].clone(), at.keys[1].clone()),
+            credentials: Credentials::new(at.keys[0].trim(), at.keys[1].trim()),
             clock: frame.process().clock.clone(),
             bucket,
         })
@@ -214,9 +215,4 @@ fn listed(page: &[u8]) -> Result<ListObjectsV2Response, String> {
     ListObjectsV2::parse_response(&String::from_utf8_lossy(page)).map_err(|_| {
         "the answer is not one of S3; the endpoint may be that of a web console".into()
     })
-}
-
-/// The innermost error: the one that names the certificate or the refused connection.
-fn cause(error: &dyn std::error::Error) -> String {
-    error.source().map_or_else(|| error.to_string(), cause)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use farshore_runtime::kubeconfig::{decode, local, location};
 use serde::{Deserialize, Serialize};
 
 use super::session::Globals;
@@ -42,6 +43,7 @@ struct File {
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Entry {
+    /// A file, or a list of files as in KUBECONFIG.
     kubeconfig: Option<PathBuf>,
     pub context: Option<String>,
     pub zone: Option<String>,
@@ -62,16 +64,20 @@ impl Entry {
         }
         let access = &globals.access;
         access.connect("the hub").await?;
-        let of_environment = std::env::var_os("KUBECONFIG")
-            .map(PathBuf::from)
-            .filter(|one| one.is_file());
+        let files = match &access.kubeconfig {
+            Some(named) => local::files(Some(named)),
+            None => local::listed(),
+        };
+        let files = files.into_iter().filter(|file| file.exists());
+        let files = files
+            .map(std::path::absolute)
+            .collect::<Result<Vec<_>, _>>()?;
         Ok(Self {
-            kubeconfig: access
-                .kubeconfig
-                .clone()
-                .or(of_environment)
-                .map(std::path::absolute)
-                .transpose()?,
+            kubeconfig: match files.as_slice() {
+                [] => None,
+                [one] => Some(one.clone()),
+                list => Some(std::env::join_paths(list)?.into()),
+            },
             context: access.context.clone().or(access.file()?.current_context),
             zone: globals.zone.clone(),
         })
@@ -95,6 +101,7 @@ pub fn choose(globals: &Globals) -> anyhow::Result<Entry> {
             zone: None,
         });
     }
+    require_named(globals)?;
     let file = File::read(globals)?;
     let name = globals.hub.as_ref().or(file.current.as_ref());
     name.map_or(Ok(Entry::default()), |name| file.hub(name).cloned())
@@ -108,22 +115,43 @@ fn path(globals: &Globals) -> PathBuf {
     })
 }
 
+/// A mistyped `--config` would send the command to kubectl's current context. PGCTL_CONFIG only moves the default, which
+/// need not exist yet.
+fn require_named(globals: &Globals) -> anyhow::Result<()> {
+    let default = std::env::var_os("PGCTL_CONFIG").map(PathBuf::from);
+    match &globals.config {
+        Some(named) if globals.config != default && !named.exists() => Err(Exit::Usage.because(format!(
+            "the file {0} of --config does not exist. Correct the name, or create it with: {1} --config {0} config set-hub NAME",
+            named.display(),
+            super::program()
+        ))),
+        _ => Ok(()),
+    }
+}
+
 impl File {
     fn read(globals: &Globals) -> anyhow::Result<Self> {
         let path = path(globals);
-        let text = match std::fs::read_to_string(&path) {
+        let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 return Ok(Self::default());
             }
-            text => text.with_context(|| format!("reading {}", path.display()))?,
+            bytes => bytes.with_context(|| format!("reading {}", path.display()))?,
         };
-        // Not the parser's message: it quotes the file, which may be a kubeconfig by mistake.
-        serde_saphyr::from_str(&text).map_err(|_| {
+        let invalid = |detail: &str| {
             Exit::Usage.because(format!(
-                "{} is not a configuration of pgctl. Correct it, or name the hub with --context",
+                "{} is not a configuration of pgctl{detail}. Correct it, or name the hub with --context",
                 path.display()
             ))
-        })
+        };
+        let text = decode(&bytes).ok_or_else(|| invalid(" (it is not text)"))?;
+        // Not the parser's message: it quotes the file, which may be a kubeconfig by mistake.
+        let mut documents: Vec<Self> =
+            serde_saphyr::from_multiple(&text).map_err(|error| invalid(&location(&error)))?;
+        if documents.len() > 1 {
+            return Err(invalid(" (it has several YAML documents)"));
+        }
+        Ok(documents.pop().unwrap_or_default())
     }
 
     fn write(&self, globals: &Globals) -> anyhow::Result<()> {
@@ -170,6 +198,9 @@ impl File {
 
 impl Verb {
     pub async fn run(self, globals: &Globals) -> anyhow::Result<()> {
+        if !matches!(self, Self::SetHub { .. } | Self::SetCluster { .. }) {
+            require_named(globals)?;
+        }
         let mut file = File::read(globals)?;
         let done = match self {
             Self::List => return globals.output.print(&file, &file.table()),

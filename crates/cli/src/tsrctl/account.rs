@@ -123,7 +123,7 @@ impl Order<'_> {
         let issued = async {
             let token = self.token(issuer, &bound_to).await.map_err(|e| issuer.failed(e))?;
             let new = Kubeconfig::new(&self.endpoint, &token);
-            let tested = settled(async || self.test(&new).await).await;
+            let tested = settled(async || self.test(&new, issuer).await).await;
             tested.context("the new credential failed its test and was not stored")?;
             if let Some(granted) = new.lifetime().filter(|granted| *granted < self.lifetime) {
                 output::note(&format!("warning: {} has shortened the token's life to {}. Rotate it in time, or use --token-ttl never", issuer.name, time::short(granted)));
@@ -159,8 +159,8 @@ impl Order<'_> {
             .context("the cluster has issued no token")
     }
 
-    async fn test(&self, new: &Kubeconfig) -> anyhow::Result<()> {
-        let zone = new.connect(self.cluster).await?;
+    async fn test(&self, new: &Kubeconfig, issuer: &Cluster) -> anyhow::Result<()> {
+        let zone = new.connect_like(self.cluster, issuer).await?;
         let missing = probe::missing(&probe::rights(&zone).await.map_err(|e| zone.failed(e))?);
         if !missing.is_empty() {
             return Err(Exit::Refused.because(format!("it may not {}", words::list(&missing))));

@@ -36,6 +36,9 @@ pub struct Create {
     /// Address at which the hub reaches the cluster [default: that of the source context]
     #[arg(long, value_name = "URL")]
     server: Option<String>,
+    /// Proxy through which the hub reaches the cluster [default: none]
+    #[arg(long, value_name = "URL")]
+    proxy_url: Option<String>,
     /// Check both clusters and show what would be made; with -o yaml, the manifests
     #[arg(long)]
     dry_run: bool,
@@ -75,6 +78,9 @@ impl Create {
         let mut endpoint = kubeconfig::endpoint_of(&admin);
         if let Some(server) = &self.server {
             endpoint["server"] = json!(server);
+        }
+        if let Some(proxy) = &self.proxy_url {
+            endpoint["proxy-url"] = json!(proxy);
         }
         make_namespace(hub, namespace).await?;
         let order = Order {

@@ -39,6 +39,14 @@ pub fn endpoint_of(cluster: &Cluster) -> Value {
     endpoint
 }
 
+fn open(cluster: &str, config: kube::Config) -> anyhow::Result<Cluster> {
+    Ok(Cluster {
+        name: format!("cluster {cluster}"),
+        client: farshore_runtime::client(config.clone(), "tsrctl")?,
+        config,
+    })
+}
+
 impl Kubeconfig {
     pub fn new(endpoint: &Value, token: &str) -> Self {
         let file = json!({
@@ -52,12 +60,17 @@ impl Kubeconfig {
 
     /// A client as the zone would make it: a kubeconfig that names a program or a file is refused.
     pub async fn connect(&self, cluster: &str) -> anyhow::Result<Cluster> {
-        let config = Stored::parse(&self.0)?.config()?;
-        Ok(Cluster {
-            name: format!("cluster {cluster}"),
-            client: farshore_runtime::client(config.clone(), "tsrctl")?,
-            config,
-        })
+        open(cluster, Stored::parse(&self.0)?.config()?)
+    }
+
+    /// As [`Self::connect`]. For the same server as `issuer`'s it takes that one's route: this machine may need another
+    /// proxy than the hub.
+    pub async fn connect_like(&self, cluster: &str, issuer: &Cluster) -> anyhow::Result<Cluster> {
+        let mut config = Stored::parse(&self.0)?.config()?;
+        if config.cluster_url == issuer.config.cluster_url {
+            config.proxy_url.clone_from(&issuer.config.proxy_url);
+        }
+        open(cluster, config)
     }
 
     fn parsed(&self) -> Option<Stored> {

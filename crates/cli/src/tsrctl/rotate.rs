@@ -39,6 +39,9 @@ pub struct Rotate {
     /// Address at which the hub reaches the cluster [default: the stored one]
     #[arg(long, value_name = "URL")]
     server: Option<String>,
+    /// Proxy through which the hub reaches the cluster [default: the stored one]
+    #[arg(long, value_name = "URL")]
+    proxy_url: Option<String>,
     /// How long the old token stays valid after the zone has accepted the new one; its manager needs 10s
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = time::duration)]
     grace: Duration,
@@ -108,7 +111,7 @@ impl Rotate {
                 "somebody else has changed Secret {} meanwhile",
                 slot.name
             );
-            account::revoke(&new.connect(cluster).await?, &slot.tokens()).await?;
+            account::revoke(&new.connect_like(cluster, &issuer).await?, &slot.tokens()).await?;
             Ok(write(
                 &store,
                 &slot,
@@ -153,6 +156,15 @@ impl Rotate {
             .unwrap_or_else(|| endpoint_of(issuer));
         if let Some(server) = &self.server {
             endpoint["server"] = json!(server);
+        }
+        let stored_proxy = || old.endpoint()?.get("proxy-url").cloned();
+        if let Some(proxy) = self
+            .proxy_url
+            .as_ref()
+            .map(|url| json!(url))
+            .or_else(stored_proxy)
+        {
+            endpoint["proxy-url"] = proxy;
         }
         if let Some(was) = old.server().filter(|was| endpoint["server"] != *was) {
             output::note(&format!(

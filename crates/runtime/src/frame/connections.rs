@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::CancellationToken;
+use crate::{CancellationToken, failure};
 use futures::future::BoxFuture;
 use kube::Client;
 use serde_json::{Value, json};
@@ -56,16 +56,21 @@ impl Connection {
         }
         let answer = tokio::time::timeout(ANSWER_LIMIT, request).await;
         let mut health = lock(&self.health);
-        match &answer {
-            Ok(Ok(_) | Err(kube::Error::Api(_))) => {
+        let responded = match &answer {
+            Ok(Ok(_) | Err(kube::Error::Api(_))) => true,
+            Ok(Err(error)) => failure::is_certificate(error),
+            Err(_) => false,
+        };
+        match responded {
+            true => {
                 *health = Health {
                     answered: Some(Instant::now()),
                     spared_until: None,
                 }
             }
             // A refused connection costs no time; one that times out does.
-            _ if began.elapsed() < Duration::from_secs(1) => health.spared_until = None,
-            _ => {
+            false if began.elapsed() < Duration::from_secs(1) => health.spared_until = None,
+            false => {
                 if health.answered <= Some(began) {
                     health.spared_until = Some(Instant::now() + SPARED_FOR);
                 }

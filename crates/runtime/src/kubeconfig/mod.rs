@@ -1,6 +1,7 @@
 //! From a kubeconfig to the configuration of a client. Errors name the field and never quote its value, which may be a
 //! credential.
 
+pub mod local;
 mod stored;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -12,7 +13,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 pub use stored::Stored;
 
-use crate::ConnectError;
+use crate::{ConnectError, proxy};
 
 fn invalid(why: impl std::fmt::Display) -> ConnectError {
     ConnectError::Invalid(format!("kubeconfig {why}"))
@@ -69,6 +70,16 @@ fn secret(field: &Option<SecretString>) -> Option<&str> {
 /// Base64 without the line breaks that `base64` and YAML blocks put in.
 fn unwrapped(data: &str) -> String {
     data.split_whitespace().collect()
+}
+
+/// The trimmed value of a field that is sent in a header. kube panics on a token that cannot be.
+fn header(field: &str, text: &str) -> Result<String, ConnectError> {
+    match HeaderValue::from_str(text.trim()) {
+        Ok(_) => Ok(text.trim().into()),
+        Err(_) => Err(invalid(format_args!(
+            "has a line break or control character inside `{field}`; write the value on one line"
+        ))),
+    }
 }
 
 /// One context of a kubeconfig.
@@ -163,21 +174,16 @@ impl Context {
                 .map_err(|_| invalid("has certificate-authority-data that is not base64"))?;
             trust(&mut config, &pem)?;
         }
-        let proxy = value(&cluster.proxy_url).map(str::parse).transpose();
-        config.proxy_url = proxy.map_err(|_| invalid("has an invalid proxy-url"))?;
+        let environment = |name: &str| std::env::var(name).ok();
+        config.proxy_url =
+            proxy::select(&config.cluster_url, value(&cluster.proxy_url), environment)?;
         Ok(config)
     }
 
-    /// The user's embedded credential. kube panics on a token that cannot be sent in a header.
+    /// The user's embedded credential.
     fn credential(&self) -> Result<AuthInfo, ConnectError> {
         let Some(user) = &self.user else {
             return Ok(AuthInfo::default());
-        };
-        let header = |field: &str, text: &str| match HeaderValue::from_str(text.trim()) {
-            Ok(_) => Ok(text.trim().to_owned()),
-            Err(_) => Err(invalid(format_args!(
-                "has a line break or control character inside `{field}`; write the value on one line"
-            ))),
         };
         let optional = |field, text: Option<&str>| text.map(|text| header(field, text)).transpose();
         let list = |field, all: &Vec<String>| -> Result<Vec<String>, ConnectError> {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // A test that cannot go on should stop.
 
 mod apply;
+mod connect;
 mod controller;
 mod events;
 mod leader;

@@ -1,0 +1,52 @@
+//! Why a request got no response, taken from the chain of errors that the client returns.
+
+use std::error::Error;
+
+use rustls::AlertDescription as Alert;
+
+use crate::proxy::ProxyError;
+
+/// The error and its causes, outermost first.
+fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&error| {
+        // The `source` of an I/O error skips the error that it wraps.
+        match error
+            .downcast_ref::<std::io::Error>()
+            .and_then(|io| io.get_ref())
+        {
+            Some(wrapped) => Some(wrapped as &(dyn Error + 'static)),
+            None => error.source(),
+        }
+    })
+}
+
+/// The innermost cause, such as the invalid certificate or the refused connection, and the proxy if that failed.
+pub fn cause(error: &(dyn Error + 'static)) -> String {
+    let innermost = chain(error).last().unwrap_or(error);
+    match chain(error).find_map(|error| error.downcast_ref::<ProxyError>()) {
+        Some(proxy) => format!("{proxy}: {innermost}"),
+        None => innermost.to_string(),
+    }
+}
+
+/// Whether one side of the TLS handshake rejected the other's certificate. The server is up then.
+pub fn is_certificate(error: &(dyn Error + 'static)) -> bool {
+    chain(error)
+        .filter_map(|error| error.downcast_ref::<rustls::Error>())
+        .any(|tls| {
+            matches!(
+                tls,
+                rustls::Error::InvalidCertificate(_)
+                    | rustls::Error::NoCertificatesPresented
+                    | rustls::Error::AlertReceived(
+                        Alert::BadCertificate
+                            | Alert::CertificateExpired
+                            | Alert::CertificateRequired
+                            | Alert::CertificateRevoked
+                            | Alert::CertificateUnknown
+                            | Alert::UnknownCA
+                            | Alert::UnsupportedCertificate
+                    )
+            )
+        })
+}
