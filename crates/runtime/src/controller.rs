@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::hash::Hash;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::StreamExt;
 use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
 use kube::runtime::controller::{Action, Controller, Error as ControllerError};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, reflector};
@@ -308,7 +309,22 @@ where
         return Ok(Action::requeue(rest));
     }
     let began = Instant::now();
-    let requeue = tokio::time::timeout(RECONCILE_LIMIT, context.reconciler.reconcile(object))
+    // A bug that one object triggers must not end the process, which serves all others. What a reconciler keeps between
+    // calls is a cache of the cluster, and every step is safe to repeat.
+    let guarded = AssertUnwindSafe(async { context.reconciler.reconcile(object).await })
+        .catch_unwind()
+        .map(|result| {
+            result.unwrap_or_else(|_| {
+                let reconciler = context.reconciler.name();
+                tracing::error!(
+                    reconciler,
+                    object = key,
+                    "reconcile panicked; this is a bug"
+                );
+                Err(ReconcileError::new("panicked"))
+            })
+        });
+    let requeue = tokio::time::timeout(RECONCILE_LIMIT, guarded)
         .await
         .map_err(|_| {
             ReconcileError::new(format!(

@@ -48,7 +48,10 @@ pub fn standing(lease: Option<&Lease>, uid: &str, now: Timestamp) -> Standing {
     let renewed = spec.renew_time.as_ref().map(|t| t.0);
     let renewed = renewed.or(acquired).or(created).unwrap_or(now);
     let seconds = spec.lease_duration_seconds.unwrap_or(300);
-    let until = renewed + SignedDuration::from_secs(i64::from(seconds));
+    // Anyone who may write the Lease chooses these values.
+    let until = renewed
+        .saturating_add(SignedDuration::from_secs(i64::from(seconds)))
+        .unwrap_or(renewed);
     let expired = until <= now;
     if holder == uid {
         return Standing::Ours {
@@ -231,4 +234,22 @@ pub fn too_long_sentence(seen: &Observed, standing: &Standing, since: Timestamp)
         moment(since),
         seen.namespace()
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_lease_that_ends_after_the_last_timestamp_is_held() {
+        let spec = json!({"holderIdentity": "me", "renewTime": "9999-01-01T00:00:00.000000Z", "leaseDurationSeconds": i32::MAX});
+        let lease = serde_json::from_value(json!({"spec": spec})).unwrap();
+        let standing = standing(Some(&lease), "me", Timestamp::UNIX_EPOCH);
+        assert!(
+            matches!(standing, Standing::Ours { expired: false, .. }),
+            "{standing:?}"
+        );
+    }
 }

@@ -31,6 +31,7 @@ impl Reconciler<ConfigMap> for Probe {
             .push((object.name_any(), self.1.elapsed().as_secs()));
         match object.name_any().as_str() {
             "bad" => Err(ReconcileError::new("it is bad")).during("looking"),
+            "bug" => panic!("a bug that this object triggers"),
             "again" => Ok(Requeue::After(Duration::from_secs(100))),
             busy if busy.starts_with("busy") => {
                 sleep(Duration::from_secs(1)).await;
@@ -232,4 +233,34 @@ async fn more_work_than_can_be_done_starves_no_object_and_none_begins_after_shut
     for name in &names {
         assert_eq!(of(&times, name).len(), 3, "{name}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_fails_one_reconcile_and_the_controller_goes_on() {
+    let server = support::server();
+    let process = support::process(&server, "a");
+    let api: Api<ConfigMap> = Api::default_namespaced(process.client.clone());
+    let times = Times::default();
+    let probe = Probe(times.clone(), Instant::now());
+    let no_triggers = futures::stream::pending().boxed();
+    let run = controller::run(
+        &process,
+        api.clone(),
+        watcher::Config::default(),
+        probe,
+        no_triggers,
+        1,
+    );
+    let user = async {
+        for name in ["bug", "good"] {
+            api.create(&PostParams::default(), &named(name))
+                .await
+                .unwrap();
+            sleep(Duration::from_secs(5)).await;
+        }
+        process.shutdown.cancel();
+    };
+    tokio::join!(run, user);
+    assert_eq!(of(&times, "bug"), [0, 1, 3, 7]);
+    assert_eq!(of(&times, "good"), [5]);
 }
