@@ -1,6 +1,7 @@
 //! Why a request was not done: a status code, and a sentence that says what to do.
 
 use axum::response::{IntoResponse, Response};
+use farshore_runtime::failure;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use schemars::JsonSchema;
@@ -57,11 +58,12 @@ impl Problem {
 impl From<kube::Error> for Problem {
     fn from(error: kube::Error) -> Self {
         let kube::Error::Api(status) = &error else {
-            let mut cause: &dyn std::error::Error = &error;
-            while let Some(deeper) = cause.source() {
-                cause = deeper;
-            }
-            return Self::unavailable(format!("The hub does not answer ({cause})."));
+            let cause = failure::cause(&error);
+            return Self::unavailable(if failure::is_certificate(&error) {
+                format!("The hub responds, but the TLS certificate check failed ({cause}).")
+            } else {
+                format!("The hub does not answer ({cause}).")
+            });
         };
         let why = status.message.trim_end_matches('.');
         match (status.code, why.split_once("denied the request: ")) {

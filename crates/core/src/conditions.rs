@@ -4,6 +4,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde::{Deserialize, Serialize};
 
+/// Reason of a cluster, in every engine, whose API server responds while the TLS handshake fails on a certificate.
+pub const CERTIFICATE_INVALID: &str = "CertificateInvalid";
+
 /// Value of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Truth {

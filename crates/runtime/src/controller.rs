@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use crate::{Process, list};
+use crate::{Process, failure, list};
 
 /// First pause after an error; it doubles with each further one of the same object.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -130,6 +130,7 @@ pub fn in_words(error: &kube::Error) -> String {
         kube::Error::Api(status) if !status.message.is_empty() => {
             format!("{} ({} {})", status.message, status.code, status.reason)
         }
+        kube::Error::Service(_) | kube::Error::HyperError(_) => failure::cause(error),
         error => error.to_string(),
     }
 }

@@ -6,9 +6,11 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use farshore_api::testudo::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_api::testudo::meta::finalizers;
 use farshore_api::testudo::{Cluster, StorageRepository, velero};
+use farshore_core::conditions::CERTIFICATE_INVALID;
 use farshore_core::testudo::cluster::{Answers, Observed, decide};
 use farshore_core::testudo::kinds;
 use farshore_core::testudo::readiness::Fault;
+use farshore_runtime::failure;
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
 use jiff::Timestamp;
@@ -86,6 +88,10 @@ async fn observe(cx: &Context, cluster: &Cluster) -> Observed {
             .map_err(unusable)?;
         let answers = probe::confirmed(cluster.is_ready(), || ask(&remote, cluster)).await;
         answers.map_err(|why| {
+            if failure::is_certificate(&why) {
+                let advice = "Store a kubeconfig with the cluster's current CA";
+                return Fault::new(CERTIFICATE_INVALID, format!("The API server responds, but the TLS certificate check failed: {why}. {advice}."));
+            }
             let advice = "Check that the cluster is up, that its kubeconfig is valid, and that charts/testudo-access.yaml is applied there";
             Fault::new("ClientError", format!("The probe failed: {why}. {advice}."))
         })

@@ -8,6 +8,8 @@ use farshore_api::zone::ZoneCluster;
 use farshore_core::zone::permissions::Permission;
 use farshore_core::zone::probe::{Answer, Apis, Credential, Looked, Scc, judge};
 use farshore_core::zone::{self, Claim, Cluster, Fault};
+use farshore_runtime::controller::in_words;
+use farshore_runtime::failure;
 use farshore_runtime::remote::{Clusters, LOOK_LIMIT, RemoteError};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authorization::v1::{
@@ -288,13 +290,14 @@ async fn answer_within<T>(
     limit: Duration,
 ) -> Answer<T> {
     match tokio::time::timeout(limit, question).await {
-        Err(_) => Answer::Silent(format!("no answer within {} s", limit.as_secs())),
+        Err(_) => Answer::Silent(format!("timed out, no answer within {} s", limit.as_secs())),
         Ok(Ok(value)) => Answer::Given(value),
         Ok(Err(kube::Error::Api(status))) => match status.code {
             401 => Answer::Unauthorized,
             429 | 500.. => Answer::Silent(status.message.clone()),
             _ => Answer::Refused(status.message.clone()),
         },
-        Ok(Err(error)) => Answer::Silent(error.to_string()),
+        Ok(Err(error)) if failure::is_certificate(&error) => Answer::Untrusted(in_words(&error)),
+        Ok(Err(error)) => Answer::Silent(in_words(&error)),
     }
 }

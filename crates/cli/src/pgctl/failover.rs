@@ -7,6 +7,7 @@ use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, Failove
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
 use farshore_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
+use farshore_core::zone::access::only_kubeconfigs_fail;
 use farshore_core::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
@@ -231,7 +232,11 @@ fn way_back(history: &[FailoverRequest]) -> Result<String, String> {
 
 /// Whether the request may be made, and with which warning. In a disaster, a plan that is missing, late or too long
 /// does not keep it out: the manager checks everything again when it carries it out.
-fn judge(plan: anyhow::Result<Vec<String>>, kind: FailoverType) -> anyhow::Result<Option<String>> {
+fn judge(
+    plan: anyhow::Result<Vec<String>>,
+    kind: FailoverType,
+    kubeconfig_fault: bool,
+) -> anyhow::Result<Option<String>> {
     let unplanned = kind == FailoverType::Unplanned;
     let lines = match plan {
         Ok(lines) => lines,
@@ -251,6 +256,8 @@ fn judge(plan: anyhow::Result<Vec<String>>, kind: FailoverType) -> anyhow::Resul
     let says = |words| lines.iter().any(|line| line.starts_with(words));
     let lost = if lines.iter().any(|line| words::is_refused(line)) {
         " A cluster that refuses the zone's credential is not lost, and its VMs still run. Renew the credential first (tsrctl zone-credential rotate)."
+    } else if kubeconfig_fault {
+        " The hub cannot use a cluster's kubeconfig or certificate, so its VMs may still run. Fix that first; `pgctl status` shows how."
     } else if unplanned {
         ""
     } else {
@@ -274,7 +281,11 @@ impl Start {
             if let Ok((_, text)) = &plan {
                 output::note(&hub.in_context(text));
             }
-            if let Some(warning) = judge(plan.map(|(lines, _)| lines), spec.failover_type)? {
+            if let Some(warning) = judge(
+                plan.map(|(lines, _)| lines),
+                spec.failover_type,
+                only_kubeconfigs_fail(&session.zone),
+            )? {
                 output::note(&hub.in_context(&format!("warning: {warning}")));
             }
         }
@@ -335,10 +346,19 @@ mod tests {
     #[test]
     fn the_lack_of_a_plan_does_not_keep_an_unplanned_failover_out_but_a_refusal_does() {
         let none = || Err(anyhow::anyhow!("this is not a whole plan"));
-        let warning = judge(none(), FailoverType::Unplanned).unwrap().unwrap();
+        let warning = judge(none(), FailoverType::Unplanned, false)
+            .unwrap()
+            .unwrap();
         assert!(warning.contains("not a whole plan"), "{warning}");
-        assert!(judge(none(), FailoverType::Planned).is_err());
-        assert!(judge(Err(Exit::Refused.because("no")), FailoverType::Unplanned).is_err());
+        assert!(judge(none(), FailoverType::Planned, false).is_err());
+        assert!(
+            judge(
+                Err(Exit::Refused.because("no")),
+                FailoverType::Unplanned,
+                false
+            )
+            .is_err()
+        );
     }
 
     #[test]
@@ -352,7 +372,9 @@ mod tests {
     #[test]
     fn a_cluster_that_refuses_the_credential_is_not_taken_for_lost() {
         let plan = vec!["It waits in Validating: Unauthorized (401 Unauthorized)".into()];
-        let advice = judge(Ok(plan), FailoverType::Planned).unwrap().unwrap();
+        let advice = judge(Ok(plan), FailoverType::Planned, false)
+            .unwrap()
+            .unwrap();
         assert!(
             advice.contains("rotate") && !advice.contains("unplanned"),
             "{advice}"
@@ -361,7 +383,7 @@ mod tests {
 
     #[test]
     fn only_a_plan_that_is_sure_to_fail_is_refused_and_the_way_past_it_is_named() {
-        let of = |line: &str| judge(Ok(vec![line.into()]), FailoverType::Unplanned);
+        let of = |line: &str| judge(Ok(vec![line.into()]), FailoverType::Unplanned, false);
         assert!(
             of("Whether cluster east is lost is not known yet: the failover ends Failed").is_ok()
         );

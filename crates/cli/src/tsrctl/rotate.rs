@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use farshore_core::zone::access::kubeconfig_fault;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
@@ -196,6 +197,7 @@ impl Rotate {
     async fn accepted(&self, hub: &Cluster, store: &Store, version: &String) -> anyhow::Result<()> {
         wait::until(hub, self.timeout, UNFINISHED, async || {
             let zone = store.zones.get(&self.place.zone).await?;
+            let usable = kubeconfig_fault(&zone, &self.cluster).is_none();
             let status = zone.status.unwrap_or_default();
             let read = status.credentials.iter().any(|c| {
                 c.cluster == self.cluster && c.secret_resource_version.as_ref() == Some(version)
@@ -216,7 +218,7 @@ impl Rotate {
             }));
             Ok(Progress {
                 lines,
-                end: (read && reached).then_some(()),
+                end: (read && reached && usable).then_some(()),
             })
         })
         .await

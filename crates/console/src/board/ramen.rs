@@ -6,6 +6,7 @@ use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED,
 use farshore_api::ramen::drpc::{Phase, Progression};
 use farshore_api::ramen::meta::{UNSCHEDULED, labels};
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
+use farshore_core::ramen::cluster::certificate_fault;
 use farshore_core::ramen::drpc::wish_in_words;
 use farshore_core::ramen::{label, path};
 use farshore_core::{conditions, words};
@@ -106,6 +107,8 @@ fn verdict(world: &World, drpc: &DRPlacementControl, active: Option<&str>) -> Ve
         .map(|name| site(world, name).verdict)
         .filter(|site| site.health == Health::Critical);
     if let Some(unavailable) = unmet(all, &[AVAILABLE]) {
+        let untrusted =
+            active.and_then(|name| certificate_fault(world.find::<DRCluster>("", name)?));
         let waits = status.progression == Some(Progression::WaitOnGlobalAction);
         let state = if waits {
             "Waits for its group"
@@ -113,6 +116,9 @@ fn verdict(world: &World, drpc: &DRPlacementControl, active: Option<&str>) -> Ve
             phase.as_str()
         };
         let verdict = match phase {
+            _ if unavailable.status == "Unknown" && untrusted.is_some() => {
+                Health::Warning.is("Site not usable")
+            }
             _ if unavailable.status == "Unknown" => Health::Critical.is("Site unreachable"),
             Phase::WaitForUser => Health::Critical.is(phase),
             Phase::FailingOver | Phase::Relocating if met(all, &[STALLED]).is_some() => {
@@ -214,7 +220,9 @@ fn site(world: &World, name: &str) -> Site {
     let verdict = match status.and_then(|status| conditions::get(&status.conditions, VALIDATED)) {
         None => Health::Unknown.is("Not known"),
         Some(c) if c.status == "True" => Health::Ok.is("Reachable"),
-        Some(c) if c.status == "Unknown" => Health::Critical.is("Unreachable").by(c),
+        Some(c) if c.status == "Unknown" && cluster.and_then(certificate_fault).is_none() => {
+            Health::Critical.is("Unreachable").by(c)
+        }
         Some(c) => Health::Warning.is("Not usable").by(c),
     };
     let fence = cluster.and_then(|cluster| cluster.spec.cluster_fence);

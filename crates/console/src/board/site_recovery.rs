@@ -18,6 +18,7 @@ use farshore_api::{
 };
 use farshore_core::explain::{missed_since, trouble};
 use farshore_core::words::{self, Wait};
+use farshore_core::zone::access::kubeconfig_fault;
 use kube::ResourceExt;
 
 use super::operations::{self, Sort};
@@ -106,6 +107,9 @@ fn site(world: &World, zone: &ProtectionZone, name: &str) -> Site {
     );
     let nodes = probe.nodes_ready.zip(probe.nodes_total);
     let verdict = match (missed, nodes) {
+        _ if kubeconfig_fault(zone, name).is_some() => {
+            Health::Warning.is("Not usable").because(probe.message)
+        }
         (Some(since), _) => {
             let wait = Wait {
                 what: format!("Nothing is known of what runs on {name}"),

@@ -59,7 +59,7 @@ impl<'a> Part<'a> {
             Self::Test(o) => trouble::test(o),
             Self::Replication(o) => trouble::replication(o),
             Self::Cluster(name, why, since) => Some(Trouble {
-                what: words::silent(name, why),
+                what: world.describe(name, why).0,
                 since: Some(*since),
                 ..Trouble::default()
             }),
@@ -208,10 +208,7 @@ impl<'a> Part<'a> {
             Self::Failover(o) => on_hub("failoverrequest", &o.metadata),
             Self::Test(o) => on_hub("testfailover", &o.metadata),
             Self::Replication(o) => on_hub("replicationgroupstatus", &o.metadata),
-            Self::Cluster(name, why, _) => {
-                let zone = world.zones.first().and_then(|z| z.metadata.name.as_deref());
-                words::look_at_silent(zone.unwrap_or("ZONE"), name, why)
-            }
+            Self::Cluster(name, why, _) => world.describe(name, why).1,
             Self::Resource(o) | Self::Connection(o, _) => {
                 let there = on_hub("drbdresource", &o.metadata);
                 words::in_context(&there, &o.spec.cluster)

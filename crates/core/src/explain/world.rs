@@ -15,7 +15,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::Asked;
 use super::part::Part;
 use crate::failover::resolve_members;
-use crate::{Seen, conditions};
+use crate::zone::access;
+use crate::{Seen, conditions, words};
 
 /// A zone: the objects of its namespace on the hub, and its workload clusters.
 #[derive(Clone, Debug, Default)]
@@ -109,6 +110,17 @@ impl World {
             )
         })
         .collect()
+    }
+
+    /// Why a cluster could not be read, and the next command.
+    pub(super) fn describe(&self, cluster: &str, why: &str) -> (String, String) {
+        match self.zones.first() {
+            Some(zone) => access::describe(zone, cluster, why),
+            None => (
+                words::silent(cluster, why),
+                words::look_at_silent("ZONE", cluster, why),
+            ),
+        }
     }
 
     fn unknown(&self) -> impl Iterator<Item = (&str, &str)> {

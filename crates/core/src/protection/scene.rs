@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::{Decision, Observed, SETTLED, Side, WAITING, policy, since, zone_refusal};
 use crate::conditions::{self, Truth};
-use crate::words::{self, Wait};
+use crate::words::Wait;
 
 /// The observed world, seen from its source cluster.
 pub(crate) struct Scene<'a> {
@@ -291,12 +291,13 @@ impl<'a> Scene<'a> {
 
     /// The wait for a cluster that does not answer.
     pub fn unreachable(&self, what: String, cluster: &str, why: &str) -> Wait<'static> {
+        let (by, command) = crate::zone::access::describe(self.zone, cluster, why);
         Wait {
             what,
-            by: words::silent(cluster, why),
+            by,
             since: None,
             next: "It goes on as soon as the cluster answers; nothing there is taken for gone meanwhile",
-            command: words::look_at_silent(self.zone_name, cluster, why),
+            command,
         }
     }
 }

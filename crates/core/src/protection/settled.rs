@@ -20,6 +20,7 @@ use super::{
 };
 use crate::conditions::{self, Truth, whole_second};
 use crate::words::{self, Wait};
+use crate::zone::access;
 use crate::{Note, Seen, quantity, replication, vm};
 
 /// How long a flip may take before its wait is told step by step. A flip that goes on as it should
@@ -690,7 +691,7 @@ fn phase(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64, jo
     let silent = [(scene.source, scene.s), (scene.target, scene.t)]
         .into_iter()
         .find_map(|(cluster, side)| Some((cluster, side.resource.unknown()?)));
-    let told = Wait {
+    let mut told = Wait {
         what: at_stake(scene, health),
         by: trouble.by.clone(),
         since: None,
@@ -705,6 +706,12 @@ fn phase(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64, jo
             scene.look_at_resource(trouble.look_at.as_deref().unwrap_or(scene.source))
         },
     };
+    if let Some((cluster, why)) = silent
+        && access::kubeconfig_fault(scene.zone, cluster).is_some()
+    {
+        (told.by, told.command) = access::describe(scene.zone, cluster, why);
+        told.next = "Replication does not depend on the hub, and is reported again when the kubeconfig works";
+    }
     scene.wait(decision, (condition::PROTECTED, Truth::False, reason), told);
 }
 

@@ -13,24 +13,40 @@ use farshore_api::ramen::{
     DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy, MaintenanceMode,
 };
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::kinds::{self, Kind};
 use super::peer_classes::Classes;
 use super::report::Report;
 use super::{annotation, drpc, place};
-use crate::conditions::{self, Truth};
+use crate::conditions::{self, CERTIFICATE_INVALID, Truth};
 use crate::{Seen, object, words};
 
 /// Reason of `Validated` while the name leads to another cluster than at first.
 pub const ID_CHANGED: &str = "ClusterIDChanged";
+
+/// Why a cluster's identity is not known; the string is a sentence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unidentified {
+    /// It responds, but the TLS handshake fails on a certificate.
+    Certificate(String),
+    /// Any other cause.
+    Unreachable(String),
+}
+
+/// The condition `Validated` of a cluster, while it reports a certificate error.
+pub fn certificate_fault(cluster: &DRCluster) -> Option<&Condition> {
+    conditions::get(&cluster.status.as_ref()?.conditions, VALIDATED)
+        .filter(|validated| validated.reason == CERTIFICATE_INVALID)
+}
 
 /// What the decision needs.
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// The DRCluster.
     pub cluster: DRCluster,
-    /// Who the cluster says it is; an error is a sentence.
-    pub identity: Result<String, String>,
+    /// Who the cluster says it is.
+    pub identity: Result<String, Unidentified>,
     /// Whether its bucket can be listed; an error is a reason and a sentence.
     pub store: Result<(), (&'static str, String)>,
     /// Its DRClusterConfig.
@@ -232,7 +248,14 @@ fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
                 "the name {name} now leads to the cluster {id}, not to {known}, so nothing is sent to it. Correct its kubeconfig; for a cluster that was built anew, forget the old one with: kubectl patch drcluster {name} --subresource=status --type=merge -p '{{\"status\":{{\"clusterID\":null}}}}'"
             ),
         ),
-        (Err(why), ..) | (_, _, Seen::Unknown(why)) => (
+        (Err(Unidentified::Certificate(why)), ..) => (
+            Truth::Unknown,
+            CERTIFICATE_INVALID,
+            format!(
+                "cluster {name} responds, but the TLS certificate check failed ({why}); store a kubeconfig with its current CA in Secret {name}"
+            ),
+        ),
+        (Err(Unidentified::Unreachable(why)), ..) | (_, _, Seen::Unknown(why)) => (
             Truth::Unknown,
             "DrClustersDeployStatusCheckFailed",
             words::silent(name, why),

@@ -5,6 +5,7 @@
 //! says from what was seen which steps are to be taken, [`conclude`] says from what the steps gave
 //! what stands in the status. [`removal`] is the way back.
 
+pub mod access;
 pub mod certificate;
 pub mod conclude;
 pub mod permissions;
@@ -144,9 +145,15 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// Whether nothing is known of the cluster, as opposed to knowing that it is not usable.
+    /// Whether nothing is known of the cluster, as opposed to knowing that it is not usable. A rejected certificate
+    /// counts as unknown: it may be that of a load balancer in front of a lost site, and must not block the failover.
     pub fn is_unknown(&self) -> bool {
-        self.reason == conditions::CLUSTER_UNREACHABLE
+        self.reason == conditions::CLUSTER_UNREACHABLE || self.is_certificate()
+    }
+
+    /// Whether the cluster responds with a certificate error.
+    pub fn is_certificate(&self) -> bool {
+        self.reason == crate::conditions::CERTIFICATE_INVALID
     }
 }
 

@@ -17,6 +17,8 @@ pub enum Answer<T> {
     Unauthorized,
     /// Another refusal; the string says which.
     Refused(String),
+    /// The TLS handshake failed on a certificate; the string says how.
+    Untrusted(String),
     /// None; the string says why.
     Silent(String),
 }
@@ -28,6 +30,7 @@ impl<T> Answer<T> {
             Self::Given(value) => Answer::Given(part(value)),
             Self::Unauthorized => Answer::Unauthorized,
             Self::Refused(why) => Answer::Refused(why),
+            Self::Untrusted(why) => Answer::Untrusted(why),
             Self::Silent(why) => Answer::Silent(why),
         }
     }
@@ -219,6 +222,9 @@ impl Judge<'_> {
             namespace,
             secret,
         } = self;
+        let zone = namespace
+            .strip_prefix(farshore_api::meta::ZONE_NAMESPACE_PREFIX)
+            .unwrap_or("ZONE");
         let fault = |reason: &str, by: String, command: String| {
             Err(Fault {
                 reason: reason.into(),
@@ -233,12 +239,14 @@ impl Judge<'_> {
                 format!(
                     "the API server of cluster {cluster} does not accept the credential in Secret {namespace}/{secret} (401); it may have expired"
                 ),
-                crate::words::renew_credential(
-                    namespace
-                        .strip_prefix(farshore_api::meta::ZONE_NAMESPACE_PREFIX)
-                        .unwrap_or("ZONE"),
-                    cluster,
+                words::renew_credential(zone, cluster),
+            ),
+            Some(Answer::Untrusted(why)) => fault(
+                crate::conditions::CERTIFICATE_INVALID,
+                format!(
+                    "the API server of cluster {cluster} responds, but the TLS certificate check with the kubeconfig in Secret {namespace}/{secret} failed: {why}"
                 ),
+                super::access::store_ca(zone, cluster),
             ),
             Some(Answer::Refused(why)) => fault(
                 reasons::INSUFFICIENT_PERMISSIONS,

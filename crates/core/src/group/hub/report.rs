@@ -168,20 +168,20 @@ impl Hub<'_> {
             let message = "there is no ProtectionZone in this namespace; create one, or wait until it is back";
             return self.set(condition::SYNCED, Truth::Unknown, "ZoneNotFound", message);
         };
-        let zone = zone.metadata.name.as_deref().unwrap_or_default();
         for (cluster, mirror) in &self.seen.mirrors {
             let Some(why) = mirror.unknown() else {
                 continue;
             };
+            let (by, command) = crate::zone::access::describe(zone, cluster, why);
             let told = Wait {
                 what: format!(
                     "the mirror of ProtectionGroup {} is not known to be in step",
                     self.name
                 ),
-                by: words::silent(cluster, why),
+                by,
                 since: None,
                 next: "It is brought in step as soon as the cluster answers; the other cluster goes on",
-                command: words::look_at_silent(zone, cluster, why),
+                command,
             };
             return self.wait(
                 (condition::SYNCED, Truth::Unknown, "ClusterUnreachable"),

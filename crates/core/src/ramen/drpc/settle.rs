@@ -353,7 +353,8 @@ fn tell_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool) 
         return pass.report.say(AVAILABLE, true, phase.as_str(), message);
     }
     let other = o.pair(&home.name).map_or("", |(_, other)| &other.name);
-    let command = match holds(&pass.report.conditions, PEER_READY, pass.report.generation) {
+    let peer_ready = holds(&pass.report.conditions, PEER_READY, pass.report.generation);
+    let command = match peer_ready && home.certificate_fault().is_none() {
         true => format!(
             "If it is lost, fail over with: {}",
             o.set_action(Action::Failover, other)

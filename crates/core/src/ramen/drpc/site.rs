@@ -100,11 +100,19 @@ impl Site {
             .is_some_and(|status| holds(&status.conditions, type_, status.observed_generation))
     }
 
+    /// What its DRCluster reports, if a certificate error keeps the hub from reading it.
+    pub(super) fn certificate_fault(&self) -> Option<&str> {
+        Some(&crate::ramen::cluster::certificate_fault(self.cluster.as_ref()?)?.message)
+    }
+
     /// A clause that says why the view does not show these conditions, in the VRG's own words.
     pub(super) fn lacks(&self, types: &[&str]) -> String {
         let name = &self.name;
         let vrg = match &self.view {
-            Seen::Unknown(why) => return words::silent(name, why),
+            Seen::Unknown(why) => {
+                let certificate = self.certificate_fault().map(Into::into);
+                return certificate.unwrap_or_else(|| words::silent(name, why));
+            }
             Seen::Absent => return format!("cluster {name} has no VRG yet"),
             Seen::Present(vrg) => vrg,
         };

@@ -52,7 +52,7 @@ impl Writer<'_> {
                 },
                 Err(fault) => ZoneClusterStatus {
                     name: cluster.name.clone(),
-                    reachable: !fault.is_unknown() && !unread(fault),
+                    reachable: fault.is_certificate() || !(fault.is_unknown() || unread(fault)),
                     message: Some(fault.by.clone()),
                     ..before.cloned().unwrap_or_default()
                 },

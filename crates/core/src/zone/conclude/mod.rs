@@ -130,7 +130,9 @@ impl<'a> Writer<'a> {
         let faults = self.faults();
         // Unknown is not absent: an unreachable cluster takes nothing back that was found before.
         let kept = self.observed.validated() && faults.iter().all(Fault::is_unknown);
-        let fault = faults.iter().find(|f| !f.is_unknown()).or(faults.first());
+        let fault = faults
+            .iter()
+            .min_by_key(|f| (f.is_unknown(), !f.is_certificate()));
 
         let workloads: Vec<Site> = self
             .observed

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::ramen::meta::labels::{CLUSTER_ACCESS, CREATED_BY_RAMEN};
 use farshore_core::object::{label, name, text};
+use farshore_core::ramen::cluster::Unidentified;
 use farshore_core::ramen::kinds::{self, Kind};
+use farshore_runtime::failure;
 use farshore_runtime::frame::{Frame, Objects};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
@@ -39,7 +41,7 @@ pub(super) async fn objects(line: &Line<'_>, parcel: &Parcel) -> Objects<Value> 
         .json(parcel.kind, &parcel.namespace)
 }
 
-pub(super) async fn identity(line: &Line<'_>) -> Result<String, String> {
+pub(super) async fn identity(line: &Line<'_>) -> Result<String, Unidentified> {
     let system = line
         .frame
         .cluster(line.cluster)
@@ -49,7 +51,10 @@ pub(super) async fn identity(line: &Line<'_>) -> Result<String, String> {
         .await;
     system
         .map(|system| text(&system["metadata"]["uid"]).into())
-        .map_err(|why| why.to_string())
+        .map_err(|why| match failure::is_certificate(&why) {
+            true => Unidentified::Certificate(why.to_string()),
+            false => Unidentified::Unreachable(why.to_string()),
+        })
 }
 
 pub(super) async fn send(line: &Line<'_>, parcel: &Parcel, mut manifest: Value) -> Result<()> {

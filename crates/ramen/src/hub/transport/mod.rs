@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use farshore_api::ramen::meta::{annotations, labels};
 use farshore_core::Seen;
+use farshore_core::ramen::cluster::Unidentified;
 use farshore_core::ramen::kinds::{self, Kind};
 use farshore_core::ramen::place;
 use farshore_runtime::frame::Frame;
@@ -128,9 +129,9 @@ pub(super) struct Line<'a> {
 
 impl Line<'_> {
     /// Who the cluster is. An error is a clause.
-    pub async fn identity(&self) -> Result<String, String> {
+    pub async fn identity(&self) -> Result<String, Unidentified> {
         match self.transport {
-            Transport::Ocm => ocm::identity(self).await,
+            Transport::Ocm => ocm::identity(self).await.map_err(Unidentified::Unreachable),
             Transport::Direct => direct::identity(self).await,
         }
     }
