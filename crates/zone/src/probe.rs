@@ -26,7 +26,9 @@ use crate::credential;
 /// Questions to one API server at the same time.
 const AT_ONCE: usize = 16;
 /// Time for all questions about permissions.
-const PERMISSIONS_LIMIT: Duration = Duration::from_secs(10);
+const PERMISSIONS_LIMIT: Duration = Duration::from_secs(30);
+/// Time for a check that makes two requests in a row.
+const TWO_REQUESTS: Duration = LOOK_LIMIT.saturating_mul(2);
 
 /// Looks at a cluster. Returns what was found, and the client if there is one.
 pub async fn look(
@@ -133,11 +135,11 @@ async fn ask(
     if !matches!(&looked.denied, Some(Answer::Given(denied)) if denied.is_empty()) {
         return;
     }
-    let apis = answer(apis(client)).await;
+    let apis = answer_within(apis(client), TWO_REQUESTS).await;
     let openshift = matches!(&apis, Answer::Given(apis) if apis.openshift);
     looked.apis = Some(apis);
     if openshift {
-        looked.scc = Some(answer(scc(client)).await);
+        looked.scc = Some(answer_within(scc(client), TWO_REQUESTS).await);
     }
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let system = async { namespaces.get("kube-system").await };
