@@ -1,6 +1,6 @@
 //! drbd-node-agent: the only code that runs privileged commands on a node. It carries out the
 //! DRBDResources that are bound to its node, and keeps VMs off the node until DRBD has converged
-//! there [S1].
+//! there (S1).
 
 mod act;
 mod frontend;

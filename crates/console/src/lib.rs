@@ -1,4 +1,4 @@
-//! `site-recovery-backend` [S1]: the web console of all three engines, with its front end inside.
+//! `site-recovery-backend` (S1): the web console of all three engines, with its front end inside.
 //!
 //! It has no credential of its own. Each request goes to the hub with the token of the user, so the hub's RBAC decides.
 //!

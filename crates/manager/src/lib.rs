@@ -1,7 +1,7 @@
-//! tsr-manager: the control plane of one zone, on the hub [S1]. It is scoped to its zone's namespace
+//! tsr-manager: the control plane of one zone, on the hub (S1). It is scoped to its zone's namespace
 //! and reaches the workload clusters only through the kubeconfig Secrets there.
 //!
-//! Each reconciler keeps the name of the controller that it was in the older generation [S2] as field
+//! Each reconciler keeps the name of the controller that it was in the older generation (S2) as field
 //! manager and in events. One Lease elects the process: all of its reconcilers run in one place.
 
 pub mod admission;

@@ -1,5 +1,5 @@
 //! `farshore-operator`: the processes of Farshore as they run in containers. It is one file, and does what its name
-//! says, as in `/tsr-manager` [S1], or its first argument.
+//! says, as in `/tsr-manager` (S1), or its first argument.
 
 mod logs;
 

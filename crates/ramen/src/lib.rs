@@ -1,4 +1,4 @@
-//! Processes `ramen-hub` and `ramen-dr-cluster`: regional disaster recovery over a storage system's own replication [S4].
+//! Processes `ramen-hub` and `ramen-dr-cluster`: regional disaster recovery over a storage system's own replication (S4).
 //!
 //! They observe and act; what they decide is in `farshore_core::ramen`.
 

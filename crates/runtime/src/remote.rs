@@ -198,7 +198,7 @@ impl Clusters {
     }
 
     /// The client of a cluster that has shown to be the one that the zone knows; a new one
-    /// [`TRUSTED_FOR`] after its Secret changed, at the latest.
+    /// `TRUSTED_FOR` after its Secret changed, at the latest.
     pub async fn client(&self, cluster: &ZoneCluster) -> Result<Client, RemoteError> {
         if let Some(client) = self.trusted(cluster) {
             return Ok(client);

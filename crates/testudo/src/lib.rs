@@ -1,4 +1,4 @@
-//! Process `testudo-operator`: pilot-light disaster recovery over Velero [S3]. It runs on the hub, serves the objects of
+//! Process `testudo-operator`: pilot-light disaster recovery over Velero (S3). It runs on the hub, serves the objects of
 //! its own namespace, and calls the workload clusters and the object store.
 //!
 //! Each kind has a module with a function `reconcile`; `context` is what they share.

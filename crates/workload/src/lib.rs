@@ -1,5 +1,5 @@
 //! The workload control plane, process `workload-manager`: places DRBDResources on the nodes of its
-//! cluster and carries the desired state of mirrored groups out on its VMs [S1][S2].
+//! cluster and carries the desired state of mirrored groups out on its VMs (S1)(S2).
 
 pub mod admission;
 pub mod group;

@@ -1,5 +1,5 @@
 //! The exclusivity claim: two annotations on the product's namespace of a workload cluster, written
-//! with optimistic concurrency and never taken from anybody [S1].
+//! with optimistic concurrency and never taken from anybody (S1).
 
 use std::collections::BTreeMap;
 

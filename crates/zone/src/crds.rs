@@ -33,7 +33,7 @@ static WANTED: LazyLock<Vec<CustomResourceDefinition>> = LazyLock::new(|| {
 pub struct Definitions(Mutex<BTreeMap<String, String>>);
 
 impl Definitions {
-    /// Applies all definitions with force, so that a manual edit lasts no longer than one cycle [S1].
+    /// Applies all definitions with force, so that a manual edit lasts no longer than one cycle (S1).
     /// Those whose live version still is the one that the last apply left are not sent: an apply of
     /// what is already so changes nothing. Names those that were there and differed.
     pub async fn apply(&self, client: &Client) -> kube::Result<Vec<String>> {

@@ -1,5 +1,5 @@
 //! The process `protectionzone`: provisions ProtectionZones on the hub and on their two workload
-//! clusters [S1]. What is to be done is decided in `farshore_core::zone`; here it is looked at and
+//! clusters (S1). What is to be done is decided in `farshore_core::zone`; here it is looked at and
 //! carried out.
 
 mod certificate;
@@ -30,7 +30,7 @@ use kube::runtime::watcher;
 
 /// Reporting component of this process's events, and its Lease.
 const CONTROLLER: &str = farshore_api::meta::CONTROLLER_LEASE;
-/// Field manager of all that this process writes [S1].
+/// Field manager of all that this process writes (S1).
 const MANAGER: &str = managers::ZONE;
 /// Zones that are reconciled at the same time: one with a dead cluster must not hold up the others.
 const CONCURRENCY: u16 = 8;

@@ -1,4 +1,4 @@
-//! The default replication policy of a zone: created once; afterwards its users own it [S1].
+//! The default replication policy of a zone: created once; afterwards its users own it (S1).
 
 use std::collections::BTreeMap;
 

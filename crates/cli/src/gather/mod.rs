@@ -1,4 +1,4 @@
-//! The support bundle: objects, logs and DRBD state of the hub and of every zone's workload clusters [S1].
+//! The support bundle: objects, logs and DRBD state of the hub and of every zone's workload clusters (S1).
 //!
 //! `reader` is the only code here that sends requests of its own, and it can only GET. Everything enters the
 //! [`Bundle`] through `redact`.

@@ -1,4 +1,4 @@
-//! `tsrctl`: the credentials with which a zone reaches its clusters. It drives no disaster recovery [S1].
+//! `tsrctl`: the credentials with which a zone reaches its clusters. It drives no disaster recovery (S1).
 
 mod account;
 mod create;

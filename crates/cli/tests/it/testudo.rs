@@ -1,4 +1,4 @@
-//! Testudo's pages and the troubleshooting commands of [S3], typed beside one lab.
+//! Testudo's pages and the troubleshooting commands of (S3), typed beside one lab.
 
 use farshore_needs::needs;
 
@@ -91,7 +91,7 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     assert!(terminal.close());
 }
 
-/// The commands of [S3], and those of the page on syncs.
+/// The commands of (S3), and those of the page on syncs.
 fn troubleshoot(terminal: &Terminal) {
     let owned = "-l testudo.softcdata.com/app-resource-owner-kind=datasync,testudo.softcdata.com/app-resource-owner-name=dr-ds-shop";
     let (hub, source, target) = (

@@ -2,9 +2,9 @@
 //!
 //! | rule | what | from |
 //! | --- | --- | --- |
-//! | DR-1 | `nodeName` stays once it is set | [S1] |
+//! | DR-1 | `nodeName` stays once it is set | (S1) |
 //! | DR-2 | only the manager makes and deletes them and gives them roles, or whoever sets [`BREAK_GLASS`] | proposed |
-//! | DR-4 | every volume has a port of its own | one port for each volume [S1], the rule proposed |
+//! | DR-4 | every volume has a port of its own | one port for each volume (S1), the rule proposed |
 //! | – | `vmRef`, `zone`, `cluster`, `peerCluster` stay; `roleEpoch` does not go back | proposed |
 //!
 //! At most 15 volumes (DR-3) and ports between 7000 and 8000 (DR-4) are the schema's alone, in words of

@@ -1,4 +1,4 @@
-//! Evictions of pods, on a workload cluster: how a node is emptied. The disks of a protected VM are on one node [S1],
+//! Evictions of pods, on a workload cluster: how a node is emptied. The disks of a protected VM are on one node (S1),
 //! and a pod keeps them attached there; DRBD would lose them with it. So both that pod and the VM's own are refused at
 //! once, with what to do instead: `kubectl drain` ends at a refusal, and tries for ever where a disruption budget says no.
 //!

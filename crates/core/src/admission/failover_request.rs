@@ -2,16 +2,16 @@
 //!
 //! | rule | what | from |
 //! | --- | --- | --- |
-//! | FR-1 | `drainTimeoutSeconds` has a range | [S1], its bounds proposed |
+//! | FR-1 | `drainTimeoutSeconds` has a range | (S1), its bounds proposed |
 //! | FR-2 | the group exists | proposed |
 //! | FR-3 | the target is a cluster of the zone, and the group is not there already | proposed |
 //! | FR-4 | the spec stays, but for `abort` | proposed |
-//! | FR-5 | a second request for a group is accepted and waits for its turn | the lock [S2], the choice proposed |
+//! | FR-5 | a second request for a group is accepted and waits for its turn | the lock (S2), the choice proposed |
 //!
 //! A request comes in a disaster, so only what is surely wrong is refused. A zone that is not validated
 //! does not count: its source may be what was lost. "There already" is said only of a group at rest there
 //! that no failover moves: a request to the same target is how one that ended half way goes on, and one
-//! that waits for its turn is judged when it has it. FR-1 and FR-4 are in the CRD too; [S1] names the
+//! that waits for its turn is judged when it has it. FR-1 and FR-4 are in the CRD too; (S1) names the
 //! webhook for the first, and API servers before Kubernetes 1.25 do not know the second. Deletion needs no
 //! rule: the finalizer brings the failover to an end.
 

@@ -1,6 +1,6 @@
 //! What the validating webhooks answer, as pure decisions: those of the manager about the hub's kinds, and
 //! those of the workload control plane about DRBDResources, VirtualMachines, their migrations and
-//! evictions from their nodes [S1].
+//! evictions from their nodes (S1).
 //! A server in front of them reads the facts and carries the answer; nothing here asks anybody.
 //!
 //! Admission is an early voice. What it refuses, a reconciler would say in a condition later; what it
@@ -281,7 +281,7 @@ fn namespace(metadata: &ObjectMeta) -> &str {
     metadata.namespace.as_deref().unwrap_or_default()
 }
 
-/// The zone that a new object of its namespace needs [S1]: there, staying, its clusters validated.
+/// The zone that a new object of its namespace needs (S1): there, staying, its clusters validated.
 fn open_zone<'a>(
     zone: &'a Seen<ProtectionZone>,
     namespace: &str,

@@ -2,9 +2,9 @@
 //!
 //! | what | from |
 //! | --- | --- |
-//! | protocol A is accepted; a ProtectionRequest is where it is refused | [S1] |
+//! | protocol A is accepted; a ProtectionRequest is where it is refused | (S1) |
 //! | a namespace has one default | proposed |
-//! | the zone's own default stays, and stays the default, as long as the zone does | it is the zone controller's [S1], the rule proposed |
+//! | the zone's own default stays, and stays the default, as long as the zone does | it is the zone controller's (S1), the rule proposed |
 //! | `net.sharedSecretRef` stays | proposed |
 //!
 //! The zone controller may make its default beside another: it makes it once, and it is the one that

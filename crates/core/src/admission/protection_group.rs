@@ -3,7 +3,7 @@
 //!
 //! | rule | what | from |
 //! | --- | --- | --- |
-//! | PG-1 | a group needs a zone whose clusters are validated | [S1] |
+//! | PG-1 | a group needs a zone whose clusters are validated | (S1) |
 //! | PG-2 | a request is in one group at most | proposed |
 //! | PG-3 | the name is a DNS-1123 label: it is a label's value and part of names | proposed |
 //! | PG-4 | members and SLA stay while a failover runs | proposed |

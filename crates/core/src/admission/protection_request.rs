@@ -2,19 +2,19 @@
 //!
 //! | rule | what | from |
 //! | --- | --- | --- |
-//! | PR-1 | protocol A is refused, unless the zone's gate `ReplicationProtocolA` is on | [S1], the gate proposed |
-//! | PR-2 | protocol C has `rpo` 0 | [S1] |
-//! | PR-3 | a request needs a zone whose clusters are validated | [S1] |
+//! | PR-1 | protocol A is refused, unless the zone's gate `ReplicationProtocolA` is on | (S1), the gate proposed |
+//! | PR-2 | protocol C has `rpo` 0 | (S1) |
+//! | PR-3 | a request needs a zone whose clusters are validated | (S1) |
 //! | PR-4 | `sourceCluster` is a cluster of the zone | proposed |
 //! | PR-5 | a VM has one request | proposed |
-//! | PR-6 | a VM has at most 15 replicated disks | the limit [S1], the place proposed |
+//! | PR-6 | a VM has at most 15 replicated disks | the limit (S1), the place proposed |
 //! | PR-7 | what was chosen at creation stays | proposed |
-//! | PR-8 | only a failover changes `sourceCluster`: see `source_cluster` | proposed on [S1] |
+//! | PR-8 | only a failover changes `sourceCluster`: see `source_cluster` | proposed on (S1) |
 //! | PR-9 | no deletion during a failover | proposed |
 //!
 //! PR-7 is also in the CRD for the name of the VM, the protocol and `syncMode`, and is said here again for
 //! API servers that do not know such rules (before Kubernetes 1.25). The length of names, the enumerations
-//! and `rpo` below 0 are the schema's alone. Whether the VM exists is told in phase Validating [S1] [S2];
+//! and `rpo` below 0 are the schema's alone. Whether the VM exists is told in phase Validating (S1) (S2);
 //! here it is a warning.
 
 use farshore_api::drbd::Protocol;
@@ -34,7 +34,7 @@ use crate::vm::Source;
 
 pub use super::request_facts::Facts;
 
-/// Most replicated disks of a VM [S1].
+/// Most replicated disks of a VM (S1).
 const MOST_DISKS: usize = 15;
 
 /// Answers.
@@ -147,7 +147,7 @@ fn creation_warnings(new: &ProtectionRequest, facts: &Facts) -> Vec<String> {
     warnings
 }
 
-/// A policy that is named and does not govern [S1], in the words of the condition `PolicyIgnored`.
+/// A policy that is named and does not govern (S1), in the words of the condition `PolicyIgnored`.
 fn ignored_policy(new: &ProtectionRequest, facts: &Facts) -> Option<String> {
     let (zone, policies) = (facts.zone.present()?, facts.policies.present()?);
     let mut status = ProtectionRequestStatus::default();

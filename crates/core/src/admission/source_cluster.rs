@@ -1,5 +1,5 @@
 //! PR-8: who may change `spec.sourceCluster` of a ProtectionRequest, the one field that is the role flip
-//! [S1].
+//! (S1).
 //!
 //! **The manager** may while a FailoverRequest may move the request's group. When it is known that none
 //! may, its write is that of a process that has lost the lock without knowing, and is refused. When the

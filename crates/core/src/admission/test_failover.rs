@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | the group exists, and the target is not where it runs | proposed |
 //! | one test of a group at a time, and none while a failover runs | proposed |
-//! | `status.testNamespace` is the manager's | that users do not touch it [S1], the rule proposed |
+//! | `status.testNamespace` is the manager's | that users do not touch it (S1), the rule proposed |
 //!
 //! The last one is about the subresource `status`, so that one must be asked about as well; a status that
 //! leaves the field alone passes. Nothing keeps a test from being deleted.

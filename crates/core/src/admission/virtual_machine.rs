@@ -2,7 +2,7 @@
 //!
 //! | rule | what | from |
 //! | --- | --- | --- |
-//! | VM-2 | where it runs stays | cold migration is denied [S1], the rule proposed |
+//! | VM-2 | where it runs stays | cold migration is denied (S1), the rule proposed |
 //! | VM-3 | its replicated volumes stay | proposed |
 //! | VM-4 | the standby copy is started by a failover alone | proposed |
 //! | VM-5 | it is not deleted | proposed |

@@ -6,10 +6,10 @@
 //! | the distribution of a cluster stays; its replication network while VMs are protected | proposed |
 //! | `ports` only grows | proposed |
 //! | only feature gates that exist are set | proposed |
-//! | its namespace is named `dr-<name>` | the name [S1], the rule proposed |
+//! | its namespace is named `dr-<name>` | the name (S1), the rule proposed |
 //! | no deletion while VMs are protected | proposed |
 //!
-//! Exactly two clusters [S1] is the schema's alone. The finalizer waits for the same as the last rule does.
+//! Exactly two clusters (S1) is the schema's alone. The finalizer waits for the same as the last rule does.
 
 use farshore_api::ProtectionZone;
 use farshore_api::zone::{Distribution, ZoneCluster};

@@ -1,4 +1,4 @@
-//! Hooks around a failover: Jobs on the target cluster, one after the other [S1].
+//! Hooks around a failover: Jobs on the target cluster, one after the other (S1).
 
 use farshore_api::meta::{annotations, labels};
 use farshore_api::names;

@@ -1,4 +1,4 @@
-//! The lock of a group: a Lease in the zone namespace, held by the UID of one FailoverRequest [S2].
+//! The lock of a group: a Lease in the zone namespace, held by the UID of one FailoverRequest (S2).
 //!
 //! The Lease outlives its holder: released, it has no `holderIdentity`; expired, `renewTime` plus
 //! `leaseDurationSeconds` is past, and another request may take it with a write that names the

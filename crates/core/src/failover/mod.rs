@@ -45,8 +45,8 @@
 //! 4. **It ends.** The budget runs from the moment the lock was taken; what still waits when it is
 //!    over is given up.
 //!
-//! The sequence reconciles [S1] (the one field `sourceCluster` is the flip, hooks, 300 s) with
-//! [S2] (Lease, `desiredState` contract, taints after a safety check). This process never writes a
+//! The sequence reconciles (S1) (the one field `sourceCluster` is the flip, hooks, 300 s) with
+//! (S2) (Lease, `desiredState` contract, taints after a safety check). This process never writes a
 //! VirtualMachine.
 
 pub mod evidence;

@@ -1,4 +1,4 @@
-//! The safety check before quorum taints are removed [S2]. Taints belong to nodes, not to groups:
+//! The safety check before quorum taints are removed (S2). Taints belong to nodes, not to groups:
 //! taking one off a node touches every group with VMs there. So another group that runs on the
 //! target, or may run, or that another failover is bringing there, is a conflict, unless the request
 //! says `force`. Without a taint there is nothing to remove and nothing to check.

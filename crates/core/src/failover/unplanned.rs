@@ -1,4 +1,4 @@
-//! What an unplanned failover does otherwise [S2]: the source is lost, or nobody can ask it.
+//! What an unplanned failover does otherwise (S2): the source is lost, or nobody can ask it.
 //!
 //! - Only the target is asked before it begins. Its disks need not equal the source's, but each must hold a
 //!   whole state of its VM; `force` takes also one that is known to be old or half copied.
@@ -8,7 +8,7 @@
 //! - A source that is silent and whose disks are still connected to the target's is alive: its VMs run on, and nothing
 //!   is moved.
 //! - The flip answers for the new role epoch, in which DRBD on the target may become Primary without the
-//!   other side's word ([`roles::declared`](crate::protection::roles::declared)).
+//!   other side's word ([`roles::declared`]).
 //! - What may be lost by it is said in the condition `DataAtRisk`.
 
 use std::collections::BTreeSet;

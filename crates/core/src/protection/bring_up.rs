@@ -1,7 +1,7 @@
 //! CreatingDRBD and Syncing: the pair is created, the VM is moved onto its replicated disks, the
 //! standby is made.
 //!
-//! Offline [S2]: the VM is stopped, the pair syncs in full, and only when every DRBDVolume has
+//! Offline (S2): the VM is stopped, the pair syncs in full, and only when every DRBDVolume has
 //! reported it does the VM move to its replicated disks and start again. Online: the VM is stopped
 //! only between the moment when the standby side is bound and the moment when its own device is
 //! Primary; it then runs on the replicated disks while they sync. In both the backing disks are never

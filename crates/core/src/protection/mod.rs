@@ -1,6 +1,6 @@
 //! Protecting one VM: from a ProtectionRequest to a replicated VM with a standby copy, and back.
 //!
-//! Order of a protection [S1] [S2]: Pending → Validating → CreatingDRBD → Syncing → Protected. Each
+//! Order of a protection (S1) (S2): Pending → Validating → CreatingDRBD → Syncing → Protected. Each
 //! phase is written before anything is done in it, and what must not be lost (ports, role epoch) is
 //! decided in one reconcile and used in the next: the process may be killed between any two writes.
 //!

@@ -1,5 +1,5 @@
 //! Which DRBDReplicationPolicy governs: the default one of the namespace, whatever a request names
-//! [S1]; and what each policy's status says.
+//! (S1); and what each policy's status says.
 
 use std::collections::BTreeMap;
 

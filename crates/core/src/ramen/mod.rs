@@ -1,4 +1,4 @@
-//! The decisions of Ramen [S4].
+//! The decisions of Ramen (S4).
 //!
 //! On the hub, [`drpc`] decides where an application runs and tells both clusters through their VRGs; [`policy`] and
 //! [`cluster`] find out what the clusters can do. On each cluster, [`vrg`] brings the volumes into the state that was asked for.

@@ -1,4 +1,4 @@
-//! RPOEvents: one immutable record for each change of a group's `rpoStatus` [S1].
+//! RPOEvents: one immutable record for each change of a group's `rpoStatus` (S1).
 //!
 //! The record is created before the status is stored. Its name ends with a hash over the stored
 //! status that it leaves, so a process that died between the two finds the record again and neither

@@ -1,5 +1,5 @@
 //! The replication monitor: how much data of a group would be lost if its active cluster vanished
-//! now, and a record of each change of the answer [S1] [S2].
+//! now, and a record of each change of the answer (S1) (S2).
 //!
 //! - A VM is **in sync** while every volume is Connected and Established with both disks UpToDate,
 //!   and both clusters say so, as far as they answer. Then nothing would be lost: its RPO is 0.

@@ -1,6 +1,6 @@
 //! Copies must not reach production, nor be taken for it.
 //!
-//! Isolation relies on NetworkPolicies, which OVN-Kubernetes enforces [S1]; another network may accept them and do
+//! Isolation relies on NetworkPolicies, which OVN-Kubernetes enforces (S1); another network may accept them and do
 //! nothing. What shows OVN-Kubernetes is the annotation that it puts on every node it serves. Networks beside the pod
 //! network know no policies at all: copies are not attached to them (see [`super::copies`]).
 

@@ -1,6 +1,6 @@
 //! How a test failover works.
 //!
-//! A TestFailover starts copies of a group's VMs on the standby side and leaves production alone [S1]. Nothing of
+//! A TestFailover starts copies of a group's VMs on the standby side and leaves production alone (S1). Nothing of
 //! the group is written; what the test makes carries the label `test-failover` and goes with it.
 //!
 //! | phase | what it does | it is left when |

@@ -1,4 +1,4 @@
-//! The BackupStorageLocation through which one cluster's Velero sees the backups of one cluster [S3].
+//! The BackupStorageLocation through which one cluster's Velero sees the backups of one cluster (S3).
 
 use farshore_api::testudo::meta::labels;
 use farshore_api::testudo::storage::AddressingStyle;

@@ -1,4 +1,4 @@
-//! The decisions of Testudo [S3].
+//! The decisions of Testudo (S3).
 
 pub mod app_backup;
 pub mod app_restore;

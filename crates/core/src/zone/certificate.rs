@@ -1,5 +1,5 @@
 //! The serving certificate of a stack's admission webhooks: when one is issued, and in which steps it is
-//! replaced without a request that fails [S1].
+//! replaced without a request that fails (S1).
 //!
 //! Each certificate is signed by an authority of its own, whose key is thrown away with the signature.
 //! Nobody can ever issue another one under it, and nothing but a renewal needs to be protected. So a
@@ -36,7 +36,7 @@ use crate::words::moment;
 #[cfg(test)]
 mod tests;
 
-/// Secret of the serving certificate, in the namespace of its stack [S1].
+/// Secret of the serving certificate, in the namespace of its stack (S1).
 pub const SECRET: &str = "webhook-server-cert";
 /// ValidatingWebhookConfiguration of the manager, before the name of its zone.
 pub const MANAGER_CONFIGURATION: &str = "site-recovery-manager";
@@ -48,7 +48,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 pub const LIFE: Duration = DAY.saturating_mul(365);
 /// How long an authority is good. It only ever vouches for one certificate, so this is never what ends.
 pub const AUTHORITY_LIFE: Duration = DAY.saturating_mul(3650);
-/// A certificate that has less than this left is renewed [S1].
+/// A certificate that has less than this left is renewed (S1).
 pub const RENEWAL: Duration = DAY.saturating_mul(30);
 /// How far the validity of a new pair reaches back, for API servers whose clock is behind.
 pub const BACKDATED: Duration = Duration::from_secs(60 * 60);

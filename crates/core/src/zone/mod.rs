@@ -1,8 +1,8 @@
-//! Provisioning of a ProtectionZone [S1]: probe both clusters, claim them, install what runs on
+//! Provisioning of a ProtectionZone (S1): probe both clusters, claim them, install what runs on
 //! them, and only then call them validated.
 //!
-//! A zone's status tells what this very cycle did, so the decision comes in two halves: [`plan`]
-//! says from what was seen which steps are to be taken, [`conclude`] says from what the steps gave
+//! A zone's status tells what this very cycle did, so the decision comes in two halves: [`plan()`]
+//! says from what was seen which steps are to be taken, [`conclude()`] says from what the steps gave
 //! what stands in the status. [`removal`] is the way back.
 
 pub mod access;
@@ -85,7 +85,7 @@ impl Site {
 }
 
 /// Whose the exclusivity claim on a workload cluster is: two annotations on the product's
-/// namespace there [S1].
+/// namespace there (S1).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Claim {
@@ -263,7 +263,7 @@ impl Observed {
     }
 }
 
-/// A zone lives in a namespace that is named after it, `dr-<name>`, on the hub and on its clusters [S1].
+/// A zone lives in a namespace that is named after it, `dr-<name>`, on the hub and on its clusters (S1).
 pub fn namespace_fault(namespace: &str, zone: &str) -> Option<Fault> {
     let own = names::zone_namespace(zone);
     (namespace != own).then(|| Fault {

@@ -1,4 +1,4 @@
-//! The probes of a workload cluster, in order; each is only made when the one before passed [S1].
+//! The probes of a workload cluster, in order; each is only made when the one before passed (S1).
 
 use farshore_api::conditions::zone as reasons;
 use serde::{Deserialize, Serialize};

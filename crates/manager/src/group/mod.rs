@@ -1,4 +1,4 @@
-//! The hub's protectiongroup reconciler, known as pg-sync-controller [S2].
+//! The hub's protectiongroup reconciler, known as pg-sync-controller (S2).
 
 mod act;
 mod observe;

@@ -1,5 +1,5 @@
 //! The replication-monitor: polls both workload clusters for each ReplicationGroupStatus and writes
-//! what `farshore_core::replication` computes [S1] [S2].
+//! what `farshore_core::replication` computes (S1) (S2).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex as SyncMutex, PoisonError};

@@ -1,4 +1,4 @@
-//! The protectionrequest reconciler, known as protection-controller [S2].
+//! The protectionrequest reconciler, known as protection-controller (S2).
 
 mod act;
 mod observe;

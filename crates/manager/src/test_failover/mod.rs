@@ -1,4 +1,4 @@
-//! The testfailover reconciler, known as test-failover-controller [S2].
+//! The testfailover reconciler, known as test-failover-controller (S2).
 
 mod act;
 mod observe;

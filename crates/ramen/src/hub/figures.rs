@@ -35,7 +35,7 @@ impl App<'_> {
         .concat()
     }
 
-    /// Its interval, if Ramen keeps the time [S4 4.7].
+    /// Its interval, if Ramen keeps the time (S4 4.7).
     fn interval(&self) -> Option<&str> {
         let policy = self
             .policy

@@ -1,4 +1,4 @@
-//! One DRBDResource on its node: what the node agent does with the kernel there [S1].
+//! One DRBDResource on its node: what the node agent does with the kernel there (S1).
 //!
 //! The order is fixed: finalizer, metadata, configuration, connection, role, frontend. Data is never
 //! put at risk to make progress: fresh metadata is written only where none is, a role of an older

@@ -1,5 +1,5 @@
 //! The startup taint: no VM is scheduled to a node whose DRBD has not converged since its agent
-//! started [S1].
+//! started (S1).
 
 use farshore_api::DRBDResource;
 use farshore_api::drbd::{ConnectionState, DiskState};

@@ -13,7 +13,7 @@ use super::members::Member;
 use super::{Hub, Step};
 use crate::{Seen, vm};
 
-/// Seconds between polls of a group's replication [S1].
+/// Seconds between polls of a group's replication (S1).
 const POLLING_SECONDS: i32 = 15;
 
 /// A member as a mirror lists it.

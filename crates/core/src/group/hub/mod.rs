@@ -1,5 +1,5 @@
 //! The group on the hub: resolves its members, keeps its mirrors on both workload clusters in step
-//! and reports what they report [S2].
+//! and reports what they report (S2).
 //!
 //! A mirror's `desiredState` belongs to whoever holds the failover lock of the group. This decision
 //! touches it only while nobody does; since mirrors are read before the lock, and written only as they

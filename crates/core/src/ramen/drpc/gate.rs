@@ -1,4 +1,4 @@
-//! The applications of a global group move together or not at all [S4 5.1].
+//! The applications of a global group move together or not at all (S4 5.1).
 //!
 //! All must ask for the same, and then all must be able to: one that went ahead alone would be stopped until the last one
 //! follows. A DRPC that is being deleted has no vote, since it stays until the whole group is deleted.

@@ -1,5 +1,5 @@
 //! A relocation loses nothing: the application is removed, both clusters become secondary, and only then is the target
-//! promoted [S4 6.3].
+//! promoted (S4 6.3).
 
 use farshore_api::ramen::Action;
 use farshore_api::ramen::conditions::{CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_READY};

@@ -22,7 +22,7 @@ pub struct Site {
     pub cluster: Option<DRCluster>,
     /// The VRG as the hub last asked for it.
     pub wish: Seen<VolumeReplicationGroup>,
-    /// The VRG as the cluster last showed it. It may be old; [`Self::answer`] tells.
+    /// The VRG as the cluster last showed it. It may be old; `answer` tells.
     pub view: Seen<VolumeReplicationGroup>,
     /// Whether the view is unknown only because it has just been asked for.
     pub pending: bool,

@@ -131,7 +131,7 @@ fn leaves(pass: &Pass) -> bool {
         || global::others(o).all(|other| other.deleted)
 }
 
-/// Deletes the shared VGR when all VRGs are being deleted [S4 4.3]. Returns whether this one may go.
+/// Deletes the shared VGR when all VRGs are being deleted (S4 4.3). Returns whether this one may go.
 fn leave_group(pass: &mut Pass) -> bool {
     let o = pass.o;
     let Some(unit) = Unit::shared(o) else {

@@ -1,4 +1,4 @@
-//! The rules for a VolumeGroupReplication that all VRGs of a group share [S4 4]: it is promoted when all want that, demoted
+//! The rules for a VolumeGroupReplication that all VRGs of a group share (S4 4): it is promoted when all want that, demoted
 //! when moreover no PVC is in use, and deleted when all are being deleted.
 //!
 //! A VRG that is being deleted stays until the others are, so it has no vote: it would block their failover for ever.
@@ -59,7 +59,7 @@ pub(super) fn others(o: &Observed) -> impl Iterator<Item = &Sibling> {
     o.siblings.iter().filter(move |sibling| sibling.path != own)
 }
 
-/// Sets GlobalState [S4 4.1]. An error says who wants something else.
+/// Sets GlobalState (S4 4.1). An error says who wants something else.
 pub(super) fn agree(pass: &mut Pass, role: Role) -> Result<(), String> {
     let pending: Vec<&Sibling> = others(pass.o)
         .filter(|other| !other.deleted && other.role != Some(role))
@@ -93,7 +93,7 @@ pub(super) fn agree(pass: &mut Pass, role: Role) -> Result<(), String> {
     ))
 }
 
-/// Whether the others let the VGR become secondary [S4 4.4]. An error says who does not.
+/// Whether the others let the VGR become secondary (S4 4.4). An error says who does not.
 pub(super) fn unused(o: &Observed) -> Result<(), String> {
     let busy: Vec<&str> = others(o)
         .filter(|other| !other.unused && (!other.deleted || other.releasing))

@@ -38,7 +38,7 @@ pub(super) enum Verdict {
     Replicating,
     /// In that state, and both sides have the same.
     Synced,
-    /// In that state, says a provider that tells no more [S4 4.6].
+    /// In that state, says a provider that tells no more (S4 4.6).
     Vouched,
 }
 
@@ -134,7 +134,7 @@ impl Unit {
         )
     }
 
-    /// The shared VGR has no owner [S4 4.2], and an owner in another namespace would count as gone.
+    /// The shared VGR has no owner (S4 4.2), and an owner in another namespace would count as gone.
     pub fn metadata(&self, o: &Observed) -> Value {
         let mut metadata = json!({"namespace": self.namespace, "name": self.name});
         let (namespace, name) = place(&o.vrg.metadata);

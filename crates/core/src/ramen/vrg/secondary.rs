@@ -114,7 +114,7 @@ pub(super) fn run(pass: &mut Pass) {
     );
 }
 
-/// Why a PVC keeps its volume from being demoted [S4 4.4].
+/// Why a PVC keeps its volume from being demoted (S4 4.4).
 fn busy(o: &Observed, claim: &Value) -> Option<String> {
     global::user(claim, &o.pods, &o.attachments).or_else(|| {
         // While it is there, a new pod could use it. After a failover what that writes is lost anyway.
@@ -170,7 +170,7 @@ fn demote(pass: &mut Pass, unit: &Unit, claims: &[&Value]) -> Verdict {
 }
 
 /// Says whether the VRG's PVCs are in use, and demotes the shared VGR when no VRG's are. It is never made or deleted here
-/// [S4 4.3].
+/// (S4 4.3).
 fn demote_shared(pass: &mut Pass, unit: &Unit) -> Verdict {
     let o = pass.o;
     let agreed = global::agree(pass, Role::Secondary);

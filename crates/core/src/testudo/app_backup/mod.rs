@@ -1,4 +1,4 @@
-//! An AppBackup [S3]. A request becomes an entry of the history before anything is created, and every entry ends: whoever
+//! An AppBackup (S3). A request becomes an entry of the history before anything is created, and every entry ends: whoever
 //! asked waits for that alone.
 
 mod history;

@@ -24,7 +24,7 @@ pub struct Contents {
     pub resources: BTreeSet<(String, String)>,
 }
 
-/// What a restore of data is about [S3].
+/// What a restore of data is about (S3).
 pub const DATA: [Kind; 3] = [
     kinds::POD,
     kinds::PERSISTENT_VOLUME_CLAIM,

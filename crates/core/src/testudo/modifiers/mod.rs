@@ -1,6 +1,6 @@
 //! How objects are changed on their way to the standby cluster.
 //!
-//! [`compile`] turns a restore policy and the [`system`] rules into the rules that an AppRestore shows [S3].
+//! [`compile`] turns a restore policy and the [`system`] rules into the rules that an AppRestore shows (S3).
 //! [`for_velero`] turns those into Velero's ConfigMap. Velero restores an object *without* a rule whose patch fails, so a
 //! failed patch could start the application on the standby: the ConfigMap says the same in patches that cannot fail.
 //!

@@ -1,4 +1,4 @@
-//! The rules that keep a standby a standby, as [S3] prints them.
+//! The rules that keep a standby a standby, as (S3) prints them.
 
 use std::collections::BTreeMap;
 

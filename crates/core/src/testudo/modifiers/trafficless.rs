@@ -1,4 +1,4 @@
-//! The trafficless pod in full. The rule that [S3] prints changes one container; sidecars and init containers would
+//! The trafficless pod in full. The rule that (S3) prints changes one container; sidecars and init containers would
 //! still run on the restored data, and anything that the pod needs and the standby lacks would keep the data away.
 
 use farshore_api::testudo::restore_policy::ResourceModifierRule;

@@ -1,6 +1,6 @@
 //! What a DisasterOperation does.
 //!
-//! An operation is a list of steps ([`plan`]). A failover [S3]:
+//! An operation is a list of steps ([`plan`]). A failover (S3):
 //!
 //! | step | ends when | in |
 //! | --- | --- | --- |

@@ -1,4 +1,4 @@
-//! A run in progress: first its backup, then its restore [S3].
+//! A run in progress: first its backup, then its restore (S3).
 
 use std::time::Duration;
 

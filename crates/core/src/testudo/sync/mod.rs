@@ -1,4 +1,4 @@
-//! DataSync and ResourceSync [S3]: when a run starts, and its way through an AppBackup and an AppRestore.
+//! DataSync and ResourceSync (S3): when a run starts, and its way through an AppBackup and an AppRestore.
 //!
 //! A run is in status before anything is made for it, and the names of what is made follow from it. So an operator that
 //! dies finds the same backup and the same restore again.
@@ -98,7 +98,7 @@ impl Subject {
         }
     }
 
-    /// The labels of what it makes [S3].
+    /// The labels of what it makes (S3).
     pub fn labels(&self) -> BTreeMap<&'static str, String> {
         BTreeMap::from([
             (labels::ORIGIN, labels::ORIGIN_INSTANCE.into()),
@@ -157,7 +157,7 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// Source and target: the instance's roles, else those of its DisasterConfig [S3].
+    /// Source and target: the instance's roles, else those of its DisasterConfig (S3).
     pub fn direction(&self) -> Option<(&str, &str)> {
         let fallback = self
             .config

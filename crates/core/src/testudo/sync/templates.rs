@@ -1,4 +1,4 @@
-//! What a sync or a drill asks Velero to back up and to restore [S3].
+//! What a sync or a drill asks Velero to back up and to restore (S3).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! When a run starts [S3].
+//! When a run starts (S3).
 
 use farshore_api::testudo::sync::Cause;
 use jiff::Timestamp;
@@ -59,7 +59,7 @@ impl Observed {
         given(asked).is_some() && *asked != self.sync.status.observed_repair
     }
 
-    /// The next run that nobody has to ask for. Ticks count from the end of the last run: those during it are skipped [S3],
+    /// The next run that nobody has to ask for. Ticks count from the end of the last run: those during it are skipped (S3),
     /// and however many an outage took give one run.
     pub(super) fn next_run(&self) -> Option<(Timestamp, Cause)> {
         let status = &self.sync.status;

@@ -2,7 +2,7 @@
 //!
 //! Each test starts a lab of its own. By default everything is inside the process, in virtual time;
 //! with `FARSHORE_ENGINE=kube` the API servers are real ones and time is the machine's. `C1` to `C40`
-//! are the observable contracts of Site Recovery that [S1] and [S2] state.
+//! are the observable contracts of Site Recovery that (S1) and (S2) state.
 
 mod admission;
 mod bad_input;

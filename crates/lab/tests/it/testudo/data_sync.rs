@@ -1,4 +1,4 @@
-//! What DataSync and ResourceSync do beyond [S3].
+//! What DataSync and ResourceSync do beyond (S3).
 
 use farshore_lab::objects::{items, name_of, text};
 use farshore_lab::testudo::{App, User};

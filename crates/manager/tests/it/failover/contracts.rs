@@ -1,4 +1,4 @@
-//! What an outside observer sees of a failover [S1] [S2].
+//! What an outside observer sees of a failover (S1) (S2).
 
 use std::sync::atomic::Ordering;
 
