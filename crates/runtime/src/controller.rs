@@ -27,8 +27,9 @@ const FIRST_RETRY: Duration = Duration::from_secs(1);
 const FIRST_RETRY_OF_CONFLICT: Duration = Duration::from_millis(200);
 /// Longest pause after an error.
 const LAST_RETRY: Duration = Duration::from_secs(60);
-/// Time for one reconcile: nothing may occupy a slot for ever.
-const RECONCILE_LIMIT: Duration = Duration::from_secs(120);
+/// Time for one reconcile: nothing may occupy a slot for ever. A zone's takes some 50 requests in a row, which must
+/// also fit when each is answered seconds late.
+const RECONCILE_LIMIT: Duration = Duration::from_secs(300);
 /// Time for running reconciles to finish at shutdown.
 const GRACE: Duration = Duration::from_secs(10);
 
