@@ -1,5 +1,7 @@
 //! Listeners of a process: connections come in, and each is answered in a task of its own.
 
+mod connection;
+
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -9,23 +11,19 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body_util::Full;
-use hyper::body::Incoming;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tower::BoxError;
 
 use crate::certificate::Certificate;
 use crate::door::Told;
 use crate::{CancellationToken, ProcessError};
+pub use connection::RequestBody;
+use connection::{Activity, HEAD_TIMEOUT, speak};
 
-/// Connections at a time. Who calls keeps theirs, and there are few.
+/// Connections at a time. One more closes the connection that has waited longest for its client.
 const MOST: usize = 256;
-/// Time for a handshake, and for the head of a request.
-const GREETING: Duration = Duration::from_secs(5);
 /// Pause after a connection that could not be accepted.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -80,25 +78,26 @@ pub async fn serve<A, F, B>(
     shutdown: CancellationToken,
     answer: A,
 ) where
-    A: Fn(Request<Incoming>) -> F + Clone + Send + Sync + 'static,
+    A: Fn(Request<RequestBody>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
     B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
 {
     let certificate = certificate.map(Certificate::at);
     // One look at once: what is missing shall be in the log before somebody needs it.
     certificate.as_ref().and_then(Certificate::current);
-    accept(listener, shutdown, |stream| {
+    accept(listener, shutdown, |stream, activity| {
         let (tls, answer) = (
             certificate.as_ref().map(Certificate::current),
             answer.clone(),
         );
         let spoken = async move {
             match tls {
-                None => speak(stream, answer).await,
+                None => speak(stream, activity, answer).await,
                 Some(None) => Err("there is no certificate".into()),
                 Some(Some(config)) => {
                     let handshake = TlsAcceptor::from(config).accept(stream);
-                    speak(tokio::time::timeout(GREETING, handshake).await??, answer).await
+                    let stream = tokio::time::timeout(HEAD_TIMEOUT, handshake).await??;
+                    speak(stream, activity, answer).await
                 }
             }
         };
@@ -115,20 +114,23 @@ pub async fn serve<A, F, B>(
 async fn accept<F>(
     listener: TcpListener,
     shutdown: CancellationToken,
-    answer: impl Fn(TcpStream) -> F,
+    answer: impl Fn(TcpStream, Activity) -> F,
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
     let mut connections = JoinSet::new();
+    let mut open: Vec<(AbortHandle, Activity)> = Vec::new();
     loop {
         tokio::select! {
             biased;
             () = shutdown.cancelled() => break,
             _ = connections.join_next(), if !connections.is_empty() => {}
-            accepted = listener.accept(), if connections.len() < MOST => match accepted {
+            accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
                     let _ = stream.set_nodelay(true);
-                    connections.spawn(answer(stream));
+                    make_room(&mut open);
+                    let activity = Activity::new();
+                    open.push((connections.spawn(answer(stream, activity.clone())), activity));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
@@ -140,25 +142,15 @@ async fn accept<F>(
     connections.shutdown().await;
 }
 
-/// Answers the HTTP requests of one connection.
-async fn speak<IO, F, B>(
-    stream: IO,
-    answer: impl Fn(Request<Incoming>) -> F,
-) -> Result<(), BoxError>
-where
-    IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    F: Future<Output = Response<B>> + Send + 'static,
-    B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
-{
-    let service = hyper::service::service_fn(|request| {
-        let answered = answer(request);
-        async move { Ok::<_, Infallible>(answered.await) }
-    });
-    let mut http = auto::Builder::new(TokioExecutor::new());
-    http.http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(GREETING);
-    http.serve_connection(TokioIo::new(stream), service).await
+/// Closes a connection if the listener is full. To refuse the new one instead would let anybody block the port.
+fn make_room(open: &mut Vec<(AbortHandle, Activity)>) {
+    open.retain(|(task, _)| !task.is_finished());
+    if open.len() >= MOST
+        && let Some(least) = (0..open.len()).min_by_key(|&at| open[at].1.priority())
+    {
+        tracing::debug!("the listener is full; closing the connection that was idle longest");
+        open.remove(least).0.abort();
+    }
 }
 
 /// An answer that is a sentence.

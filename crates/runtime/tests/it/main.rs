@@ -8,6 +8,7 @@ mod controller;
 mod events;
 mod leader;
 mod list;
+mod listening;
 mod remote;
 mod support;
 mod webhook;
