@@ -42,7 +42,7 @@ spec:
     resourceRules:
       - apiGroups: ["testudo.softcdata.com"]
         apiVersions: ["v1"]
-        resources: ["clusters", "storagerepositories", "disasterconfigs", "disasterpolicies"]
+        resources: ["clusters", "storagerepositories", "disasterconfigs", "disasterpolicies", "appbackups"]
         operations: ["CREATE", "UPDATE"]
   validations:
     - expression: >-
@@ -64,6 +64,10 @@ spec:
     - expression: >-
         !has(object.spec.ttl) || object.spec.type == 'AutoBackup'
       message: ttl has no effect on syncs, which keep backups by their own retention
+    - expression: >-
+        !has(object.spec.schedule)
+        || !object.spec.schedule.matches('^ *((CRON_)?TZ=[^ ]+ +)?([^ ]*/(6[1-9]|[7-9][0-9]|[1-9][0-9][0-9])|[^ =]+ +[^ ]*/(2[5-9]|[3-9][0-9]|[1-9][0-9][0-9]))')
+      message: a step above 60 minutes or 24 hours matches only the first minute or hour; for a fixed interval write it like @every 90m
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::readiness::deletion_blocked;
-use super::schedule::Schedule;
+use super::schedule::{Schedule, oversized_step};
 
 /// The status, and when it changes next. `users` keep the policy from being deleted.
 pub fn decide(
@@ -36,6 +36,8 @@ pub fn decide(
     match Schedule::parse(&spec.schedule, spec.time_zone.as_deref()) {
         Ok(schedule) => {
             status.phase = Some(PolicyPhase::Active);
+            status.message = oversized_step(&spec.schedule);
+            status.reason = status.message.as_ref().map(|_| "StepOutOfRange".into());
             next = schedule
                 .next(start.unwrap_or(now))
                 .filter(|_| spec.state == PolicyState::Enabled);
@@ -48,4 +50,21 @@ pub fn decide(
     }
     status.next_execution_time = next.map(Time);
     (status, start.or(next))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_oversized_step_is_reported_and_keeps_running() {
+        let spec = json!({"type": "DataSync", "state": "Enabled", "schedule": "*/90 * * * *"});
+        let policy = DisasterPolicy::new("p", serde_json::from_value(spec).unwrap());
+        let (status, next) = decide(&policy, &[], Timestamp::UNIX_EPOCH);
+        assert_eq!(status.phase, Some(PolicyPhase::Active));
+        assert_eq!(status.reason.as_deref(), Some("StepOutOfRange"));
+        assert_eq!(next, Timestamp::from_second(3600).ok());
+    }
 }

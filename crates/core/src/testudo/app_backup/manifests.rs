@@ -144,7 +144,7 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
     };
     let labels = labels_of(app, "Schedule");
     let spec = json!({
-        "schedule": zone.map_or_else(|| expression.clone(), |zone| format!("CRON_TZ={zone} {expression}")),
+        "schedule": zone.map_or_else(|| expression.clone(), |zone| format!("CRON_TZ={zone} {}", schedule::split_zone(expression).1)),
         "template": velero::BackupSpec { metadata: Some(json!({"labels": labels})), ..spec(seen) },
         "paused": paused,
         "skipImmediately": skip,

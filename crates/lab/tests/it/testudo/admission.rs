@@ -13,6 +13,7 @@ async fn plain_credentials_and_deprecated_kinds_are_accepted_with_a_warning() ->
             &keys,
         )
     };
+    let policy = |schedule| json!({"type": "DataSync", "state": "Enabled", "schedule": schedule});
     #[rustfmt::skip]
     let cases = [
         ("Cluster", "clusters", json!({"kubeConfig": "hunter22"}), Some("set kubeConfigSecretRef")),
@@ -20,6 +21,10 @@ async fn plain_credentials_and_deprecated_kinds_are_accepted_with_a_warning() ->
         ("Cluster", "clusters", json!({"kubeConfigSecretRef": {"name": "s"}}), None),
         ("StorageRepository", "storagerepositories", store(json!({"accessKey": "a", "secretKey": "hunter22"})), Some("set credentialSecretRef")),
         ("StorageRepository", "storagerepositories", store(json!({"credentialSecretRef": {"name": "s"}})), None),
+        ("DisasterPolicy", "disasterpolicies", policy("*/90 * * * *"), Some("@every 90m")),
+        ("DisasterPolicy", "disasterpolicies", policy("TZ=UTC 0 */36 * * *"), Some("@every 90m")),
+        ("DisasterPolicy", "disasterpolicies", policy("TZ=UTC */30 */24 * * *"), None),
+        ("DisasterPolicy", "disasterpolicies", policy("@every 90m"), None),
         ("BackupPolicy", "backuppolicies", json!({"schedule": "* * * * *"}), Some("BackupPolicy is deprecated")),
         ("DisasterBackup", "disasterbackups", json!({"disasterConfig": "c"}), Some("DisasterBackup is deprecated")),
         ("DisasterJob", "disasterjobs", json!({"disasterBackup": "b"}), Some("DisasterJob is deprecated")),
