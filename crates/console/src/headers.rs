@@ -5,8 +5,11 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use http::HeaderValue;
-use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, STRICT_TRANSPORT_SECURITY};
+use http::header::{
+    ACCEPT_ENCODING, AUTHORIZATION, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE,
+    STRICT_TRANSPORT_SECURITY,
+};
+use http::{HeaderMap, HeaderValue};
 
 use crate::Console;
 use crate::problem::Problem;
@@ -46,9 +49,55 @@ pub async fn guard(State(console): State<Arc<Console>>, request: Request, next: 
 }
 
 /// Whether the caller takes gzip.
-pub fn takes_gzip(headers: &http::HeaderMap) -> bool {
-    let offered = headers
-        .get(http::header::ACCEPT_ENCODING)
-        .and_then(|value| value.to_str().ok());
-    offered.is_some_and(|all| all.split(',').any(|one| one.trim() == "gzip"))
+pub fn takes_gzip(headers: &HeaderMap) -> bool {
+    let lists = headers.get_all(ACCEPT_ENCODING).iter();
+    let lists = lists.filter_map(|list| list.to_str().ok());
+    lists.flat_map(|list| list.split(',')).any(|offer| {
+        let weight = offer
+            .split_once('=')
+            .map(|(_, weight)| weight.trim().parse());
+        is_token(offer, "gzip") && weight != Some(Ok(0.0_f32))
+    })
+}
+
+/// Whether the body is declared as JSON.
+pub fn is_json(headers: &HeaderMap) -> bool {
+    let content = headers.get(CONTENT_TYPE).and_then(|v| v.to_str().ok());
+    content.is_some_and(|content| is_token(content, "application/json"))
+}
+
+/// The token of `Authorization: Bearer`.
+pub fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+/// Whether a value without its parameters is this token. HTTP compares tokens case-insensitively.
+fn is_token(value: &str, token: &str) -> bool {
+    let value = value.split(';').next().unwrap_or_default();
+    value.trim().eq_ignore_ascii_case(token)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tokens_are_case_insensitive_and_may_have_parameters() {
+        let one = |name, value| HeaderMap::from_iter([(name, HeaderValue::from_static(value))]);
+        for value in ["Bearer aB", "bearer aB", "BEARER  aB"] {
+            assert_eq!(bearer(&one(AUTHORIZATION, value)), Some("aB"));
+        }
+        assert_eq!(bearer(&one(AUTHORIZATION, "Basic aB")), None);
+        for (value, json) in [
+            ("Application/JSON", true),
+            ("application/json ; charset=UTF-8", true),
+            ("text/plain; application/json", false),
+        ] {
+            assert_eq!(is_json(&one(CONTENT_TYPE, value)), json, "{value}");
+        }
+        for (value, gzip) in [("br, GZip;q=0.5", true), ("gzip;q=0", false), ("br", false)] {
+            assert_eq!(takes_gzip(&one(ACCEPT_ENCODING, value)), gzip, "{value}");
+        }
+    }
 }

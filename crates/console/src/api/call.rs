@@ -8,7 +8,6 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams};
 use farshore_api::names;
 use http::StatusCode;
-use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -16,6 +15,7 @@ use serde_json::{Value, json};
 use crate::Console;
 use crate::board::operations::REQUESTED_BY;
 use crate::board::rows::Cause;
+use crate::headers::is_json;
 use crate::hub::{Hub, is_name};
 use crate::live::{self, Snapshot};
 use crate::login::Caller;
@@ -109,11 +109,7 @@ pub fn query(request: &Parts) -> BTreeMap<String, String> {
 
 /// A form of another site cannot send this content type.
 pub async fn body<T: DeserializeOwned>(request: &Parts, body: Body) -> Result<T> {
-    let content = request
-        .headers
-        .get(CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok());
-    if content.and_then(|all| all.split(';').next()) != Some("application/json") {
+    if !is_json(&request.headers) {
         return Err(Problem::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "Send the body as application/json.",

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use farshore_runtime::frame::lock;
-use http::header::AUTHORIZATION;
 use http::request::Parts;
 use tokio::time::Instant;
 
@@ -41,11 +40,7 @@ pub struct Caller {
 impl Console {
     pub async fn caller(self: &Arc<Self>, request: &Parts) -> Result<Caller> {
         let mut namespaces = self.settings.namespaces.clone();
-        let header = request
-            .headers
-            .get(AUTHORIZATION)
-            .and_then(|value| value.to_str().ok());
-        if let Some(token) = header.and_then(|value| value.strip_prefix("Bearer ")) {
+        if let Some(token) = crate::headers::bearer(&request.headers) {
             return Ok(Caller {
                 hub: self.hub_as(token).await?,
                 namespaces,
