@@ -155,7 +155,7 @@ test("markup in the name of a VM or in a message is shown as text", async ({ pag
   const evil = '<img id="evil" src=x onerror=alert(1)>';
   await protect("evil", evil, {
     phase: "Failed",
-    conditions: [{ ...holds("Validated"), status: "False", message: `${evil} Look with: kubectl ${evil}` }],
+    conditions: [{ ...holds("Validated"), status: "False", message: `\u202e${evil} Look with: kubectl ${evil}` }],
   });
   await logIn(page, lab);
   for (const visit of [
@@ -166,5 +166,6 @@ test("markup in the name of a VM or in a message is shown as text", async ({ pag
     await visit();
     await expect(page.getByRole("main")).toContainText(evil);
     await expect(page.locator("#evil")).toHaveCount(0);
+    await expect(page.getByRole("main")).not.toContainText("\u202e");
   }
 });

@@ -1,15 +1,17 @@
-//! Results go to stdout; questions, progress and errors to stderr.
+//! Results go to stdout; questions, progress and errors to stderr. Control characters are escaped here, since any text may
+//! come from a user's object.
 
 use std::io::{IsTerminal, Write};
 
 use console::{Term, measure_text_width};
+use farshore_core::text::lines;
 use serde::Serialize;
 
 use crate::exit::Exit;
 
 /// Prints a result. A reader that has gone is no error: the exit code still tells the outcome.
 pub fn print(text: &str) -> anyhow::Result<()> {
-    match writeln!(std::io::stdout(), "{text}") {
+    match writeln!(std::io::stdout(), "{}", lines(text)) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
             anyhow::bail!("the output cannot be written: {error}")
         }
@@ -23,10 +25,11 @@ pub fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{}", fitted(text, &Term::stderr()));
 }
 
-/// Text with its lines broken between words, if this is a terminal.
+/// Text with control characters escaped, and its lines broken between words if this is a terminal.
 pub fn fitted(text: &str, term: &Term) -> String {
+    let text = lines(text);
     let Some((_, width)) = term.size_checked() else {
-        return text.into();
+        return text;
     };
     Vec::from_iter(text.lines().map(|line| wrapped(line, width.into()))).join("\n")
 }
@@ -68,7 +71,11 @@ impl Format {
         Ok(match self {
             Self::Table | Self::Wide => fitted(text, &Term::stdout()),
             Self::Json => format!("{value:#}"),
-            Self::Yaml => serde_saphyr::to_string(&value)?.trim_end().into(),
+            Self::Yaml => match serde_saphyr::to_string(&value)? {
+                yaml if lines(&yaml) == yaml => yaml.trim_end().into(),
+                // An escape would change an unquoted scalar. JSON is YAML too, and quotes all of them.
+                _ => format!("{value:#}"),
+            },
         })
     }
 
@@ -146,6 +153,30 @@ impl Consent {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
+
+    #[test]
+    fn no_format_prints_a_control_character_and_scripts_get_the_value() {
+        for text in [
+            "a\x1b]0;title\x07\r",
+            "a\u{202e}b",
+            "a\u{9b}2J\x7f",
+            "a\nb\u{2066}",
+        ] {
+            let value = serde_json::json!({ "reason": text });
+            let printed = |format: Format| lines(&format.render(&value, text).unwrap());
+            for format in [Format::Json, Format::Yaml] {
+                let read: serde_json::Value = serde_saphyr::from_str(&printed(format)).unwrap();
+                assert_eq!(read, value, "{format:?}");
+            }
+            let shown = fitted(text, &Term::stderr());
+            assert!(
+                shown.chars().all(|c| c == '\n' || c.is_ascii_graphic()),
+                "{shown:?}"
+            );
+        }
+    }
+
     #[test]
     fn lines_break_between_words_and_never_in_a_command() {
         assert_eq!(

@@ -1,6 +1,7 @@
 //! Columns as kubectl prints them. Where a terminal is too narrow for them, each row becomes a block: nothing is cut.
 
 use console::{Term, measure_text_width};
+use farshore_core::text;
 
 /// A cell of what may not be known.
 pub fn cell(value: Option<impl ToString>) -> String {
@@ -17,6 +18,8 @@ pub fn table(header: &str, rows: impl IntoIterator<Item = Vec<String>>) -> Strin
 
 fn fitted(header: &str, rows: Vec<Vec<String>>, width: usize) -> String {
     let header: Vec<String> = header.split(' ').map(Into::into).collect();
+    let escaped = |row: Vec<String>| Vec::from_iter(row.iter().map(|cell| text::line(cell)));
+    let rows = Vec::from_iter(rows.into_iter().map(escaped));
     let all = std::iter::once(&header).chain(&rows);
     let lines = aligned(
         all.map(|row| row.iter().take(header.len()).cloned().collect())
@@ -52,6 +55,13 @@ fn aligned(rows: Vec<Vec<String>>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cell_stays_in_its_row_and_column() {
+        let rows = vec![vec!["a\nb\t\x1b[2J".into(), "Failed".into()]];
+        let expected = "REASON           STATE\na\\nb\\t\\u001b[2J  Failed";
+        assert_eq!(fitted("REASON STATE", rows, 80), expected);
+    }
 
     #[test]
     fn rows_that_do_not_fit_become_blocks() {

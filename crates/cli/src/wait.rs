@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use console::{Term, measure_text_width};
-use farshore_core::words;
+use farshore_core::{text, words};
 use farshore_runtime::Clock;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -16,8 +16,8 @@ use crate::exit::{Exit, advise};
 use crate::{output, time};
 
 const PACE: Duration = Duration::from_millis(500);
-/// After so long without an answer the hub counts as unreachable.
-const LOOK_LIMIT: Duration = Duration::from_secs(10);
+/// After so long without an answer the hub counts as unreachable. A look is several requests in a row.
+const LOOK_LIMIT: Duration = Duration::from_secs(30);
 
 /// So long a state stands before its reason is shown: while things move, reasons only bury the states.
 const QUIET: Duration = Duration::from_secs(5);
@@ -35,14 +35,19 @@ pub struct Line {
 /// A line of progress.
 pub fn line(who: &str, state: &str, why: Option<String>) -> Line {
     Line {
-        state: format!("{who}  {state}"),
-        why: why.filter(|why| !why.is_empty()),
+        state: text::line(&format!("{who}  {state}")),
+        why: why
+            .filter(|why| !why.is_empty())
+            .map(|why| text::line(&why)),
     }
 }
 
 impl From<String> for Line {
     fn from(state: String) -> Self {
-        Self { state, why: None }
+        Self {
+            state: text::line(&state),
+            why: None,
+        }
     }
 }
 

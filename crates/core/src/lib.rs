@@ -25,6 +25,7 @@ pub mod seen;
 pub mod status;
 pub mod test_failover;
 pub mod testudo;
+pub mod text;
 pub mod vm;
 pub mod words;
 pub mod zone;

@@ -65,7 +65,7 @@ pub fn advice(command: &str) -> String {
 /// Commands in a text, for a reader whose kubeconfig has their cluster under this context. One that names a context
 /// keeps it.
 pub fn in_context(text: &str, context: &str) -> String {
-    let ours = format!("kubectl --context {context} ");
+    let ours = format!("kubectl --context {} ", crate::text::shell(context));
     text.replace("kubectl ", &ours)
         .replace(&format!("{ours}--context "), "kubectl --context ")
 }

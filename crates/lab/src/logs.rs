@@ -4,9 +4,11 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use farshore_core::text;
 use farshore_runtime::Clock;
 use jiff::Timestamp;
 use tracing::{Event, Span};
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
@@ -94,6 +96,17 @@ pub fn layer() -> impl Layer<Registry> {
     Keep.with_filter(ours)
 }
 
+/// Formats fields on one line, so that a value can neither forge a log line nor act on a terminal.
+pub struct OneLine;
+
+impl<'w> FormatFields<'w> for OneLine {
+    fn format_fields<R: RecordFields>(&self, mut out: Writer<'w>, fields: R) -> std::fmt::Result {
+        let mut line = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut line), fields)?;
+        out.write_str(&text::line(&line))
+    }
+}
+
 struct Keep;
 
 impl Layer<Registry> for Keep {
@@ -104,10 +117,7 @@ impl Layer<Registry> for Keep {
         };
         let about = event.metadata();
         let mut line = format!("{:>5} {}: ", about.level(), about.target());
-        if DefaultFields::new()
-            .format_fields(Writer::new(&mut line), event)
-            .is_ok()
-        {
+        if OneLine.format_fields(Writer::new(&mut line), event).is_ok() {
             log.write(&line);
         }
     }

@@ -173,7 +173,9 @@ fn main() -> ExitCode {
 async fn begin() -> ExitCode {
     let cli = Cli::parse();
     let filter = tracing_subscriber::EnvFilter::new(&cli.log);
-    let stderr = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let stderr = tracing_subscriber::fmt::layer()
+        .fmt_fields(logs::OneLine)
+        .with_writer(std::io::stderr);
     tracing_subscriber::registry()
         .with(matches!(cli.command, Command::Up { .. }).then(logs::layer))
         .with(stderr.with_filter(filter))
@@ -181,7 +183,10 @@ async fn begin() -> ExitCode {
     match run(cli.command).await {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("error: {error:#}");
+            eprintln!(
+                "error: {}",
+                farshore_core::text::lines(&format!("{error:#}"))
+            );
             ExitCode::FAILURE
         }
     }

@@ -8,6 +8,7 @@ use farshore_api::testudo::meta::finalizers;
 use farshore_api::testudo::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
 use farshore_core::testudo::app_backup::{self, Backup, Observed, Step, manifests};
 use farshore_core::testudo::kinds;
+use farshore_core::text::shell;
 use farshore_core::{Note, Seen, words};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -78,8 +79,9 @@ async fn observe(cx: &Context, remote: &Remote, app: AppBackup) -> Result<Observ
     let cluster = cx.hub::<Cluster>().get(&remote.name).await?;
     let obstacle = if !cluster.is_some_and(|cluster| cluster.is_ready()) {
         Some(format!(
-            "Cluster {0} is not Ready. Look with: kubectl describe clusters.testudo.softcdata.com {0}",
-            remote.name
+            "Cluster {0} is not Ready. Look with: kubectl describe clusters.testudo.softcdata.com {1}",
+            remote.name,
+            shell(&remote.name)
         ))
     } else if backups.present().is_some() && app_backup::needs_location(&app) {
         cx.ensure_location(remote, app_backup::repository_of(&app), &remote.name)

@@ -2,6 +2,7 @@
 
 import { useSyncExternalStore } from "react";
 import { queries, type Schema, SESSION } from "./client";
+import { visible } from "./text";
 
 export type Board = Schema["Board"];
 type Collection = keyof Board;
@@ -84,7 +85,7 @@ export function follow(): () => void {
     source.onerror = lose;
     source.addEventListener("alive", heard);
     source.addEventListener("board", (event) => {
-      const change: Change = JSON.parse(event.data);
+      const change: Change = visible(JSON.parse(event.data));
       skew = Date.parse(change.now) - Date.now();
       heard();
       publish({ board: merge(change.whole ? EMPTY : (live.board ?? EMPTY), change), engines: change.engines });

@@ -3,6 +3,7 @@
 import { QueryClient } from "@tanstack/react-query";
 import createClient from "openapi-fetch";
 import type { components, paths } from "./schema";
+import { visible } from "./text";
 
 export type Schema = components["schemas"];
 
@@ -39,7 +40,7 @@ const SILENT =
 /** The answer to a request, or a Problem. */
 export async function answer<T>(request: Promise<{ data?: T; error?: Schema["Problem"]; response: Response }>) {
   const { data, error, response } = await request.catch(() => Promise.reject(new Problem(0, SILENT)));
-  if (data !== undefined) return data;
+  if (data !== undefined) return visible(data);
   if (response.status === 401) void queries.invalidateQueries({ queryKey: SESSION });
-  throw new Problem(response.status, error?.message ?? SILENT);
+  throw new Problem(response.status, visible(error?.message ?? SILENT));
 }

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_core::text;
 use farshore_runtime::Clock;
 use jiff::Timestamp;
 use serde_json::Value;
@@ -57,7 +58,7 @@ impl Bundle {
 
     /// Adds a text.
     pub(super) fn text(&self, path: &str, text: &str) {
-        self.keep(path, redact::text(text));
+        self.keep(path, text::lines(&redact::text(text)));
     }
 
     fn keep(&self, path: &str, text: String) {
@@ -79,7 +80,7 @@ impl Bundle {
         findings
             .entry(topic)
             .or_default()
-            .insert(redact::text(what));
+            .insert(text::line(&redact::text(what)));
     }
 
     /// Notes something that should be in the bundle and is not.
@@ -93,7 +94,8 @@ impl Bundle {
 
     /// Adds a line to `gather.log`.
     pub(super) fn journal(&self, line: &str) {
-        self.content.borrow_mut().journal += &format!("{:.3} {}\n", self.now(), redact::text(line));
+        let line = text::line(&redact::text(line));
+        self.content.borrow_mut().journal += &format!("{:.3} {line}\n", self.now());
     }
 
     /// Adds the files that describe the bundle. They are never cut.
@@ -174,6 +176,21 @@ mod tests {
         assert!(!files.contains_key("events.yaml"));
         assert!(files["errors.txt"].contains("a.log: older lines were cut"));
         assert!(files["errors.txt"].contains("events.yaml: left out"));
+    }
+
+    #[test]
+    fn no_text_of_a_bundle_acts_on_a_terminal_or_a_markdown_viewer() {
+        let (bundle, hostile) = (Bundle::new(100_000, Clock::system()), "\x1b[2J\n# <img>");
+        bundle.text("a.log", hostile);
+        bundle.gap(hostile);
+        bundle.journal(hostile);
+        let summary = super::super::summary::render(&bundle, &BTreeMap::new(), bundle.now());
+        bundle.close(bundle.now(), &summary);
+        let files = bundle.into_files();
+        assert!(files.values().all(|text| !text.contains('\x1b')));
+        assert_eq!(files["errors.txt"].lines().count(), 1);
+        assert_eq!(files["gather.log"].lines().count(), 1);
+        assert!(summary.contains(r"\\u001b\[2J\\n# \<img>"), "{summary}");
     }
 
     #[test]

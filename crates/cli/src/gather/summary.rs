@@ -208,7 +208,7 @@ pub fn render(bundle: &Bundle, zones: &BTreeMap<String, Zone>, begun: Timestamp)
         page.extend(
             all.iter()
                 .take(SHOWN)
-                .map(|what| format!("- {}\n", what.replace('\n', " "))),
+                .map(|what| format!("- {}\n", farshore_core::text::markdown(what))),
         );
         if all.len() > SHOWN {
             page += &format!("- and {} more\n", all.len() - SHOWN);

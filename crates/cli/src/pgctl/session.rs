@@ -121,7 +121,9 @@ impl Hub {
             .into_iter()
             .filter(|(flag, _)| !words.contains(&format!("--{flag} ")));
         let flags: String = flags
-            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", value?)))
+            .filter_map(|(flag, value)| {
+                Some(format!(" --{flag} {}", farshore_core::text::shell(&value?)))
+            })
             .collect();
         format!("{}{flags} {words}", super::program())
     }

@@ -324,7 +324,13 @@ impl Status {
             }
         }
         let shown = if wide { usize::MAX } else { PROBLEMS_SHOWN };
-        parts.extend(report.problems.iter().take(shown).cloned());
+        parts.extend(
+            report
+                .problems
+                .iter()
+                .take(shown)
+                .map(|why| farshore_core::text::line(why)),
+        );
         if report.problems.len() > shown {
             parts.push(format!(
                 "And {} more; -o wide shows all.",

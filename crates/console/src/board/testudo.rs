@@ -4,6 +4,7 @@ use farshore_api::testudo::cluster::ClusterPhase;
 use farshore_api::testudo::config::ConfigPhase;
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
+use farshore_core::text::shell;
 use farshore_core::words;
 use kube::ResourceExt;
 
@@ -136,7 +137,8 @@ fn by_configs(world: &World, name: &str) -> Verdict {
     };
     let unknown = || {
         Health::Unknown.is("Not known").because(format!(
-            "Look with: kubectl describe clusters.testudo.softcdata.com {name}"
+            "Look with: kubectl describe clusters.testudo.softcdata.com {}",
+            shell(name)
         ))
     };
     world

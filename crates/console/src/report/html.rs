@@ -2,6 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_core::text;
 use farshore_core::words::{list, moment};
 use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -46,7 +47,8 @@ pub fn page(report: &Report) -> Response {
             (CONTENT_TYPE, "text/html; charset=utf-8"),
             (CONTENT_SECURITY_POLICY, &policy),
         ],
-        page.into_string(),
+        // maud leaves bidi overrides, with which a value could read as another.
+        text::lines(&page.into_string()),
     )
         .into_response()
 }

@@ -75,7 +75,11 @@ fn side(r: &ResourceConfig, host: &Host, series: Series) -> String {
     let address = match host.address.parse::<std::net::Ipv6Addr>() {
         // As drbdsetup prints it, or `adjust` would take it for another.
         Ok(address) => format!("ipv6 [{address}]"),
-        Err(_) => format!("ipv4 {}", host.address),
+        Err(_) => match host.address.parse::<std::net::Ipv4Addr>() {
+            Ok(address) => format!("ipv4 {address}"),
+            // drbdadm then refuses the file, instead of reading the value as syntax.
+            Err(_) => format!("ipv4 {}", quoted(&host.address)),
+        },
     };
     format!(
         "    on {} {{
@@ -100,9 +104,11 @@ fn ordered(r: &ResourceConfig) -> [&Host; 2] {
     }
 }
 
-/// A keyword or a `:` unquoted would fail; inside quotes only backslash and quote are special.
+/// A keyword or a `:` unquoted would fail; inside quotes only backslash and quote are special. The format cannot hold
+/// a control character: [`super::node::problems`] refuses it in a user's value, and here it cannot end the line.
 fn quoted(text: &str) -> String {
-    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
+    let text = text.replace('\\', "\\\\").replace('"', "\\\"");
+    format!("\"{}\"", text.replace(char::is_control, "?"))
 }
 
 #[cfg(test)]
@@ -141,6 +147,37 @@ mod tests {
         let mut config = config();
         (config.local.address, config.peer.address) = ("10.2.0.1".into(), "10.1.0.1".into());
         insta::assert_snapshot!("drbd-84", render(&config, Series::V84));
+    }
+
+    #[test]
+    fn no_value_leaves_its_quotes_or_its_line() {
+        let hostile = "\\\"; }\nhandlers { fence-peer reboot; } #\\";
+        let mut r = config();
+        r.shared_secret = Secret::from(hostile);
+        for value in [
+            &mut r.name,
+            &mut r.disk,
+            &mut r.meta_disk,
+            &mut r.local.cluster,
+            &mut r.peer.address,
+            &mut r.net.verify_algorithm,
+            &mut r.net.csums_algorithm,
+        ] {
+            *value = hostile.into();
+        }
+        for series in [Series::V84, Series::V9] {
+            let file = render(&r, series);
+            assert_eq!(
+                file.lines().count(),
+                render(&config(), series).lines().count()
+            );
+            let unescaped = file.replace(r"\\", "").replace("\\\"", "");
+            let syntax: String = unescaped.split('"').step_by(2).collect();
+            assert!(
+                !syntax.contains("handlers") && !syntax.contains('#'),
+                "{file}"
+            );
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Why an object is not well: the chains of causes from it down to what nothing else explains.
 //!
 //! Every kind says what is wrong with it ([`trouble`]), and the reason of that says which others it comes from
-//! ([`part`]). The last one of a chain is what a person has to mend.
+//! (`part`). The last one of a chain is what a person has to mend.
 
 mod part;
 pub mod trouble;
@@ -59,7 +59,7 @@ impl fmt::Display for Link {
         if let Some(since) = self.since {
             write!(f, ", since {}", moment(since))?;
         }
-        write!(f, ": {}", self.trouble)
+        write!(f, ": {}", crate::text::line(&self.trouble))
     }
 }
 

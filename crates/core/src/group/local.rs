@@ -1,5 +1,5 @@
 //! The group on one workload cluster: carries the mirror's `desiredState` out on this cluster's VMs
-//! and tells what they do [S2]. The only decision that starts or stops a member of a group.
+//! and tells what they do (S2). The only decision that starts or stops a member of a group.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::Note;
 use crate::conditions::{self, Truth};
+use crate::text::shell;
 use crate::vm;
 use crate::words::{Wait, count, list, moment};
 
@@ -278,7 +279,9 @@ fn start_one(
     };
     let look = format!(
         "kubectl --context {} -n {} get vm,vmi {}",
-        seen.cluster, vm.namespace, vm.name
+        seen.cluster,
+        shell(&vm.namespace),
+        shell(&vm.name)
     );
     let Some(object) = &member.object else {
         return Err(missing(seen, member));

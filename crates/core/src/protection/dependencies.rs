@@ -7,6 +7,7 @@ use super::scene::Scene;
 use super::{Decision, MOVING, Step, WAITING};
 use crate::conditions::{self, Truth};
 use crate::needs::{self, Need};
+use crate::text::shell;
 use crate::words::{self, Wait};
 use crate::{Note, Seen};
 
@@ -90,7 +91,8 @@ fn tell(scene: &Scene, decision: &mut Decision, lacks: &[Need], copying: bool) {
     } else {
         format!(
             "Cluster {source} shows what it is: kubectl --context {source}{namespace} describe {} {}",
-            first.kind.plural, first.name
+            first.kind.plural,
+            shell(&first.name)
         )
     };
     let told = Wait {

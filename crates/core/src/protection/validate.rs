@@ -18,7 +18,7 @@ use crate::vm::{Source, Volume};
 use crate::words::{self, Wait};
 use crate::{Note, Seen, quantity, vm};
 
-/// Most disks of a VM [S1].
+/// Most disks of a VM (S1).
 const MOST_DISKS: usize = 15;
 
 /// Where CDI notes on a claim how far the pod is that fills it: DRBD would not see what that writes.
@@ -445,8 +445,10 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                 format!("{full} of volume {name} does not exist"),
                 "It goes on as soon as the claim exists",
                 format!(
-                    "kubectl --context {} -n {} get pvc {pvc}",
-                    scene.source, scene.vm.namespace
+                    "kubectl --context {} -n {} get pvc {}",
+                    scene.source,
+                    scene.vm.namespace,
+                    crate::text::shell(pvc)
                 ),
             );
         };
@@ -459,8 +461,10 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                 format!("{full} of volume {name} is still being filled"),
                 "It goes on as soon as the import has ended",
                 format!(
-                    "kubectl --context {} -n {} get datavolume {pvc}",
-                    scene.source, scene.vm.namespace
+                    "kubectl --context {} -n {} get datavolume {}",
+                    scene.source,
+                    scene.vm.namespace,
+                    crate::text::shell(pvc)
                 ),
             );
         }
@@ -524,8 +528,10 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                     format!("{full} of volume {name} has no size yet"),
                     "It goes on as soon as the claim is bound",
                     format!(
-                        "kubectl --context {} -n {} get pvc {pvc}",
-                        scene.source, scene.vm.namespace
+                        "kubectl --context {} -n {} get pvc {}",
+                        scene.source,
+                        scene.vm.namespace,
+                        crate::text::shell(pvc)
                     ),
                 );
             }

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use super::readiness::{Fault, Report, deletion_blocked};
 use crate::Note;
+use crate::text::shell;
 
 /// Why a config is not Ready.
 pub type Unready = (ConfigPhase, Fault);
@@ -76,7 +77,8 @@ pub fn check(
 /// A cluster's Velero cannot use the repository, for this reason.
 pub fn without_location(cluster: &str, why: &str) -> Unready {
     let message = format!(
-        "{why}. Look with: kubectl --context {cluster} -n velero describe backupstoragelocations"
+        "{why}. Look with: kubectl --context {} -n velero describe backupstoragelocations",
+        shell(cluster)
     );
     (
         ConfigPhase::NotReady,

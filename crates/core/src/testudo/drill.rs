@@ -21,6 +21,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::instance::Syncs;
 use super::operation::{name, namespace, rehearsal, time};
+use crate::text::shell;
 use crate::{Note, Seen};
 
 /// How long a new drill asks a cluster again before it fails.
@@ -170,7 +171,7 @@ impl Decision {
             Err(why) => return self.fail(reason::VALIDATION_FAILED, why.clone(), now),
         };
         let silent = seen.namespaces.iter().find_map(|(cluster, seen)| {
-            Some(format!("Cluster {cluster} cannot be read ({}). Look with: kubectl describe clusters.testudo.softcdata.com {cluster}", seen.unknown()?))
+            Some(format!("Cluster {cluster} cannot be read ({}). Look with: kubectl describe clusters.testudo.softcdata.com {}", seen.unknown()?, shell(cluster)))
         });
         let objection = members.iter().find_map(|(instance, _)| {
             let cluster = target(drill, instance)?;

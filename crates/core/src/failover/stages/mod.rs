@@ -22,6 +22,7 @@ use super::scene::{Member, Scene};
 use super::step::Step;
 use super::unplanned;
 use crate::conditions::Truth;
+use crate::text::shell;
 use crate::words::{self, moment};
 use crate::{Note, Seen};
 
@@ -149,7 +150,7 @@ impl<'a> Stage<'a> {
     }
 
     fn command(&self, cluster: &str, what: &str) -> String {
-        format!("kubectl --context {cluster} {what}")
+        format!("kubectl --context {} {what}", shell(cluster))
     }
 
     /// Gives up in the way that the state allows.

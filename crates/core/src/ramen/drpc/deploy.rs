@@ -9,6 +9,7 @@ use serde_json::json;
 use super::{Observed, Outcome, Pass, Site, Step, delete, refused, wait};
 use crate::conditions;
 use crate::ramen::{annotation, label, path, place};
+use crate::text::shell;
 use crate::words::{list, list_by};
 
 /// The group that a VRG has found its PVCs to be in.
@@ -92,7 +93,7 @@ fn is_with_group(o: &Observed, cluster: &str) -> Outcome {
     )
 }
 
-/// Copies the group's label from the VRG [S4 3].
+/// Copies the group's label from the VRG (S4 3).
 pub(super) fn join(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     let (None, Some((site, group)), Some(primary)) = (o.group(), reported(o), &pass.status.primary)
@@ -163,7 +164,7 @@ fn obstacle(o: &Observed, target: &str) -> Option<(String, String)> {
         .and_then(|status| conditions::get(&status.conditions, VALIDATED));
     let (own, of_policy) = (
         o.kubectl("get", "-o yaml"),
-        format!("kubectl describe drpolicy {name}"),
+        format!("kubectl describe drpolicy {}", shell(name)),
     );
     let elsewhere: Vec<String> = o
         .placement

@@ -42,6 +42,7 @@ use super::report::{Report, holds};
 use super::stored::{Stored, Stores};
 use super::{Write, annotation, epoch, label, place};
 use crate::conditions::{Truth, whole_second};
+use crate::text::shell;
 use crate::words::Wait;
 use crate::{Note, object, status_differs};
 
@@ -105,7 +106,7 @@ pub enum Step {
     Hold,
     /// Removes it.
     LetGo,
-    /// Labels the VRG as one of this global group [S4 3].
+    /// Labels the VRG as one of this global group (S4 3).
     Join(String),
     /// Writes an object that is this VRG's alone.
     Write(Write),
@@ -252,7 +253,7 @@ impl Observed {
     fn kubectl(&self, rest: &str) -> String {
         match annotation(&self.vrg.metadata, annotations::DESTINATION) {
             "" => format!("kubectl {rest}"),
-            cluster => format!("kubectl --context {cluster} {rest}"),
+            cluster => format!("kubectl --context {} {rest}", shell(cluster)),
         }
     }
 

@@ -33,6 +33,7 @@ use super::readiness::Fault;
 use super::schedule;
 use super::settings::Settings;
 use crate::object;
+use crate::text::shell;
 use crate::words::{self, Wait};
 use crate::{Note, Seen};
 
@@ -365,17 +366,26 @@ impl<'a> Pass<'a> {
             .map_or(velero, String::as_str);
         match fault {
             reason::CLUSTER_UNREACHABLE => {
-                format!("kubectl describe clusters.testudo.softcdata.com {cluster}")
+                format!(
+                    "kubectl describe clusters.testudo.softcdata.com {}",
+                    shell(cluster)
+                )
             }
             reason::BACKUP_UNAVAILABLE
             | reason::BACKUP_SYNC_TIMEOUT
             | reason::STORAGE_UNAVAILABLE => {
                 format!(
-                    "kubectl --context {cluster} -n {velero} get backupstoragelocations,backups"
+                    "kubectl --context {} -n {} get backupstoragelocations,backups",
+                    shell(cluster),
+                    shell(velero)
                 )
             }
             reason::TARGET_IN_USE | reason::TARGET_PVC_NOT_READY => {
-                format!("kubectl --context {cluster} -n {namespace} get all,pvc")
+                format!(
+                    "kubectl --context {} -n {} get all,pvc",
+                    shell(cluster),
+                    shell(namespace)
+                )
             }
             _ => format!(
                 "velero --kubecontext {cluster} restore describe {} --details",

@@ -5,6 +5,7 @@ use farshore_api::testudo::instance::reason;
 
 use crate::conditions::Truth;
 use crate::testudo::application::Application;
+use crate::text::shell;
 use crate::{Seen, words};
 
 /// The condition `RoleDrift`, from what the primary and the secondary cluster have, and the volumes that are synced.
@@ -20,7 +21,8 @@ pub(super) fn judge(
             secondary
         };
         let message = format!(
-            "The workloads of cluster {silent} cannot be read. Look with: kubectl describe clusters.testudo.softcdata.com {silent}"
+            "The workloads of cluster {silent} cannot be read. Look with: kubectl describe clusters.testudo.softcdata.com {}",
+            shell(silent)
         );
         return (Truth::Unknown, reason::CHECK_FAILED, message);
     };

@@ -7,6 +7,7 @@ use farshore_api::testudo::restore_policy::ApplyTo;
 use super::step::{Outcome, Step, fail, wait};
 use crate::testudo::application::WorkloadKind;
 use crate::testudo::modifiers::{Direction, compile};
+use crate::text::shell;
 
 impl Step<'_> {
     pub(super) fn check_failover(&self) -> Outcome {
@@ -63,7 +64,7 @@ impl Step<'_> {
             let name = &self.instance()?.spec.config;
             return wait(
                 format!("DisasterConfig {name} is not Ready"),
-                format!("kubectl describe disasterconfig {name}"),
+                format!("kubectl describe disasterconfig {}", shell(name)),
             );
         }
         Ok(format!(

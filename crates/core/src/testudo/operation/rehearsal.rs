@@ -23,6 +23,7 @@ use super::{Action, name};
 use crate::Seen;
 use crate::testudo::instance::{SyncView, Syncs};
 use crate::testudo::sync::templates;
+use crate::text::shell;
 
 /// What only drills and clean-ups look at.
 #[derive(Clone, Debug, Default)]
@@ -377,6 +378,10 @@ impl<'a> Step<'a> {
 fn wait_for_namespace<T>(cluster: &str, name: &str, done: &str) -> Outcome<T> {
     wait(
         format!("namespace {name} on cluster {cluster} is being {done}"),
-        format!("kubectl --context {cluster} describe namespace {name}"),
+        format!(
+            "kubectl --context {} describe namespace {}",
+            shell(cluster),
+            shell(name)
+        ),
     )
 }

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use super::{Decision, Observed, namespace};
 use crate::Seen;
 use crate::testudo::application::Application;
+use crate::text::shell;
 
 /// How long a step asks a cluster again before it takes it for unreachable.
 pub(super) const SILENCE: Duration = Duration::from_secs(10);
@@ -46,7 +47,10 @@ pub(super) fn answered<'a, T>(cluster: &str, seen: &'a Seen<T>) -> Outcome<&'a T
             "cluster {cluster} cannot be read ({})",
             seen.unknown().unwrap_or("not found")
         ),
-        command: format!("kubectl describe clusters.testudo.softcdata.com {cluster}"),
+        command: format!(
+            "kubectl describe clusters.testudo.softcdata.com {}",
+            shell(cluster)
+        ),
     })
 }
 
