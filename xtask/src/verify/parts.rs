@@ -129,7 +129,9 @@ fn on_real_servers(shell: &mut Shell, filters: &[&str]) -> Result<()> {
     shell.set("FARSHORE_ENGINE", "kube");
     // Each test has three control planes of its own; with more than one test for each core, they miss their deadlines.
     let threads = format!("--test-threads={}", std::thread::available_parallelism()?);
-    let options = ["--include-ignored", "--skip", "in_virtual_time", &threads];
+    // The recordings of a release load only into embedded API servers.
+    let skip = ["--skip=in_virtual_time", "--skip=upgrade::"];
+    let options = [&skip[..], &["--include-ignored", &threads]].concat();
     shell.tests(filters, &options)
 }
 
