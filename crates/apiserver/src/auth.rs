@@ -118,6 +118,10 @@ impl Tokens {
         self.grants().retain(|_, grant| lasts(grant));
     }
 
+    pub fn all(&self) -> BTreeMap<String, Grant> {
+        self.grants().clone()
+    }
+
     pub fn get(&self, token: &str) -> Option<Grant> {
         self.grants().get(token).cloned()
     }

@@ -13,6 +13,7 @@ pub(crate) mod convert;
 pub(crate) mod crd;
 pub(crate) mod decisions;
 pub(crate) mod discovery;
+mod dump;
 pub(crate) mod duplicates;
 pub(crate) mod error;
 pub(crate) mod fault;

@@ -413,6 +413,23 @@ impl Store {
         (inner.tables.keys().cloned().collect(), rx)
     }
 
+    /// Every object, with the name of its table.
+    pub fn all(&self) -> Vec<(Arc<str>, Arc<Stored>)> {
+        let mut all = Vec::new();
+        for (name, table) in &self.lock().tables {
+            all.extend(table.objects.values().map(|o| (name.clone(), o.clone())));
+        }
+        all
+    }
+
+    /// Inserts an object at its own revision, without an event.
+    pub fn load(&self, table: &str, object: Arc<Stored>) {
+        let mut inner = self.lock();
+        inner.revision = inner.revision.max(object.revision);
+        let table = inner.tables.entry(Arc::from(table)).or_default();
+        table.objects.insert(Key::of(&object.value), object);
+    }
+
     /// Adds an observer.
     pub fn observe(&self, observer: Observer) {
         self.lock().observers.push(observer);

@@ -197,7 +197,7 @@ impl Ledger {
             .collect()
     }
 
-    fn acknowledge(&self, vm: &str, disk: &str, number: u64) {
+    pub(crate) fn acknowledge(&self, vm: &str, disk: &str, number: u64) {
         let now = Instant::now();
         let mut inner = self.lock();
         let account = inner

@@ -16,6 +16,9 @@ pub(crate) async fn expose(
     store: &S3,
     shutdown: &CancellationToken,
 ) -> Result<String> {
+    if let Some(recording) = &lab.recording {
+        recording.fill_store(name, store)?;
+    }
     let mut url = format!("http://{name}.lab");
     if lab
         .wire

@@ -24,6 +24,7 @@ use crate::faults::Faults;
 use crate::guests::Guests;
 use crate::processes::{Processes, account_token};
 use crate::ramen::{self, Array, Ramen};
+use crate::recording::{Recording, System};
 use crate::sim::apps::Apps;
 use crate::sim::{self, Addresses, Sim, Timings, node_names};
 use crate::storage::Storage;
@@ -72,6 +73,8 @@ pub struct Lab {
     pub clock: Clock,
     /// How its processes reach its API servers.
     pub wire: Wire,
+    /// What it was resumed from.
+    pub(crate) recording: Option<Recording>,
     testudo: Option<Arc<Testudo>>,
     ramen: Option<Arc<Ramen>>,
     shutdown: CancellationToken,
@@ -116,7 +119,7 @@ impl Lab {
         options: LabOptions,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
-        Box::pin(Self::clusters(options, Workload::Vms, shutdown))
+        Box::pin(Self::clusters(options, Workload::Vms, None, shutdown))
     }
 
     /// Starts a lab for Testudo: Velero and an object store in place of KubeVirt and Site Recovery.
@@ -127,8 +130,8 @@ impl Lab {
     ) -> BoxFuture<'static, anyhow::Result<Self>> {
         Box::pin(async move {
             let dir = options.dir.clone();
-            let mut lab =
-                Self::clusters(options, Workload::Applications(None), shutdown.clone()).await?;
+            let workload = Workload::Applications(None);
+            let mut lab = Self::clusters(options, workload, None, shutdown.clone()).await?;
             let testudo = Testudo::install(&lab, testudo, &shutdown).await?;
             if let Some(dir) = dir {
                 let list =
@@ -159,7 +162,7 @@ impl Lab {
         Box::pin(async move {
             let array = Array::default();
             let workload = Workload::Applications(Some(array.clone()));
-            let mut lab = Self::clusters(options, workload, shutdown.clone()).await?;
+            let mut lab = Self::clusters(options, workload, None, shutdown.clone()).await?;
             lab.ramen = Some(Ramen::install(&lab, ramen, array, &shutdown).await?);
             Ok(lab)
         })
@@ -171,15 +174,52 @@ impl Lab {
         self.ramen.as_ref().context(lacks)
     }
 
+    /// Starts a lab in the state of a recording, in virtual time and on one thread.
+    ///
+    /// The recorded pods of our operators run nothing until they are replaced, because their release is not in this
+    /// program. Today's access manifests are applied, and today's charts of Testudo and Ramen; the zone controller's is not.
+    pub fn resume(
+        recording: Recording,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, anyhow::Result<Self>> {
+        Box::pin(async move {
+            let (options, system) = (recording.options()?, recording.system()?);
+            let array = recording.array()?;
+            let workload = match system {
+                System::SiteRecovery => Workload::Vms,
+                System::Testudo => Workload::Applications(None),
+                System::Ramen => Workload::Applications(Some(array.clone())),
+            };
+            let mut lab = Self::clusters(options, workload, Some(recording), shutdown).await?;
+            match system {
+                System::SiteRecovery => {}
+                System::Testudo => {
+                    let installed = Testudo::install(&lab, Default::default(), &lab.shutdown);
+                    lab.testudo = Some(installed.await?);
+                }
+                System::Ramen => {
+                    let installed = Ramen::install(&lab, Default::default(), array, &lab.shutdown);
+                    lab.ramen = Some(installed.await?);
+                }
+            }
+            Recording::of(&lab)?.brief_oracle(&lab);
+            Ok(lab)
+        })
+    }
+
     async fn clusters(
         options: LabOptions,
         workload: Workload,
+        recording: Option<Recording>,
         shutdown: CancellationToken,
     ) -> anyhow::Result<Self> {
         let wire = Wire::default();
         let storage = Storage::new();
         let world = World::new(storage.clone(), options.drbd, shutdown.clone());
         let guests = Guests::default();
+        if let Some(recording) = &recording {
+            recording.restore_vms(&storage, &world, &guests, &options.timings)?;
+        }
         let processes = Processes::new(
             wire.clone(),
             world.clone(),
@@ -227,6 +267,9 @@ impl Lab {
                 clock: options.clock.clone(),
                 shutdown: shutdown.clone(),
             });
+            if let Some(recording) = &recording {
+                recording.restore_cluster(&server, &sim)?;
+            }
             let nodes = nodes_of(name, options.nodes);
             sim.install(nodes, vms)
                 .await
@@ -259,6 +302,7 @@ impl Lab {
             processes,
             clock: options.clock,
             wire,
+            recording,
             testudo: None,
             ramen: None,
             shutdown,

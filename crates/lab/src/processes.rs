@@ -1,7 +1,7 @@
 //! Processes of ours inside the lab: a container with one of our images is that process, run as a
 //! task with the pod's arguments, environment and ServiceAccount token.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -51,6 +51,8 @@ struct Inner {
     clock: Clock,
     shutdown: CancellationToken,
     running: Mutex<BTreeMap<String, Running>>,
+    /// UIDs of pods that run nothing.
+    idle: Mutex<BTreeSet<String>>,
 }
 
 /// One container, through all its lives.
@@ -91,12 +93,24 @@ impl Processes {
             clock,
             shutdown,
             running: Mutex::default(),
+            idle: Mutex::default(),
         }))
     }
 
     /// Those that run as programs of their own.
     pub fn apart(&self) -> &Apart {
         &self.0.apart
+    }
+
+    /// Never starts the process of this pod: its image is that of an earlier release.
+    pub(crate) fn keep_idle(&self, pod_uid: &str) {
+        let mut idle = self.0.idle.lock().expect("no panic while held");
+        idle.insert(pod_uid.into());
+    }
+
+    fn is_idle(&self, pod_uid: &str) -> bool {
+        let idle = self.0.idle.lock().expect("no panic while held");
+        idle.contains(pod_uid)
     }
 
     /// Starts the process of a pod, if its image is one of ours and it does not run yet.
@@ -108,7 +122,7 @@ impl Processes {
         address: &str,
     ) -> Result<(), SimError> {
         let uid = pod.uid().unwrap_or_default();
-        let Some((process, container)) = ours(pod) else {
+        let Some((process, container)) = ours(pod).filter(|_| !self.is_idle(&uid)) else {
             return Ok(());
         };
         if self

@@ -10,3 +10,4 @@ mod runbook;
 mod terminal;
 mod testudo;
 mod tools;
+mod upgrade;

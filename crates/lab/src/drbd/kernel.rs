@@ -16,7 +16,7 @@ use super::state::{Key, Place, State};
 use crate::storage::Volume;
 
 /// Where the kubelet of the lab shows a volume's device.
-const DEVICES: &str = "/dev/lab/";
+pub(super) const DEVICES: &str = "/dev/lab/";
 
 /// DRBD of one node.
 pub(crate) struct NodeKernel {

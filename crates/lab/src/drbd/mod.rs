@@ -13,6 +13,7 @@ mod device;
 mod kernel;
 mod meeting;
 mod metadata;
+mod recorded;
 mod state;
 mod sync;
 

@@ -108,7 +108,7 @@ pub(crate) struct State {
     pub(super) nodes: BTreeMap<Place, Node>,
     pub(crate) resources: BTreeMap<Key, Resource>,
     pub(crate) connections: BTreeMap<u64, Connection>,
-    last_number: u64,
+    pub(super) last_number: u64,
 }
 
 impl State {

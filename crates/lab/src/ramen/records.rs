@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// Numbered records in rising order. They are kept as runs, so an hour of writing costs as little as a second.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Records(Vec<Range<u64>>);
 
 impl Records {

@@ -35,6 +35,17 @@ impl Addresses {
         format!("10.{}.{high}.{low}", self.network)
     }
 
+    /// A pod from a recording has this address already. One of another network is ignored.
+    pub(crate) fn reserve(&self, uid: &str, address: std::net::Ipv4Addr) {
+        let [_, network, high, low] = address.octets();
+        if network == self.network {
+            let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
+            let number = u16::from_be_bytes([high, low]);
+            given.0 = given.0.max(number);
+            given.1.insert(uid.into(), number);
+        }
+    }
+
     /// The pod is gone.
     pub fn forget(&self, uid: &str) {
         let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);

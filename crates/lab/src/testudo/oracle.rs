@@ -90,7 +90,7 @@ impl Oracle {
     }
 
     /// An object was written on a cluster.
-    pub(super) fn see(&self, cluster: &str, kind: &str, object: &Value) {
+    pub(crate) fn see(&self, cluster: &str, kind: &str, object: &Value) {
         match (kind, text(&object["status"]["phase"])) {
             ("PodVolumeBackup", "Completed") => self.backed_up(object),
             ("PodVolumeRestore", "InProgress") => self.restoring(cluster, object),

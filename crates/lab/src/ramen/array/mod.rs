@@ -1,6 +1,7 @@
 //! The storage array of both sites. A volume has a copy on each; every pod that mounts it writes a numbered record each
 //! second; the secondary copy follows one record behind.
 
+mod recorded;
 mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,10 +8,10 @@ use tokio::time::Instant;
 use crate::ramen::{Records, SITES, peer_of};
 
 /// Where the one copy of a stretched volume is.
-const BOTH: &str = "both";
+pub(super) const BOTH: &str = "both";
 
 /// What a copy is to the other.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Role {
     /// Nothing; it can be written.
     #[default]
@@ -36,7 +36,7 @@ pub(super) struct Replica {
     pub role: Role,
     pub records: Records,
     /// From when it is overwritten with the other.
-    resync_at: Option<Instant>,
+    pub resync_at: Option<Instant>,
 }
 
 impl Replica {
@@ -48,14 +48,14 @@ impl Replica {
 #[derive(Default)]
 pub(super) struct Volume {
     pub lun: Option<String>,
-    copies: BTreeMap<&'static str, Replica>,
-    next_record: u64,
+    pub copies: BTreeMap<&'static str, Replica>,
+    pub next_record: u64,
     /// Where the application arrived last. What it writes elsewhere, as on a site that returns, it cannot expect to keep.
-    home: &'static str,
+    pub home: &'static str,
     /// Sites on which a start of the application is no arrival.
-    visited: BTreeSet<&'static str>,
-    acknowledged: Records,
-    replicated: Records,
+    pub visited: BTreeSet<&'static str>,
+    pub acknowledged: Records,
+    pub replicated: Records,
 }
 
 impl Volume {

@@ -6,6 +6,7 @@ pub(super) mod claims;
 pub(super) mod containers;
 pub mod database;
 mod programs;
+mod recorded;
 pub(super) mod replicas;
 pub(super) mod scheduler;
 

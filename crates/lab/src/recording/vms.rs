@@ -1,0 +1,134 @@
+//! The disks of VMs, DRBD, and the guests that run.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use super::{Recording, parse};
+use crate::drbd::{Metadata, World};
+use crate::guest::Disk;
+use crate::guests::Guests;
+use crate::lab::{CLUSTERS, Lab};
+use crate::objects::{items, name_of, namespace_of, text};
+use crate::sim::Timings;
+use crate::storage::{BLOCK_BYTES, Storage, Volume};
+
+/// A guest's block is its number and a checksum, and then the number again and again.
+const NUMBER_BYTES: usize = 8;
+const HEADER_BYTES: usize = 40;
+
+impl Recording {
+    pub(super) fn record_vms(&mut self, lab: &Lab) {
+        let mut entries = Vec::new();
+        let ledger = lab.guests.ledger();
+        for cluster in CLUSTERS {
+            for pv in self.objects(cluster, "PersistentVolume") {
+                if let Some(volume) = lab.storage.volume(cluster, name_of(pv)) {
+                    entries.push((format!("{cluster}/volumes/{}", name_of(pv)), dump(&volume)));
+                }
+            }
+            for vm in self.objects(cluster, "VirtualMachine").into_iter().map(key) {
+                let disks = ledger.disks(&vm).into_iter();
+                let numbers =
+                    disks.map(|disk| (disk.clone(), ledger.last_acknowledged(&vm, &disk)));
+                entries.push((format!("acknowledged/{vm}"), Value::from_iter(numbers)));
+            }
+            for instance in self.objects(cluster, "VirtualMachineInstance") {
+                let (vm, uid) = (key(instance), text(&instance["metadata"]["uid"]));
+                if lab.guests.runs(cluster, &vm, uid) {
+                    let node = &instance["status"]["nodeName"];
+                    let minors = self.minors(cluster, instance);
+                    let guest = json!({ "uid": uid, "node": node, "minors": minors });
+                    entries.push((format!("{cluster}/guests/{vm}"), guest));
+                }
+            }
+        }
+        self.0.extend(entries);
+        self.add("drbd", lab.world.dump());
+    }
+
+    /// The DRBD minor behind each disk of an instance; `None` for one that is not replicated.
+    fn minors<'a>(&self, cluster: &str, instance: &'a Value) -> BTreeMap<&'a str, Option<i32>> {
+        let minor = |volume: &'a Value| {
+            let claim = volume["persistentVolumeClaim"]["claimName"].as_str()?;
+            let claims = format!("{cluster}/api/persistentvolumeclaims");
+            let claim = self.get(&format!("{claims}/{}/{claim}", namespace_of(instance)));
+            let pv = text(&claim["spec"]["volumeName"]);
+            let pv = self.get(&format!("{cluster}/api/persistentvolumes/{pv}"));
+            let minor = text(&pv["spec"]["local"]["path"]).strip_prefix("/dev/drbd");
+            Some((text(&volume["name"]), minor.and_then(|n| n.parse().ok())))
+        };
+        items(&instance["spec"]["volumes"])
+            .filter_map(minor)
+            .collect()
+    }
+
+    /// Restores both sites in one step: a guest that wrote before its peer was there would start a resync.
+    pub(crate) fn restore_vms(
+        &self,
+        storage: &Storage,
+        world: &World,
+        guests: &Guests,
+        timings: &Timings,
+    ) -> Result<()> {
+        for cluster in CLUSTERS {
+            for (pv, volume) in self.below(&format!("{cluster}/volumes")) {
+                load(volume)?.place(storage, cluster, pv);
+            }
+        }
+        world.load(&self.below("drbd"))?;
+        for (vm, numbers) in self.below("acknowledged") {
+            for (disk, number) in parse::<BTreeMap<String, u64>>(numbers)? {
+                guests.ledger().acknowledge(vm, &disk, number);
+            }
+        }
+        for cluster in CLUSTERS {
+            for (vm, guest) in self.below(&format!("{cluster}/guests")) {
+                let (node, uid) = (text(&guest["node"]), text(&guest["uid"]));
+                let mut disks = Vec::new();
+                for (name, minor) in parse::<BTreeMap<String, Option<i32>>>(&guest["minors"])? {
+                    let minor =
+                        minor.with_context(|| format!("{name} of {vm} is not replicated"))?;
+                    let device = world.open(cluster, node, minor, &format!("qemu of {vm}"))?;
+                    disks.push((name, Disk::Replicated(device)));
+                }
+                guests.start(cluster, node, vm, uid, disks, timings.guest_write);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn key(object: &Value) -> String {
+    format!("{}/{}", namespace_of(object), name_of(object))
+}
+
+fn dump(volume: &Volume) -> Value {
+    let header = |block: u64| {
+        let bytes = volume.read(block)?;
+        Some((block, BASE64_STANDARD.encode(bytes.get(..HEADER_BYTES)?)))
+    };
+    let written = volume.written(0, volume.blocks()).into_iter();
+    json!({
+        "blocks": volume.blocks(),
+        "written": Vec::from_iter(written.filter_map(header)),
+        "metadata": volume.metadata(|slot| slot.as_ref().map(Metadata::dump)),
+    })
+}
+
+fn load(entry: &Value) -> Result<Volume> {
+    let volume = Volume::new(parse::<u64>(&entry["blocks"])? * BLOCK_BYTES as u64);
+    for (block, header) in parse::<Vec<(u64, String)>>(&entry["written"])? {
+        let header = BASE64_STANDARD.decode(header)?;
+        let rest = header.iter().take(NUMBER_BYTES).cycle();
+        let bytes = header.iter().chain(rest).take(BLOCK_BYTES);
+        volume.write(block, bytes.copied().collect());
+    }
+    if !entry["metadata"].is_null() {
+        let metadata = Metadata::load(&entry["metadata"])?;
+        volume.metadata(|slot| *slot = Some(metadata));
+    }
+    Ok(volume)
+}

@@ -1,0 +1,44 @@
+//! The names, types and labels of the metrics that a lab's operators serve.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use farshore_lab::lab::{CLUSTERS, Lab};
+use farshore_lab::objects::{items, name_of, namespace_of};
+use farshore_lab::recording::Recording;
+
+pub async fn scrape(lab: &Lab, state: &Recording) -> Result<BTreeSet<String>> {
+    let mut lines = BTreeSet::new();
+    for cluster in CLUSTERS {
+        for pod in state.operator_pods(cluster) {
+            let ports = items(&pod["spec"]["containers"][0]["ports"]);
+            for port in ports.filter(|port| port["name"] == "metrics") {
+                let path = format!(
+                    "/api/v1/namespaces/{}/pods/{}:{}/proxy/metrics",
+                    namespace_of(pod),
+                    name_of(pod),
+                    port["containerPort"]
+                );
+                let request = http::Request::get(path).body(Vec::new())?;
+                let text = lab.cluster(cluster).admin.request_text(request).await?;
+                lines.extend(described(&text));
+            }
+        }
+    }
+    Ok(lines)
+}
+
+/// `<name> <type>` for each metric in an OpenMetrics text, and `<name> label <label>` for each of its labels.
+pub fn described(text: &str) -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    for line in text.lines() {
+        if let Some(typed) = line.strip_prefix("# TYPE ") {
+            lines.insert(typed.into());
+        } else if let Some((name, labels)) = line.split_once('{').filter(|_| !line.starts_with('#'))
+        {
+            let labels = labels.split("\",").filter_map(|pair| pair.split_once('='));
+            lines.extend(labels.map(|(label, _)| format!("{name} label {label}")));
+        }
+    }
+    lines
+}

@@ -1,0 +1,205 @@
+//! The public items of the two library crates, read from their source. Constants count with their values, so this
+//! also keeps every condition type, reason, label and annotation.
+//!
+//! Types are compared as they are written. Generated items and the bodies of functions are not seen.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use quote::ToTokens;
+use syn::punctuated::Punctuated;
+use syn::{Attribute, FnArg, ImplItem, Item, Signature, Token, UseTree, Visibility};
+
+use super::recorded;
+
+#[test]
+fn every_public_item_of_the_api_is_kept() {
+    recorded::assert_kept("farshore-api", &of_crate("api"));
+}
+
+#[test]
+fn every_public_item_of_the_api_server_is_kept() {
+    recorded::assert_kept("farshore-apiserver", &of_crate("apiserver"));
+}
+
+fn of_crate(name: &str) -> BTreeSet<String> {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../{name}/src"));
+    let (root, mut lines) = (Module::read(&source, "lib"), BTreeSet::new());
+    root.describe("", &mut lines);
+    lines
+}
+
+struct Module {
+    items: Vec<Item>,
+    /// Where its submodules' files are.
+    folder: PathBuf,
+}
+
+impl Module {
+    fn read(parent: &Path, name: &str) -> Self {
+        let mut file = parent.join(format!("{name}.rs"));
+        if !file.exists() {
+            file = parent.join(name).join("mod.rs");
+        }
+        Self {
+            items: syn::parse_file(&recorded::read(&file)).unwrap().items,
+            folder: parent.join(if name == "lib" { "" } else { name }),
+        }
+    }
+
+    fn submodule(&self, name: &str) -> Option<(bool, Self)> {
+        self.items.iter().find_map(|item| match item {
+            Item::Mod(module) if module.ident == name => {
+                let inner = match &module.content {
+                    Some((_, items)) => Self {
+                        items: items.clone(),
+                        folder: self.folder.join(name),
+                    },
+                    None => Self::read(&self.folder, name),
+                };
+                Some((is_public(&module.vis), inner))
+            }
+            _ => None,
+        })
+    }
+
+    fn describe(&self, path: &str, lines: &mut BTreeSet<String>) {
+        for item in &self.items {
+            match item {
+                Item::Mod(module) if is_public(&module.vis) => {
+                    let (_, inner) = self.submodule(&module.ident.to_string()).unwrap();
+                    inner.describe(&format!("{path}{}::", module.ident), lines);
+                }
+                Item::Use(export) if is_public(&export.vis) => {
+                    self.export(&export.tree, true, path, lines);
+                }
+                item => lines.extend(
+                    described(item)
+                        .into_iter()
+                        .map(|line| format!("{path}{line}")),
+                ),
+            }
+        }
+    }
+
+    /// Follows a `pub use`. What it takes from a private module is described under its public path.
+    fn export(&self, tree: &UseTree, public: bool, path: &str, lines: &mut BTreeSet<String>) {
+        match tree {
+            UseTree::Path(step) => {
+                let (open, inner) =
+                    (self.submodule(&step.ident.to_string())).unwrap_or_else(|| {
+                        panic!("teach this test to follow `pub use {}`", step.ident)
+                    });
+                inner.export(&step.tree, public && open, path, lines);
+            }
+            UseTree::Group(group) => {
+                for tree in &group.items {
+                    self.export(tree, public, path, lines);
+                }
+            }
+            UseTree::Name(name) => {
+                lines.insert(format!("{path}{} is exported", name.ident));
+                let all = self.items.iter().filter(|_| !public).flat_map(described);
+                let own = all
+                    .filter(|line| name.ident == line.split([' ', ':', '.', '(']).next().unwrap());
+                lines.extend(own.map(|line| format!("{path}{line}")));
+            }
+            other => panic!("teach this test to follow `pub use {}`", code(other)),
+        }
+    }
+}
+
+/// Lines that begin with the item's name; none for a private item.
+fn described(item: &Item) -> Vec<String> {
+    match item {
+        Item::Const(c) if is_public(&c.vis) => {
+            vec![format!("{}: {} = {}", c.ident, code(&c.ty), code(&c.expr))]
+        }
+        Item::Fn(function) if is_public(&function.vis) => vec![signature(&function.sig)],
+        Item::Type(alias) if is_public(&alias.vis) => {
+            vec![format!("{} = {}", alias.ident, code(&alias.ty))]
+        }
+        Item::Struct(s) if is_public(&s.vis) => {
+            let fields = s.fields.iter().filter(|field| is_public(&field.vis));
+            let fields = fields.map(|f| format!("{}.{}: {}", s.ident, code(&f.ident), code(&f.ty)));
+            fields
+                .chain(declared("struct", &s.ident, &s.attrs))
+                .collect()
+        }
+        Item::Enum(e) if is_public(&e.vis) => {
+            let variants = e.variants.iter().map(|variant| {
+                let types = Vec::from_iter(variant.fields.iter().map(|field| code(&field.ty)));
+                format!("{}::{}({})", e.ident, variant.ident, types.join(", "))
+            });
+            variants
+                .chain(declared("enum", &e.ident, &e.attrs))
+                .collect()
+        }
+        Item::Macro(call) if call.mac.path.is_ident("string_enum") => {
+            described(&call.mac.parse_body().unwrap())
+        }
+        Item::Impl(block) => {
+            let owner = code(&block.self_ty);
+            let members = block.items.iter().filter_map(|member| match member {
+                ImplItem::Fn(f) if is_public(&f.vis) => {
+                    Some(format!("{owner}::{}", signature(&f.sig)))
+                }
+                ImplItem::Const(c) if is_public(&c.vis) => {
+                    Some(format!("{owner}::{}: {}", c.ident, code(&c.ty)))
+                }
+                _ => None,
+            });
+            let traits = block
+                .trait_
+                .iter()
+                .filter_map(|(_, path, _)| path.segments.last());
+            let traits = traits.map(|name| format!("{owner} implements {}", name.ident));
+            members.chain(traits).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The type itself, and the traits that it derives.
+fn declared(keyword: &str, name: &syn::Ident, attributes: &[Attribute]) -> Vec<String> {
+    let mut lines = vec![format!("{name} is a public {keyword}")];
+    for derive in attributes.iter().filter(|a| a.path().is_ident("derive")) {
+        let paths = derive.parse_args_with(Punctuated::<syn::Path, Token![,]>::parse_terminated);
+        for path in paths.unwrap() {
+            lines.push(format!(
+                "{name} implements {}",
+                path.segments.last().unwrap().ident
+            ));
+        }
+    }
+    lines
+}
+
+/// Without the names of parameters, which no caller depends on.
+fn signature(function: &Signature) -> String {
+    let inputs = function.inputs.iter().map(|input| match input {
+        FnArg::Receiver(receiver) => code(&receiver.ty),
+        FnArg::Typed(parameter) => code(&parameter.ty),
+    });
+    let (inputs, output) = (Vec::from_iter(inputs).join(", "), code(&function.output));
+    let line = format!("{}({inputs}) {output}", function.ident);
+    line.trim_end().into()
+}
+
+fn is_public(visibility: &Visibility) -> bool {
+    matches!(visibility, Visibility::Public(_))
+}
+
+fn code(syntax: &impl ToTokens) -> String {
+    let spaced = syntax.to_token_stream().to_string();
+    let tight = [
+        (" :: ", "::"),
+        (" < ", "<"),
+        (" >", ">"),
+        (" ,", ","),
+        ("& ", "&"),
+    ];
+    tight
+        .iter()
+        .fold(spaced, |text, (from, to)| text.replace(from, to))
+}

@@ -1,0 +1,138 @@
+//! Ramen: two applications of a global group and one on its own, before, during and after their failover from east to west.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use farshore_lab::bench::quiet_options;
+use farshore_lab::lab::Lab;
+use farshore_lab::objects::name_of;
+use farshore_lab::ramen::{App, DRPC, Options, SITES, User, VGR, VR, classes, peer_of};
+use farshore_lab::recording::Recording;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    OBSERVATION, Recorder, ensure_survived, metrics, recorded, restart_operators, resume, states,
+    uid,
+};
+
+const ENGINE: &str = "ramen";
+
+fn apps() -> [App; 3] {
+    [
+        App::global("app-1"),
+        App::global("app-2"),
+        App::of("solo", classes::VOLUME),
+    ]
+}
+
+fn is_failing_over(state: &Recording) -> bool {
+    let mut controls = state.objects("hub", DRPC).into_iter();
+    controls.all(|drpc| drpc["spec"]["action"] == "Failover")
+}
+
+async fn record(release: &Path) -> Result<()> {
+    let lab = Lab::with_ramen(
+        quiet_options(1),
+        Options::default(),
+        CancellationToken::new(),
+    );
+    let (user, apps) = (User::new(Arc::new(lab.await?))?, apps());
+    user.register().await?;
+    user.protect(&apps).await?;
+    let mut recorder = Recorder::new(&user.lab, release.join(ENGINE));
+    recorder.at_rest("protected").await?;
+
+    for app in &apps {
+        user.ask(app, "Failover", "west").await?;
+    }
+    let promoting = |state: &Recording| !state.objects("west", VGR).is_empty();
+    recorder.when("promoting", &promoting).await?;
+    let cleaning_up = |state: &Recording| {
+        let mut controls = state.objects("hub", DRPC).into_iter();
+        controls
+            .any(|drpc| name_of(drpc) == "app-1" && drpc["status"]["progression"] == "Cleaning Up")
+    };
+    recorder.when("cleaning-up", &cleaning_up).await?;
+    user.settled(&apps, "FailedOver").await?;
+    recorder.at_rest("failed-over").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_pod_restarts_no_replication_restarts_and_failovers_end_and_work() -> Result<()> {
+    if let Some(release) = recorded::new_release() {
+        Box::pin(record(&release)).await?;
+    }
+    let mut served = BTreeSet::new();
+    for release in recorded::releases() {
+        for (file, state) in states(&release, ENGINE)? {
+            let user = User::new(Arc::new(resume(&state).await.context(file.clone())?))?;
+            let (primary, upgraded) = Box::pin(upgrade(&user, &state))
+                .await
+                .context(file.clone())?;
+            served.extend(metrics::scrape(&user.lab, &upgraded).await?);
+            Box::pin(goes_on(&user, primary)).await.context(file)?;
+            served.extend(metrics::scrape(&user.lab, &upgraded).await?);
+        }
+    }
+    recorded::assert_kept("metrics-ramen", &served);
+    Ok(())
+}
+
+/// Returns where the applications run, and the state.
+async fn upgrade(user: &User, before: &Recording) -> Result<(&'static str, Recording)> {
+    restart_operators(&user.lab, before).await?;
+    let (primary, phase) = match is_failing_over(before) {
+        true => ("west", "FailedOver"),
+        false => ("east", "Deployed"),
+    };
+    user.settled(&apps(), phase).await?;
+    sleep(OBSERVATION).await;
+    user.settled(&apps(), phase).await?;
+
+    let after = Recording::of(&user.lab)?;
+    for app in apps() {
+        ensure!(
+            user.places(&app) == [primary],
+            "{} is not on {primary}",
+            app.name
+        );
+        for resource in ["pods", "persistentvolumeclaims"] {
+            let folder = format!("{primary}/api/{resource}/{}", app.namespace);
+            ensure_survived(&folder, before, &after)?;
+        }
+    }
+    // The vendor copies a volume again when its replication is recreated, or changes its role and back.
+    for kind in [VGR, VR] {
+        let now = after.objects(primary, kind);
+        for was in before.objects(primary, kind) {
+            let same = now.iter().any(|is| {
+                uid(is) == uid(was) && is["metadata"]["generation"] == was["metadata"]["generation"]
+            });
+            ensure!(same, "{kind} {} was changed or replaced", name_of(was));
+        }
+    }
+    for site in SITES {
+        let folder = format!("stores/s3-{site}");
+        let (was, is) = (before.below(&folder), after.below(&folder));
+        let gone = Vec::from_iter(was.keys().filter(|key| !is.contains_key(*key)));
+        ensure!(
+            !was.is_empty() && gone.is_empty(),
+            "gone from {folder}: {gone:?}"
+        );
+    }
+    user.promises_kept()?;
+    Ok((primary, after))
+}
+
+/// The next failover restores volumes from the release's keys in S3. The oracle compares what the applications find.
+async fn goes_on(user: &User, primary: &str) -> Result<()> {
+    let compared = user.ramen.oracle.compared();
+    user.fail_over(&apps(), peer_of(primary)).await?;
+    user.settled(&apps(), "FailedOver").await?;
+    let compared = user.ramen.oracle.compared() - compared;
+    ensure!(compared == apps().len(), "{compared} volumes were compared");
+    user.promises_kept()
+}

@@ -1,0 +1,211 @@
+//! Site Recovery: a group of two VMs, before, during and after its planned failover from east to west.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release};
+use farshore_lab::bench::quiet_options;
+use farshore_lab::lab::{CLUSTERS, Lab, SYSTEM_NAMESPACE};
+use farshore_lab::objects::{is_deleting, label, name_of, namespace_of};
+use farshore_lab::recording::Recording;
+use farshore_lab::story::{User, Vm};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    OBSERVATION, Recorder, created, ensure_survived, metrics, node, recorded, resume, rolled_out,
+    states,
+};
+
+const ENGINE: &str = "site-recovery";
+const SITES: [&str; 2] = ["east", "west"];
+const FAILOVER: &str = "hub/api/failoverrequests.siterecovery.trilio.io/dr-metro/to-west";
+
+fn shop() -> [Vm; 2] {
+    [
+        Vm::new("shop", "db01", 2, 32),
+        Vm::new("shop", "web01", 1, 32),
+    ]
+}
+
+async fn record(release: &Path) -> Result<()> {
+    let mut options = quiet_options(1);
+    // Keeps the recorded disks small.
+    options.timings.guest_write = Duration::from_secs(3);
+    let lab = Lab::start(options, CancellationToken::new()).await?;
+    let (user, vms) = (User::new(&lab, "metro"), shop());
+    user.create_zone().await?;
+    user.protect("east", &vms, "Online").await?;
+    user.create_group("shop", &vms).await?;
+    let mut recorder = Recorder::new(&lab, release.join(ENGINE));
+    recorder.at_rest("protected").await?;
+
+    user.apply("hub", &user.failover_manifest("to-west", "shop", "west"))
+        .await?;
+    let is_in = |state: &Recording, step: &str| state.get(FAILOVER)["status"]["state"] == step;
+    let stopping = |state: &Recording| {
+        let instances = state.objects("east", "VirtualMachineInstance");
+        is_in(state, "StoppingOnSource") && instances.into_iter().any(is_deleting)
+    };
+    recorder.when("stopping", &stopping).await?;
+    let no_primary = |state: &Recording| {
+        let mut resources = state.below("drbd/resources").into_values();
+        is_in(state, "PromotingTarget") && resources.all(|r| r["role"] == "Secondary")
+    };
+    recorder.when("promoting", &no_primary).await?;
+    let starting = |state: &Recording| {
+        is_in(state, "StartingOnTarget") && !state.below("west/guests").is_empty()
+    };
+    recorder.when("starting", &starting).await?;
+    user.failover_ended("to-west").await?;
+    recorder.at_rest("failed-over").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_vm_restarts_no_disk_resyncs_and_failovers_end_and_work() -> Result<()> {
+    if let Some(release) = recorded::new_release() {
+        Box::pin(record(&release)).await?;
+    }
+    let (mut served, mut nodes) = (BTreeSet::new(), Vec::new());
+    for release in recorded::releases() {
+        for (number, (file, state)) in states(&release, ENGINE)?.into_iter().enumerate() {
+            let lab = resume(&state).await.context(file.clone())?;
+            let user = User::new(&lab, "metro");
+            let upgraded = Box::pin(upgrade(&user, &state))
+                .await
+                .context(file.clone())?;
+            served.extend(metrics::scrape(&lab, &upgraded).await?);
+            Box::pin(goes_on(&user, &state)).await.context(file)?;
+            if number == 0 {
+                nodes.push((release.clone(), upgraded));
+            }
+        }
+    }
+    recorded::assert_kept("metrics-site-recovery", &served);
+    // The agent's commands are real processes.
+    tokio::time::resume();
+    for (release, upgraded) in &nodes {
+        Box::pin(node::check(release, upgraded)).await?;
+    }
+    Ok(())
+}
+
+/// Where the VMs run once the recorded failover, if any, has ended; and the other site.
+fn sites(state: &Recording) -> [&'static str; 2] {
+    match state.get(FAILOVER) {
+        Value::Null => ["east", "west"],
+        _ => ["west", "east"],
+    }
+}
+
+/// Upgrades the zone controller's chart as docs/install.md describes, and returns the state that this leads to.
+async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
+    let release = Release {
+        name: "site-recovery".into(),
+        namespace: SYSTEM_NAMESPACE.into(),
+    };
+    // A tag of its own replaces every pod, even while today's version number is still that of the release.
+    let values = json!({ "image": { "tag": "today" }, "restrictForce": false });
+    for manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)?.render(&release, &values)? {
+        user.apply("hub", &manifest).await?;
+    }
+    rolled_out(user.lab, before).await?;
+    user.zone_condition("Ready", "True").await?;
+    let [primary, standby] = sites(before);
+    if primary == "west" {
+        let status = json!(user.failover_ended("to-west").await?.status);
+        ensure!(status["state"] == "Completed", "the failover: {status}");
+    }
+    sleep(OBSERVATION).await;
+    user.group_ready("shop").await?;
+    for vm in shop() {
+        user.protected(&vm).await?;
+    }
+    ensure_data(user, primary).await?;
+
+    let after = Recording::of(user.lab)?;
+    let instances = format!("{primary}/api/virtualmachineinstances.kubevirt.io");
+    ensure_survived(&instances, before, &after)?;
+    let starts = [primary, standby].map(|site| created(user.lab, site, "virtualmachineinstances"));
+    let owed = shop().len() - before.below(&instances).len();
+    ensure!(starts == [owed, 0], "VM starts: {starts:?}, not {owed}");
+    let (was, is) = (generations(before), generations(&after));
+    ensure!(
+        was == is,
+        "a disk was resynced or replaced: {was:?}, now {is:?}"
+    );
+    for site in SITES {
+        ensure_survived(
+            &format!("{site}/api/persistentvolumeclaims"),
+            before,
+            &after,
+        )?;
+    }
+    ensure_helm_upgraded(before, &after)?;
+    Ok(after)
+}
+
+/// The next failover works, and so does unprotecting, which needs what was stored about the VMs' own disks.
+async fn goes_on(user: &User<'_>, before: &Recording) -> Result<()> {
+    let [_, target] = sites(before);
+    user.fail_over("next", "shop", target).await?;
+    ensure_data(user, target).await?;
+    user.api::<farshore_api::ProtectionGroup>()
+        .delete("shop", &Default::default())
+        .await?;
+    for vm in shop() {
+        user.unprotect(&vm).await?;
+    }
+    ensure_data(user, target).await
+}
+
+/// The VMs run on a site and only there, with every acknowledged write since before the upgrade.
+async fn ensure_data(user: &User<'_>, site: &str) -> Result<()> {
+    for vm in shop() {
+        user.vm_runs(site, &vm).await?;
+        for (disk, verdict) in user.verify(site, &vm).await? {
+            let intact = verdict.is_whole() && verdict.present > 0;
+            ensure!(intact, "{disk} on {site}: {verdict:?}");
+        }
+    }
+    let violations = user.lab.guests.violations();
+    ensure!(violations.is_empty(), "{violations:?}");
+    Ok(())
+}
+
+/// The generation identifiers on each metadata volume. Any resync changes them, and so does new metadata.
+fn generations(state: &Recording) -> BTreeMap<&str, &Value> {
+    let volumes = SITES.map(|site| state.below(&format!("{site}/volumes")));
+    let all = volumes.into_iter().flatten();
+    all.filter_map(|(pv, volume)| Some((pv, volume["metadata"].get("generations")?)))
+        .collect()
+}
+
+/// Each recorded revision is superseded by the next, so `helm history` goes on from it.
+fn ensure_helm_upgraded(before: &Recording, after: &Recording) -> Result<()> {
+    for cluster in CLUSTERS {
+        let mut records = before.objects(cluster, "Secret");
+        records.retain(|secret| secret["type"] == "helm.sh/release.v1");
+        ensure!(!records.is_empty(), "{cluster} has no Helm record");
+        for record in records {
+            let secrets = after.below(&format!("{cluster}/api/secrets/{}", namespace_of(record)));
+            let mut revisions = secrets.into_values();
+            let status = |version: u64| {
+                let name = format!("sh.helm.release.v1.{}.v{version}", label(record, "name"));
+                let found = revisions.find(|secret| name_of(secret) == name);
+                found.map(|secret| label(secret, "status"))
+            };
+            let version: u64 = label(record, "version").parse()?;
+            let found = [version, version + 1].map(status);
+            ensure!(
+                found == [Some("superseded"), Some("deployed")],
+                "{} on {cluster} and its successor: {found:?}",
+                name_of(record)
+            );
+        }
+    }
+    Ok(())
+}

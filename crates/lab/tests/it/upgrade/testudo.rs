@@ -1,0 +1,160 @@
+//! Testudo: an application with a schedule, before, during and after its failover from east to west.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use farshore_lab::bench::quiet_options;
+use farshore_lab::lab::Lab;
+use farshore_lab::objects::items;
+use farshore_lab::recording::Recording;
+use farshore_lab::testudo::{App, Options, SITES, User};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    OBSERVATION, Recorder, created, ending, ensure_survived, metrics, recorded, restart_operators,
+    resume, states,
+};
+
+const ENGINE: &str = "testudo";
+const FAILOVER: &str = "hub/api/disasteroperations.testudo.softcdata.com/disaster-system/to-west";
+
+async fn record(release: &Path) -> Result<()> {
+    let lab = Lab::with_testudo(
+        quiet_options(1),
+        Options::default(),
+        CancellationToken::new(),
+    );
+    let user = User::new(Arc::new(lab.await?))?;
+    user.register().await?;
+    // No run is due while the upgrade is observed.
+    let (policy, schedule) = ("data-every-minute", json!({ "schedule": "*/5 * * * *" }));
+    user.change("DisasterPolicy", policy, schedule).await?;
+    user.protect(&App::shop(), json!({ "dataSyncPolicy": policy }))
+        .await?;
+    let mut recorder = Recorder::new(&user.lab, release.join(ENGINE));
+    recorder.at_rest("protected").await?;
+
+    let spec = json!({ "instanceName": "shop", "operationType": "failover" });
+    user.create("DisasterOperation", "to-west", spec).await?;
+    // Velero is not upgraded with Farshore, but a resumed one starts anew and fails what was in progress.
+    let is_at = |state: &Recording, step: &str| {
+        let velero = [
+            state.objects("east", "Backup"),
+            state.objects("west", "Restore"),
+        ];
+        let idle = (velero.iter().flatten()).all(|o| o["status"]["phase"] != "InProgress");
+        idle && state.get(FAILOVER)["status"]["currentStep"] == step
+    };
+    let volume_backups = |state: &Recording| state.objects("east", "PodVolumeBackup").len();
+    let earlier = volume_backups(&recorder.last);
+    let backed_up =
+        |state: &Recording| is_at(state, "FinalSync") && volume_backups(state) > earlier;
+    recorder.when("syncing", &backed_up).await?;
+    let starting = |state: &Recording| is_at(state, "CheckReplicas");
+    recorder.when("starting", &starting).await?;
+    user.ended("to-west").await?;
+    recorder.at_rest("failed-over").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_pod_restarts_no_sync_repeats_and_failovers_end_and_work() -> Result<()> {
+    if let Some(release) = recorded::new_release() {
+        Box::pin(record(&release)).await?;
+    }
+    let mut served = BTreeSet::new();
+    for release in recorded::releases() {
+        let states = states(&release, ENGINE)?;
+        for (file, state) in &states {
+            let user = User::new(Arc::new(resume(state).await.context(file.clone())?))?;
+            let upgraded = Box::pin(upgrade(&user, state, ending(&states)?));
+            let upgraded = upgraded.await.context(file.clone())?;
+            served.extend(metrics::scrape(&user.lab, &upgraded).await?);
+            Box::pin(goes_on(&user, state))
+                .await
+                .context(file.clone())?;
+        }
+    }
+    recorded::assert_kept("metrics-testudo", &served);
+    Ok(())
+}
+
+async fn upgrade(user: &User, before: &Recording, ending: &Recording) -> Result<Recording> {
+    restart_operators(&user.lab, before).await?;
+    let (primary, state, expected) = match before.get(FAILOVER) {
+        Value::Null => ("east", "Protected", before),
+        _ => {
+            let status = user.ended("to-west").await?;
+            ensure!(status["state"] == "Completed", "the failover: {status}");
+            ("west", "Active", ending)
+        }
+    };
+    sleep(OBSERVATION).await;
+    user.in_state("DisasterInstance", "shop", state).await?;
+    ensure!(user.places("shop") == [primary], "it is not on {primary}");
+
+    let after = Recording::of(&user.lab)?;
+    ensure_survived(&format!("{primary}/api/pods/shop"), before, &after)?;
+    for site in SITES {
+        ensure_survived(
+            &format!("{site}/api/persistentvolumeclaims"),
+            before,
+            &after,
+        )?;
+        for resource in ["podvolumebackups", "podvolumerestores", "restores"] {
+            let count = |state: &Recording| {
+                state
+                    .below(&format!("{site}/api/{resource}.velero.io"))
+                    .len()
+            };
+            let (made, owed) = (
+                created(&user.lab, site, resource),
+                count(expected) - count(before),
+            );
+            ensure!(
+                made <= owed,
+                "{made} new {resource} on {site}; the release made {owed}"
+            );
+        }
+    }
+    let (kept, stored) = (expected.below("stores"), after.below("stores"));
+    for key in before
+        .below("stores")
+        .keys()
+        .filter(|key| kept.contains_key(*key))
+    {
+        ensure!(stored.contains_key(key), "{key} is gone from S3");
+    }
+    user.promises_kept()?;
+    Ok(after)
+}
+
+/// The stored schedule fires, or the instance is protected again; then the next failover brings the files along.
+async fn goes_on(user: &User, before: &Recording) -> Result<()> {
+    let [source, target] = if before.get(FAILOVER).is_null() {
+        let completed = |run: &&Value| run["status"] == "Completed";
+        let ran_again = |status: &Value| items(&status["history"]).filter(completed).count() > 1;
+        user.until("DataSync", "dr-ds-shop", ran_again).await?;
+        ["east", "west"]
+    } else {
+        user.operate("shop", "reprotect", json!({})).await?;
+        ["west", "east"]
+    };
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+    sleep(Duration::from_secs(3)).await;
+    user.writing(false);
+    let files = user.files(source, "shop");
+    user.operate("shop", "failover", json!({})).await?;
+    ensure!(user.places("shop") == [target], "it is not on {target}");
+    let found = user.files(target, "shop");
+    ensure!(
+        files.len() == 2 && found == files,
+        "{files:?}, now {found:?}"
+    );
+    user.promises_kept()
+}

@@ -1,0 +1,68 @@
+//! Reads and writes the folders beside this file, one for each release. See docs/development/releases.md.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases")
+}
+
+/// The folder of the release that this run records, if it records one.
+pub fn new_release() -> Option<PathBuf> {
+    std::env::var_os("FARSHORE_RECORD").map(|version| root().join(version))
+}
+
+/// The folders to check against: all, or only the one that is being recorded.
+pub fn releases() -> Vec<PathBuf> {
+    if let Some(new) = new_release() {
+        return vec![new];
+    }
+    let mut all = entries(&root());
+    all.retain(|path| path.is_dir());
+    assert!(!all.is_empty(), "no release is recorded");
+    all
+}
+
+/// The entries of a folder, sorted.
+pub fn entries(folder: &Path) -> Vec<PathBuf> {
+    let all = fs::read_dir(folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()));
+    let all = BTreeSet::from_iter(all.map(|entry| entry.unwrap().path()));
+    all.into_iter().collect()
+}
+
+pub fn read(file: &Path) -> String {
+    fs::read_to_string(file).unwrap_or_else(|e| panic!("{}: {e}", file.display()))
+}
+
+/// Writes a file of a new release. What is recorded is never overwritten.
+pub fn write(file: &Path, text: &str) {
+    assert!(!file.exists(), "{} is recorded already", file.display());
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    fs::write(file, text).unwrap();
+}
+
+/// The lines of a list in a release's folder `interfaces`.
+pub fn list(release: &Path, name: &str) -> BTreeSet<String> {
+    let text = read(&release.join(format!("interfaces/{name}.txt")));
+    assert!(!text.is_empty(), "the list {name} is empty");
+    text.lines().map(Into::into).collect()
+}
+
+/// Asserts that today's list has every line that any release had.
+#[track_caller]
+pub fn assert_kept(name: &str, today: &BTreeSet<String>) {
+    if let Some(new) = new_release() {
+        let text = String::from_iter(today.iter().map(|line| format!("{line}\n")));
+        write(&new.join(format!("interfaces/{name}.txt")), &text);
+    }
+    for release in releases() {
+        let gone = Vec::from_iter(list(&release, name).difference(today).cloned());
+        assert!(
+            gone.is_empty(),
+            "{name} of release {} that are gone or changed:\n{}",
+            release.file_name().unwrap().display(),
+            gone.join("\n")
+        );
+    }
+}
