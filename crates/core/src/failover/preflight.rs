@@ -1,7 +1,7 @@
 //! What must hold before anything is stopped. A planned failover needs both sides and equal disks, an
 //! unplanned one the target and whole disks there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::conditions::group as group_condition;
 use farshore_api::conditions::{failover as reason, request as condition};
@@ -439,6 +439,9 @@ fn standby_ready(seen: &Scene) -> Option<Obstacle> {
             Some(Seen::Absent) | None => bad.push(format!("Node {node} of VM {vm} does not exist")),
         }
     }
+    if !unplanned::is(seen) {
+        bad.extend(anti_affinity_conflict(seen));
+    }
     // Several VMs have one node.
     let mut told = BTreeSet::new();
     bad.retain(|fact| told.insert(fact.clone()));
@@ -479,6 +482,36 @@ fn unschedulable(seen: &Scene, vm: &VmRef, node: &Node) -> Option<String> {
         "VM {vm} cannot start on Node {}, which holds its disks and {misfit}",
         node.name
     ))
+}
+
+/// Two standby VMs of the group that the scheduler would not run on their nodes at once.
+fn anti_affinity_conflict(seen: &Scene) -> Option<String> {
+    let standby = seen.standby.present()?;
+    let nodes = seen.nodes.iter();
+    let nodes: BTreeMap<&String, placement::Node> = nodes
+        .filter_map(|(name, node)| Some((name, placement::Node::of(node.present()?))))
+        .collect();
+    let mut placed = Vec::new();
+    for Member { vm, .. } in &seen.cast {
+        let resource = seen.target.resource(vm);
+        let node = resource
+            .present()
+            .and_then(|r| nodes.get(r.spec.node_name.as_ref()?));
+        if let (Some(needs), Some(node)) = (standby.get(vm), node) {
+            placed.push((vm, (vm.namespace.as_str(), needs, node)));
+        }
+    }
+    let mut repelling = placed
+        .iter()
+        .filter(|(_, one)| !one.1.anti_affinity.is_empty());
+    repelling.find_map(|(vm, one)| {
+        let mut others = placed.iter().filter(|(other, _)| other != vm);
+        let (other, (.., node)) = others.find(|(_, other)| placement::repels(*one, *other))?;
+        Some(format!(
+            "VM {vm} on Node {} has a required podAntiAffinity to VM {other} on Node {}",
+            one.2.name, node.name
+        ))
+    })
 }
 
 /// Why no VM can begin on a node, if that is so.

@@ -6,7 +6,7 @@ use farshore_api::DRBDResource;
 use farshore_api::meta::annotations;
 use k8s_openapi::api::core::v1::{
     NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
-    PersistentVolumeClaim, Toleration,
+    PersistentVolumeClaim, PodAffinityTerm, Toleration,
 };
 use k8s_openapi::api::storage::v1::StorageClass;
 use serde::de::DeserializeOwned;
@@ -29,6 +29,12 @@ pub struct Constraints {
     /// Required and preferred node affinity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_affinity: Option<NodeAffinity>,
+    /// Required pod anti-affinity.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub anti_affinity: Vec<PodAffinityTerm>,
+    /// Labels of the launcher pod, which the anti-affinity of other VMs selects.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
     /// Taints that the node may have.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
@@ -48,6 +54,10 @@ impl Constraints {
         Self {
             node_selector,
             node_affinity: parse(&spec["affinity"]["nodeAffinity"]),
+            anti_affinity: parse(
+                &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"],
+            ),
+            labels: parse(&vm["spec"]["template"]["metadata"]["labels"]),
             tolerations: parse(&spec["tolerations"]),
             requests: requests(&spec["domain"]),
         }

@@ -176,7 +176,7 @@ fn requirements(term: &NodeSelectorTerm) -> impl Iterator<Item = &NodeSelectorRe
     both.flatten()
 }
 
-fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
+pub(super) fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
     let values = requirement.values.as_deref().unwrap_or_default();
     let number = |text: Option<&String>| text?.parse::<i64>().ok();
     let numbers = number(value).zip(number(values.first()));
@@ -307,5 +307,162 @@ pub fn explain<'a>(misfits: impl IntoIterator<Item = (&'a Node, Misfit)>) -> Str
     match causes.is_empty() {
         true => "the cluster has no nodes".into(),
         false => causes.iter().map(clause).collect::<Vec<_>>().join("; "),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn node() -> core::Node {
+        serde_json::from_value(json!({
+            "metadata": {"name": "n1", "labels": {HOSTNAME: "host-1", SCHEDULABLE: "true", "kubernetes.io/arch": "amd64", "rack": "7"}},
+            "spec": {"taints": [{"key": "soft", "effect": "PreferNoSchedule"}]},
+            "status": {
+                "conditions": [{"type": "Ready", "status": "True"}],
+                "addresses": [{"type": "InternalIP", "address": "10.0.0.1"}],
+                "allocatable": {"cpu": "3500m", "memory": "8Gi", "hugepages-1Gi": "2Gi", "example.com/gpu": "1"},
+            },
+        }))
+        .unwrap()
+    }
+
+    fn eligible() -> Node {
+        Node {
+            agent: true,
+            ..Node::of(&node())
+        }
+    }
+
+    fn vm(spec: &Value) -> Constraints {
+        Constraints::of_vm(&json!({"spec": {"template": {"spec": spec}}}))
+    }
+
+    #[test]
+    fn every_operator_of_a_node_affinity_is_evaluated() {
+        let on = |list: &str, key: &str, operator: &str, values: &[&str]| json!({list: [{"key": key, "operator": operator, "values": values}]});
+        let label = |key: &str, operator: &str, values: &[&str]| {
+            on("matchExpressions", key, operator, values)
+        };
+        for (terms, fits) in [
+            (json!([label("rack", "In", &["6", "7"])]), true),
+            (json!([label("rack", "NotIn", &["7"])]), false),
+            (json!([label("row", "NotIn", &["7"])]), true),
+            (json!([label("row", "Exists", &[])]), false),
+            (json!([label("row", "DoesNotExist", &[])]), true),
+            (json!([label("rack", "Gt", &["10"])]), false),
+            (json!([label("rack", "Lt", &["10"])]), true),
+            (json!([label(HOSTNAME, "In", &["n1"])]), false),
+            (
+                json!([on("matchFields", "metadata.name", "In", &["n1"])]),
+                true,
+            ),
+            (
+                json!([label("row", "Exists", &[]), label("rack", "Exists", &[])]),
+                true,
+            ),
+            (json!([{}]), false),
+        ] {
+            let required = json!({"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}});
+            let misfit =
+                eligible().misfit(&vm(&json!({"affinity": {"nodeAffinity": required}})), &[]);
+            assert_eq!(misfit.is_none(), fits, "{terms}");
+        }
+    }
+
+    #[test]
+    fn a_toleration_must_match_key_value_and_effect() {
+        let mut node = eligible();
+        node.taints =
+            serde_json::from_value(json!([{"key": "team", "value": "a", "effect": "NoSchedule"}]))
+                .unwrap();
+        for (toleration, fits) in [
+            (json!({"key": "team", "value": "a"}), true),
+            (json!({"key": "team", "value": "b"}), false),
+            (json!({"key": "team", "operator": "Exists"}), true),
+            (
+                json!({"key": "team", "operator": "Exists", "effect": "NoExecute"}),
+                false,
+            ),
+            (json!({"key": "other", "operator": "Exists"}), false),
+            (json!({"operator": "Exists"}), true),
+        ] {
+            let misfit = node.misfit(&vm(&json!({"tolerations": [toleration]})), &[]);
+            assert_eq!(misfit.is_none(), fits, "{toleration}");
+        }
+    }
+
+    #[test]
+    fn requests_are_compared_with_what_is_allocatable() {
+        let gpu = json!({"deviceName": "example.com/gpu"});
+        let huge = |guest| json!({"memory": {"guest": guest, "hugepages": {"pageSize": "1Gi"}}});
+        for (domain, lacks) in [
+            (
+                json!({"resources": {"requests": {"cpu": 3.5, "memory": "8Gi"}}}),
+                None,
+            ),
+            (json!({"resources": {"limits": {"cpu": 4}}}), Some("cpu=4")),
+            (json!({"memory": {"guest": "9Gi"}}), Some("memory=9Gi")),
+            (
+                json!({"memory": {"guest": "9Gi"}, "resources": {"requests": {"memory": "1Gi"}}}),
+                None,
+            ),
+            (json!({"cpu": {"cores": 16}}), None),
+            (
+                json!({"cpu": {"cores": 2, "sockets": 2, "dedicatedCpuPlacement": true}}),
+                Some("cpu=4"),
+            ),
+            (huge("2Gi"), None),
+            (huge("3Gi"), Some("hugepages-1Gi=3Gi")),
+            (json!({"devices": {"gpus": [gpu]}}), None),
+            (
+                json!({"devices": {"gpus": [gpu], "hostDevices": [gpu]}}),
+                Some("example.com/gpu=2"),
+            ),
+            (
+                json!({"devices": {"gpus": [{"deviceName": "other"}]}}),
+                Some("other=1"),
+            ),
+        ] {
+            let misfit = eligible().misfit(&vm(&json!({"domain": domain})), &[]);
+            assert_eq!(
+                misfit,
+                lacks.map(|r| Misfit::Resource(r.into())),
+                "{domain}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_needs_a_ready_agent_and_a_hostname_of_its_own() {
+        let agent = |ready: &str| -> Pod {
+            let status = json!({"conditions": [{"type": "Ready", "status": ready}]});
+            serde_json::from_value(
+                json!({"spec": {"nodeName": "n1", "containers": []}, "status": status}),
+            )
+            .unwrap()
+        };
+        let first = |nodes: &[core::Node], ready| {
+            Node::all(nodes, &[agent(ready)])[0].misfit(&Constraints::default(), &[])
+        };
+        assert_eq!(first(&[node()], "True"), None);
+        assert_eq!(first(&[node()], "False"), Some(Misfit::NoAgent));
+        assert_eq!(
+            first(&[node(), node()], "True"),
+            Some(Misfit::NoUniqueHostname)
+        );
+    }
+
+    #[test]
+    fn a_lasting_cause_is_named_before_a_temporary_one() {
+        let mut node = eligible();
+        node.ready = false;
+        let misfit = node.misfit(&vm(&json!({"architecture": "arm64"})), &[]);
+        assert_eq!(
+            misfit,
+            Some(Misfit::Selector("kubernetes.io/arch=arm64".into()))
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Placement of a DRBDResource on one workload cluster: bind a node once, provide the volumes that
-//! DRBD needs there, keep them attached to the node with an anchor pod [S1].
+//! DRBD needs there, keep them attached to the node with an anchor pod (S1).
 
+mod anti_affinity;
 mod claims;
 mod constraints;
 mod fit;
@@ -21,6 +22,8 @@ use crate::Note;
 use crate::conditions::{self, Truth};
 use crate::words::{Wait, in_context, list};
 
+pub use anti_affinity::Placed;
+pub(crate) use anti_affinity::repels;
 pub use claims::metadata_bytes;
 pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
 pub use fit::{Misfit, Node, explain};
@@ -77,6 +80,9 @@ pub struct Observed {
     /// All nodes while none is bound; else the bound one, if it exists.
     #[serde(default)]
     pub nodes: Vec<Node>,
+    /// The VMs of the other resources that are bound; read while any node may be chosen.
+    #[serde(default)]
+    pub placed: Vec<Placed>,
     /// Where the PVCs and their classes allow the disks to be; read while no node is bound.
     #[serde(default)]
     pub topologies: Vec<Topology>,

@@ -1,11 +1,14 @@
-//! Which node holds the disks. Bound once, for life [S1].
+//! Which node holds the disks. Bound once, for life (S1).
 
 use std::cmp::Reverse;
 
 use farshore_api::conditions::resource as condition;
 use farshore_api::meta::annotations;
 
-use super::{Constraints, Decision, Node, Observed, Step, Verdict, explain, hostname, reasons, vm};
+use super::{
+    Constraints, Decision, Node, Observed, Step, Verdict, explain, hostname, namespace, reasons,
+    repels, vm,
+};
 use crate::Note;
 use crate::conditions::{self, Truth};
 use crate::words::{Wait, moment};
@@ -84,8 +87,9 @@ fn said(node: &str, address: &str) -> String {
     format!("node {node}, replicating over {address}")
 }
 
-/// The hinted node, if it is eligible; else the node where the disks are in use; else the eligible node that the VM
-/// prefers, then the one with the fewest resources bound, then the first by name.
+/// The hinted node, if it is eligible; else the node where the disks are in use; else the best eligible node: by
+/// anti-affinity to other VMs, the VM's preference, the number of resources bound, and name. Anti-affinity rules no node
+/// out, because the VM may already be stopped; a planned failover reports a conflict.
 fn choose(seen: &Observed) -> Result<&Node, String> {
     let needs = Constraints::of_resource(&seen.resource).map_err(|error| {
         let annotation = annotations::NODE_CONSTRAINTS;
@@ -137,7 +141,21 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
         };
     }
     let usable = seen.nodes.iter().filter(|n| unusable(n).is_none());
-    let best = usable.min_by_key(|n| (Reverse(n.preference(&needs)), n.bound, &n.name));
+    let conflicts = |node: &Node| {
+        let own = (namespace(seen), &needs, node);
+        seen.placed.iter().any(|p| {
+            let other = find(&p.node).map(|node| (p.namespace.as_str(), &p.constraints, node));
+            other.is_some_and(|other| repels(own, other) || repels(other, own))
+        })
+    };
+    let best = usable.min_by_key(|n| {
+        (
+            conflicts(n),
+            Reverse(n.preference(&needs)),
+            n.bound,
+            &n.name,
+        )
+    });
     best.ok_or_else(|| {
         let misfits = seen.nodes.iter().filter_map(|n| Some((n, unusable(n)?)));
         wait(seen, explain(misfits), None, "")

@@ -61,6 +61,7 @@ fn seen(nodes: Vec<Node>, vm_node: Option<String>, hint: Option<String>) -> Obse
         resource,
         cluster: "west".into(),
         nodes,
+        placed: Vec::new(),
         topologies: Vec::new(),
         immediate_classes: BTreeSet::new(),
         vm_node,

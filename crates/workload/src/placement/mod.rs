@@ -28,6 +28,8 @@ pub struct Placement {
     config: Config,
     clock: Clock,
     recorder: Recorder,
+    /// Held while a VM with anti-affinity gets its node, so that it sees where the one before it went.
+    choosing: tokio::sync::Mutex<()>,
 }
 
 impl Placement {
@@ -44,6 +46,7 @@ impl Placement {
             config: config.clone(),
             clock: process.clock.clone(),
             recorder,
+            choosing: tokio::sync::Mutex::default(),
         }
     }
 }
@@ -54,6 +57,13 @@ impl Reconciler<DRBDResource> for Placement {
     }
 
     async fn reconcile(&self, object: Arc<DRBDResource>) -> Result<Requeue, ReconcileError> {
+        let repels = object.spec.node_name.is_none()
+            && placement::Constraints::of_resource(&object)
+                .is_ok_and(|c| !c.anti_affinity.is_empty());
+        let _turn = match repels {
+            true => Some(self.choosing.lock().await),
+            false => None,
+        };
         let Some(seen) = observe::observe(&self.client, &self.config, &object).await? else {
             return Ok(Requeue::Change);
         };

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_api::drbd_resource::DRBDVolumeSpec;
 use farshore_api::meta::{components, labels};
 use farshore_api::{DRBDResource, names};
-use farshore_core::placement::{Anchor, Claim, HOSTNAME, Node, Observed, Topology, VolumeClaims};
+use farshore_core::placement::{
+    Anchor, Claim, Constraints, HOSTNAME, Node, Observed, Placed, Topology, VolumeClaims,
+};
 use farshore_core::quantity;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
@@ -39,6 +41,7 @@ pub async fn observe(
         resource,
         cluster: config.cluster.clone(),
         nodes: Vec::new(),
+        placed: Vec::new(),
         topologies: Vec::new(),
         immediate_classes: BTreeSet::new(),
         vm_node: None,
@@ -112,8 +115,13 @@ pub async fn observe(
             if seen.vm_node.is_none() && seen.volumes.iter().any(|v| v.backing.is_some()) {
                 seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor_name).await?;
             }
-            let is_free = seen.vm_node.is_none() && seen.consumer_node.is_none();
-            seen.nodes = nodes(client, &spec.zone, is_free).await?;
+            if seen.vm_node.is_none() && seen.consumer_node.is_none() {
+                seen.placed = placed(client).await?;
+            }
+            seen.nodes = nodes(client, &spec.zone).await?;
+            for node in &mut seen.nodes {
+                node.bound = seen.placed.iter().filter(|p| p.node == node.name).count();
+            }
             for claim in &existing {
                 seen.topologies.extend(topology(client, claim).await?);
             }
@@ -288,8 +296,7 @@ async fn consumer_node(
     Ok(nodes.into_iter().find(|n| !n.is_empty()))
 }
 
-/// All nodes, with how many DRBDResources are bound to each if the choice `is_free`: counting them reads them all.
-async fn nodes(client: &Client, zone: &str, is_free: bool) -> Result<Vec<Node>, ReconcileError> {
+async fn nodes(client: &Client, zone: &str) -> Result<Vec<Node>, ReconcileError> {
     let all = Api::<core::Node>::all(client.clone())
         .list(&ListParams::default())
         .await
@@ -304,15 +311,20 @@ async fn nodes(client: &Client, zone: &str, is_free: bool) -> Result<Vec<Node>, 
         .list(&of_agents)
         .await
         .during("listing the pods of node agents")?;
-    let mut nodes = Node::all(&all.items, &agents.items);
-    if is_free {
-        let resources = Api::<DRBDResource>::all(client.clone());
-        let taken = list::filter_map(&resources, &ListParams::default(), |r| r.spec.node_name)
-            .await
-            .during("listing DRBDResources")?;
-        for node in &mut nodes {
-            node.bound = taken.iter().filter(|name| **name == node.name).count();
-        }
-    }
-    Ok(nodes)
+    Ok(Node::all(&all.items, &agents.items))
+}
+
+/// The VMs of all DRBDResources that are bound.
+async fn placed(client: &Client) -> Result<Vec<Placed>, ReconcileError> {
+    let bound = |resource: DRBDResource| {
+        Some(Placed {
+            namespace: resource.namespace()?,
+            // What is wrong with another resource does not hold this one up.
+            constraints: Constraints::of_resource(&resource).unwrap_or_default(),
+            node: resource.spec.node_name?,
+        })
+    };
+    list::filter_map(&Api::all(client.clone()), &ListParams::default(), bound)
+        .await
+        .during("listing DRBDResources")
 }

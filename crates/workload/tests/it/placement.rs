@@ -240,3 +240,58 @@ async fn a_deleted_resource_loses_its_anchor_and_metadata_and_its_data_stays() {
     cluster.process.shutdown.cancel();
     background.await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_anchor_of_an_earlier_release_is_replaced_only_if_it_cannot_be_scheduled() {
+    for (node, replaced) in [(None, true), (Some("n1"), false)] {
+        let cluster = Cluster::new().await;
+        let mut resource = support::resource(RESOURCE, "db01", "Secondary");
+        resource["spec"]["nodeName"] = json!("n1");
+        resource["spec"]["local"] = json!({"nodeName": "n1", "address": "10.0.0.1"});
+        let resource: DRBDResource = cluster.create(&cluster.api(), resource).await;
+        let owner = json!({"apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "DRBDResource", "name": RESOURCE, "uid": resource.uid()});
+        let pods: Api<Pod> = cluster.api();
+        let volumes =
+            json!([{"name": "volume-0", "persistentVolumeClaim": {"claimName": "db01-root"}}]);
+        let old = cluster.create(&pods, json!({
+            "metadata": {"name": "drbd-anchor-0011aabb", "ownerReferences": [owner]},
+            "spec": {"nodeName": node, "nodeSelector": {"kubernetes.io/hostname": "n1"}, "volumes": volumes, "containers": [{"name": "anchor", "image": "anchor"}]},
+        }))
+        .await;
+        reconcile(&cluster).await;
+        reconcile(&cluster).await;
+        let anchor = pods.get("drbd-anchor-0011aabb").await.unwrap();
+        assert_eq!(anchor.uid() != old.uid(), replaced);
+        assert_eq!(anchor.metadata.deletion_timestamp, None);
+        let resource = get(&cluster).await;
+        let hostname = farshore_core::placement::hostname(&resource);
+        assert_eq!(hostname, Some(if replaced { "host-n1" } else { "n1" }));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_claims_of_an_immediate_class_name_their_node() {
+    for (mode, node) in [("Immediate", Some("n1")), ("WaitForFirstConsumer", None)] {
+        let cluster = Cluster::new().await;
+        let classes: Api<k8s_openapi::api::storage::v1::StorageClass> =
+            Api::all(cluster.client.clone());
+        let class = json!({"metadata": {"name": "lab-block"}, "provisioner": "lab", "volumeBindingMode": mode});
+        cluster.create(&classes, class).await;
+        let resource = support::resource(RESOURCE, "db01", "Secondary");
+        cluster
+            .create(&cluster.api::<DRBDResource>(), resource)
+            .await;
+        reconcile(&cluster).await;
+        for name in ["db01-root", "drbdmd-0011aabb-0"] {
+            let claim = cluster
+                .api::<PersistentVolumeClaim>()
+                .get(name)
+                .await
+                .unwrap();
+            let selected = claim
+                .annotations()
+                .get("volume.kubernetes.io/selected-node");
+            assert_eq!(selected.map(String::as_str), node, "{mode} {name}");
+        }
+    }
+}

@@ -309,3 +309,58 @@ async fn a_test_failover_runs_on_node_local_storage() {
         .await
         .unwrap();
 }
+
+/// Protects two VMs that must not share a node. West-2 already holds two standbys, so the count alone would put both on
+/// west-1.
+async fn pair_with_anti_affinity(lab: &Lab, placement: Value) -> [Vm; 2] {
+    let protect = async |vm: &Vm, affinity: Value, placement: Value| {
+        let mut manifests = vm.manifests();
+        let template = &mut manifests.last_mut().unwrap()["spec"]["template"];
+        template["metadata"]["labels"]["app"] = json!(vm.name[..2]);
+        template["spec"]["affinity"] = affinity;
+        for manifest in &manifests {
+            user(lab).apply("east", manifest).await.unwrap();
+        }
+        user(lab).vm_runs("east", vm).await.unwrap();
+        let mut request = user(lab).protection_manifest(vm, "east", "Online");
+        request["spec"]["placement"] = placement;
+        user(lab).apply("hub", &request).await.unwrap();
+        user(lab).protected(vm).await.unwrap();
+    };
+    for name in ["web01", "web02"] {
+        let there = json!({ "targetNode": "west-2" });
+        protect(&Vm::new("shop", name, 1, 16), json!({}), there).await;
+    }
+    let apart = json!({ "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [
+        { "topologyKey": HOSTNAME, "labelSelector": { "matchLabels": { "app": "db" } } },
+    ] } });
+    let pair = ["db01", "db02"].map(|name| Vm::new("shop", name, 1, 16));
+    for vm in &pair {
+        protect(vm, apart.clone(), placement.clone()).await;
+    }
+    user(lab).create_group("shop", &pair).await.unwrap();
+    pair
+}
+
+#[tokio::test(start_paused = true)]
+async fn standbys_with_anti_affinity_get_different_nodes() {
+    let lab = site().await;
+    let requests: Api<ProtectionRequest> = user(&lab).api();
+    let mut nodes = Vec::new();
+    for vm in pair_with_anti_affinity(&lab, json!({})).await {
+        let status = requests.get(&vm.name).await.unwrap().status.unwrap();
+        nodes.extend(status.target_node);
+    }
+    assert_eq!(nodes, ["west-1", "west-2"]);
+    user(&lab).fail_over("go", "shop", "west").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_failover_of_standbys_that_cannot_share_their_node_is_refused() {
+    let lab = site().await;
+    pair_with_anti_affinity(&lab, json!({ "targetNode": "west-1" })).await;
+    let failed = user(&lab).fail_over("refused", "shop", "west").await;
+    let why = failed.unwrap_err().to_string();
+    assert!(why.contains("podAntiAffinity to VM shop/db02"), "{why}");
+    assert_eq!(lab.guests.places("shop/db01"), ["east"]);
+}
