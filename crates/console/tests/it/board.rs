@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use farshore_api::ramen::DRPlacementControl;
+use farshore_api::ramen::{DRCluster, DRPlacementControl};
 use farshore_api::testudo::DisasterInstance;
 use farshore_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
@@ -230,6 +230,64 @@ fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
                 &json!(group.exposure)["lost"]
             ),
             (health, state, &json!(lost))
+        );
+    }
+}
+
+#[test]
+fn a_kubeconfig_that_does_not_work_is_no_lost_site() {
+    for (reason, reachable, east) in [
+        ("CertificateInvalid", true, Health::Warning),
+        ("KubeconfigInvalid", false, Health::Warning),
+        ("ClusterUnreachable", false, Health::Critical),
+    ] {
+        let board = board(&zone(|of| {
+            let ready = &mut of["zone"]["conditions"][0];
+            (ready["status"], ready["reason"]) = (json!("False"), json!(reason));
+            let probe = &mut of["zone"]["clusters"][0];
+            (probe["reachable"], probe["message"]) = (json!(reachable), json!("why"));
+            let mut unread = condition("Reachable", "False");
+            unread["message"] = json!("Cannot read cluster east (why).");
+            of["monitor"]["conditions"] = json!([unread]);
+        }));
+        let sites = &board.pairs[0].sites;
+        assert_eq!(
+            [sites[0].verdict.health, sites[1].verdict.health],
+            [east, Health::Ok],
+            "{reason}"
+        );
+        let group = board.groups[0].subject.verdict.health;
+        assert_eq!(
+            group == Health::Critical,
+            east == Health::Critical,
+            "{reason}"
+        );
+    }
+}
+
+#[test]
+fn a_certificate_error_of_a_drcluster_is_no_lost_site() {
+    for (reason, health) in [
+        ("CertificateInvalid", Health::Warning),
+        ("DrClustersDeployStatusCheckFailed", Health::Critical),
+    ] {
+        let (mut world, mut validated) = (World::default(), condition("Validated", "Unknown"));
+        validated["reason"] = json!(reason);
+        add::<DRCluster>(
+            &mut world,
+            "/east",
+            json!({"s3ProfileName": "s"}),
+            json!({"conditions": [validated]}),
+        );
+        let status = json!({
+            "phase": "Deployed", "conditions": [condition("Available", "Unknown")],
+            "preferredDecision": {"clusterName": "east"},
+        });
+        application(&mut world, "a/wiki", Value::Null, status);
+        assert_eq!(
+            board(&world).applications[0].subject.verdict.health,
+            health,
+            "{reason}"
         );
     }
 }

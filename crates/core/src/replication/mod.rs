@@ -168,7 +168,7 @@ fn say_reachable(status: &mut Status, seen: &Observed, silent: &[String], now: T
         };
         let commands = format!("kubectl get protectionzone -n {} -o yaml", namespace(seen));
         let message = format!(
-            "No answer from {}. {rest} Look with: {commands}",
+            "Cannot read {}. {rest} Look with: {commands}",
             words::list(silent)
         );
         (Truth::False, "ClusterUnreachable", message)
