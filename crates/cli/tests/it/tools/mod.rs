@@ -2,6 +2,7 @@
 
 mod gather;
 mod install;
+mod kubeconfigs;
 mod pgctl;
 mod tsrctl;
 mod wrong_input;
