@@ -397,11 +397,12 @@ async fn tell(
         return Ok(());
     }
     let patch = Patch::Merge(json!({ "status": status }));
-    absent_is_fine(
-        instances
-            .patch_status(&vmi.name_any(), &PatchParams::apply(MANAGER), &patch)
-            .await,
-    )?;
+    let (name, params) = (vmi.name_any(), PatchParams::apply(MANAGER));
+    let patched = absent_is_fine(instances.patch(&name, &params, &patch).await)?;
+    // KubeVirt's CRD has no status subresource; the one in the recordings of release 0.1.0 has.
+    if patched.is_some_and(|vmi| !says(&vmi.data["status"], &status)) {
+        absent_is_fine(instances.patch_status(&name, &params, &patch).await)?;
+    }
     Ok(())
 }
 

@@ -63,6 +63,10 @@ fn column(name: &str, kind: &str, path: &str) -> Value {
 
 fn crd(kind: &str, plural: &str, short: &[&str], columns: &Value) -> Value {
     let open = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
+    let subresources = match kind {
+        "VirtualMachineInstance" => Value::Null,
+        _ => json!({ "status": {} }),
+    };
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": { "name": format!("{plural}.kubevirt.io") },
@@ -71,7 +75,7 @@ fn crd(kind: &str, plural: &str, short: &[&str], columns: &Value) -> Value {
             "names": { "kind": kind, "plural": plural, "singular": kind.to_lowercase(), "listKind": format!("{kind}List"),
                 "shortNames": short, "categories": ["all"] },
             "versions": [{
-                "name": "v1", "served": true, "storage": true, "subresources": { "status": {} },
+                "name": "v1", "served": true, "storage": true, "subresources": subresources,
                 "additionalPrinterColumns": columns,
                 "schema": { "openAPIV3Schema": { "type": "object", "properties": { "spec": open, "status": open } } },
             }],
