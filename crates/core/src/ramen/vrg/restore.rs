@@ -131,14 +131,17 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         return false;
     }
     if last(o).is_none() && groups(pass, stored) {
+        // The API error is the cause, and so the part of the message that the hub repeats.
+        let by = o.trouble.as_deref();
         let wait = Wait {
             what: "Restoring VolumeGroupReplications".into(),
-            by: "the groups and their contents are being created".into(),
+            by: by.unwrap_or("the groups are being created").into(),
             since: None,
             next: "The volumes are promoted when all groups are there",
             command: o.describe(),
         };
-        pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
+        pass.report
+            .wait(CLUSTER_DATA_READY, false, "Progressing", wait, None);
         return false;
     }
     let message = match claims.len() {
