@@ -12,4 +12,6 @@ mod ramen;
 mod scenarios;
 mod setting;
 mod simulators;
+mod slow;
 mod testudo;
+mod upgrade;

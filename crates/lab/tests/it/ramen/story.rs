@@ -29,3 +29,30 @@ async fn the_demo_keeps_its_promises_through_open_cluster_management() -> Result
 async fn the_demo_keeps_its_promises_with_direct_access() -> Result<()> {
     tell(Transport::Direct).await
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_relocation_and_a_failover_complete_while_api_servers_are_slow() -> Result<()> {
+    let user = super::steps::registered(Transport::Direct).await?;
+    let apps = super::steps::pair();
+    user.protect(&apps).await?;
+    crate::slow::slow_down(&user.lab).await?;
+    let arrive = async |action, phase, site| {
+        for app in &apps {
+            user.ask(app, action, site).await?;
+        }
+        for app in &apps {
+            crate::slow::until(phase, async || {
+                let reported = user.drpc(app).await?["status"]["phase"] == phase;
+                Ok(reported && user.places(app) == [site])
+            })
+            .await?;
+        }
+        anyhow::Ok(())
+    };
+    arrive("Relocate", "Relocated", "west").await?;
+    user.settled(&apps, "Relocated").await?;
+    crate::slow::assert_no_restarts(&user.lab, &farshore_lab::lab::CLUSTERS).await?;
+    user.fault("west down").await?;
+    arrive("Failover", "FailedOver", "east").await?;
+    crate::slow::assert_no_restarts(&user.lab, &["hub", "east"]).await
+}

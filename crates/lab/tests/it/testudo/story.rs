@@ -20,10 +20,9 @@ async fn the_demo_keeps_its_promises() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_operator_that_dies_at_every_write_syncs_fails_over_reprotects_and_drills() {
-    if !engine().is_virtual() {
-        return;
-    }
+async fn an_operator_that_dies_at_every_write_syncs_fails_over_reprotects_and_drills_in_virtual_time()
+ {
+    assert!(engine().is_virtual(), "use --skip in_virtual_time");
     let user = lab().await.unwrap();
     user.testudo.kill_at_each_write(true);
     user.protect(&App::new("shop").stateful_set("db", 1), json!({}))
@@ -130,4 +129,21 @@ async fn the_oracle_sees_each_promise_broken() {
     forged["status"]["phase"] = json!("InProgress");
     restores.create(forged).await.unwrap();
     seen("wrote into a volume of the live pod shop/web-").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_completes_while_api_servers_are_slow() -> anyhow::Result<()> {
+    let user = lab().await?;
+    let app = App::new("shop").stateful_set("db", 1);
+    user.protect(&app, json!({})).await?;
+    crate::slow::slow_down(&user.lab).await?;
+    let name = user.begin("shop", "failover", json!({})).await?;
+    crate::slow::until("the end of the failover", async || {
+        let status = user.status("DisasterOperation", &name).await?;
+        assert_ne!(status["state"], "Failed", "{status}");
+        Ok(status["state"] == "Completed")
+    })
+    .await?;
+    assert_eq!(user.places("shop"), ["west"]);
+    crate::slow::assert_no_restarts(&user.lab, &["hub"]).await
 }
