@@ -82,9 +82,9 @@ pub(super) const PARTS: &[Part] = &[
     Part {
         name: "upgrade",
         about: "today's operators on the state that each release has stored",
-        tools: &["kubectl", "drbd-utils"],
+        tools: &["kubectl"],
         peer: None,
-        run: upgrade,
+        run: |shell| shell.tests(&["upgrade::"], &[]),
     },
     Part {
         name: "install",
@@ -195,11 +195,6 @@ fn demos(shell: &mut Shell) -> Result<()> {
         }
     }
     run_each(demos)
-}
-
-fn upgrade(shell: &mut Shell) -> Result<()> {
-    shell.kube_assets()?;
-    shell.tests(&["upgrade::"], &[])
 }
 
 fn install(shell: &mut Shell) -> Result<()> {
