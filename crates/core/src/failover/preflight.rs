@@ -182,13 +182,18 @@ pub fn resync_runs(seen: &Scene) -> bool {
 
 /// The clusters answer.
 fn reachable(seen: &Scene) -> Option<Obstacle> {
+    let fault = |side: &Side| crate::zone::access::kubeconfig_fault(&seen.zone, &side.cluster);
     let unknown = |side: &Side| {
         let why = side.mirror.unknown().or(side.resources.unknown())?;
-        Some(format!("cluster {} does not answer ({why})", side.cluster))
+        Some(fault(side).map_or_else(
+            || format!("cluster {} does not answer ({why})", side.cluster),
+            |fault| fault.by,
+        ))
     };
     let silent: Vec<String> = asked(seen).into_iter().filter_map(unknown).collect();
     let look = format!("kubectl get protectionzone -n {} -o yaml", seen.namespace());
-    let lost = !unplanned::is(seen) && unknown(&seen.source).is_some();
+    let lost =
+        !unplanned::is(seen) && unknown(&seen.source).is_some() && fault(&seen.source).is_none();
     (!silent.is_empty()).then(|| Obstacle {
         reason: reason::CLUSTER_UNREACHABLE,
         fact: silent.join(" and "),

@@ -206,3 +206,21 @@ fn a_target_that_stands_alone_does_not_know_what_it_lacks() {
     assert_eq!(alone.unknown, vms());
     assert!(text(&alone, &world).contains("Look with: kubectl --context west"));
 }
+
+#[test]
+fn a_certificate_error_on_the_source_does_not_suggest_an_unplanned_failover() {
+    for (reason, reachable) in [("CertificateInvalid", true), ("ClusterUnreachable", false)] {
+        let mut world = World::in_state(FailoverState::Validating);
+        world.seen.source = Side::unknown("east", "why");
+        let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let east =
+            json!({"name": "east", "reachable": reachable, "leaseHeld": true, "message": "probe"});
+        let status = json!({"conditions": [ready], "clusters": [east]});
+        world.seen.zone.status = serde_json::from_value(status).unwrap();
+        world.round();
+        let message = json!(world.status()).to_string();
+        for words in ["failoverType unplanned", "does not answer"] {
+            assert_eq!(message.contains(words), !reachable, "{message}");
+        }
+    }
+}
