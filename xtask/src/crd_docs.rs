@@ -23,9 +23,9 @@ pub fn path() -> PathBuf {
 pub fn render() -> anyhow::Result<String> {
     let mut out = String::from(
         "# Kinds\n\nGenerated from the types in `crates/api` by `cargo xtask docs`; a test keeps it in step.\n\
-         [S1] and [S2] are the two documents that Site Recovery comes from; [differences.md](../site-recovery/differences.md)\n\
-         says where Farshore differs from them. [S3] is the document that [Testudo](../testudo/differences.md) comes from,\n\
-         [S4] that of [Ramen](../ramen/differences.md).\n",
+         (S1) and (S2) are the two documents that Site Recovery comes from; [differences.md](../site-recovery/differences.md)\n\
+         says where Farshore differs from them. (S3) is the document that [Testudo](../testudo/differences.md) comes from,\n\
+         (S4) that of [Ramen](../ramen/differences.md).\n",
     );
     for crd in [
         farshore_api::crds::all(),

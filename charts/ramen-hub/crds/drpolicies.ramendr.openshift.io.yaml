@@ -306,7 +306,7 @@ spec:
                 nullable: true
                 type: string
               peerClasses:
-                description: The same as async.peerClasses [S4 2].
+                description: The same as async.peerClasses (S4 2).
                 items:
                   description: A StorageClass that both clusters have, and how its volumes get across.
                   properties:

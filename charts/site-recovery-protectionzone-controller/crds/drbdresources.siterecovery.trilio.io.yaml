@@ -191,7 +191,7 @@ spec:
                 nullable: true
                 type: string
               nodeName:
-                description: Node that holds the disks; empty until bound, then fixed for life [S1].
+                description: Node that holds the disks; empty until bound, then fixed for life (S1).
                 nullable: true
                 type: string
                 x-kubernetes-validations:

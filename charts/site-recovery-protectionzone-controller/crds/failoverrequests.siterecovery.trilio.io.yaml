@@ -54,7 +54,7 @@ spec:
                 - message: spec.abort cannot be taken back
                   rule: self || !oldSelf
               drainTimeoutSeconds:
-                description: Accepted and without effect [S1]. Seconds.
+                description: Accepted and without effect (S1). Seconds.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -72,7 +72,7 @@ spec:
               force:
                 default: false
                 description: >-
-                  Overrides the safety check before taints are removed [S2]. An unplanned
+                  Overrides the safety check before taints are removed (S2). An unplanned
                   failover then also takes disks of the target that are known to be out of date or not
                   whole.
                 type: boolean

@@ -96,7 +96,7 @@ spec:
                 minimum: 0.0
                 type: integer
               sourceCluster:
-                description: "The cluster that runs the VM. This one field is the role flip: a failover changes it [S1]."
+                description: "The cluster that runs the VM. This one field is the role flip: a failover changes it (S1)."
                 maxLength: 63
                 minLength: 1
                 type: string

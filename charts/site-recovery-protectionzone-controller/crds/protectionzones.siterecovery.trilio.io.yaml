@@ -262,14 +262,14 @@ spec:
                 properties:
                   budgetSeconds:
                     default: 300
-                    description: Wall-clock budget of a failover in seconds, hooks included [S1].
+                    description: Wall-clock budget of a failover in seconds, hooks included (S1).
                     format: int32
                     maximum: 3600.0
                     minimum: 60.0
                     type: integer
                   lockLeaseSeconds:
                     default: 300
-                    description: Expiry of the failover Lease in seconds [S2].
+                    description: Expiry of the failover Lease in seconds (S2).
                     format: int32
                     maximum: 3600.0
                     minimum: 60.0
@@ -300,7 +300,7 @@ spec:
                 properties:
                   end:
                     default: 8000
-                    description: Last port; 8000 is inside the documented range [S1].
+                    description: Last port; 8000 is inside the documented range (S1).
                     format: int32
                     maximum: 8000.0
                     minimum: 7000.0

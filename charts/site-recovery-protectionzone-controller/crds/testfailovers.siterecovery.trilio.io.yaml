@@ -242,7 +242,7 @@ spec:
                 nullable: true
                 type: string
               testNamespace:
-                description: Generated namespace of the copies; never user-provided [S1].
+                description: Generated namespace of the copies; never user-provided (S1).
                 nullable: true
                 type: string
               vmStatuses:

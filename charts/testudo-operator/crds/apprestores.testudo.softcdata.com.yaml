@@ -100,7 +100,7 @@ spec:
               resourceModifierRules:
                 description: Changes to the objects on their way.
                 items:
-                  description: A Velero resource modifier rule, as an AppRestore shows it [S3].
+                  description: A Velero resource modifier rule, as an AppRestore shows it (S3).
                   properties:
                     conditions:
                       description: The objects that it applies to.

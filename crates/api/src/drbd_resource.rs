@@ -1,4 +1,4 @@
-//! DRBDResource: replication of one VM's disks, one object on each workload cluster [S1].
+//! DRBDResource: replication of one VM's disks, one object on each workload cluster (S1).
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ use crate::replication_policy::{NetOptions, ResyncRate};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!has(oldSelf.nodeName) || has(self.nodeName)", "spec.nodeName is immutable once set"))]
 pub struct DRBDResourceSpec {
-    /// Node that holds the disks; empty until bound, then fixed for life [S1].
+    /// Node that holds the disks; empty until bound, then fixed for life (S1).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("self == oldSelf", "spec.nodeName is immutable once set"))]
     pub node_name: Option<String>,

@@ -1,4 +1,4 @@
-//! DRBDVolume: the older, per-PVC view of replication [S2]; a projection of the DRBDResource pair.
+//! DRBDVolume: the older, per-PVC view of replication (S2); a projection of the DRBDResource pair.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

@@ -1,4 +1,4 @@
-//! FailoverRequest: one operation that moves a group to a named cluster [S1] [S2].
+//! FailoverRequest: one operation that moves a group to a named cluster (S1) (S2).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::{CustomResource, KubeSchema};
@@ -56,11 +56,11 @@ pub struct FailoverRequestSpec {
     pub target_cluster: String,
     /// `planned` needs both sides and equal disks; `unplanned` does not wait for a source that is lost.
     pub failover_type: FailoverType,
-    /// Overrides the safety check before taints are removed [S2]. An unplanned failover then also takes disks of the target
+    /// Overrides the safety check before taints are removed (S2). An unplanned failover then also takes disks of the target
     /// that are known to be out of date or not whole.
     #[serde(default)]
     pub force: bool,
-    /// Accepted and without effect [S1]. Seconds.
+    /// Accepted and without effect (S1). Seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("self >= 0 && self <= 3600", "spec.drainTimeoutSeconds must be between 0 and 3600"))]
     pub drain_timeout_seconds: Option<i32>,

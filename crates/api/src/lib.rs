@@ -2,8 +2,8 @@
 //! annotations, finalizers, taints, conditions and reasons.
 //!
 //! Types here carry the schema that the API server enforces; they know no client and no clock.
-//! Sources are cited as `[S1]` (the newer Site Recovery architecture document) and `[S2]` (the
-//! older one, whose contracts hold inside the newer process layout). `[S3]` is Testudo's "Data Sync Internals".
+//! Sources are cited as `(S1)` (the newer Site Recovery architecture document) and `(S2)` (the
+//! older one, whose contracts hold inside the newer process layout). `(S3)` is Testudo's "Data Sync Internals".
 
 #![allow(
     clippy::duplicated_attributes,
@@ -44,9 +44,9 @@ pub use zone::ProtectionZone;
 
 use serde::{Deserialize, Serialize};
 
-/// API group of every Site Recovery kind but DRBDVolume [S1].
+/// API group of every Site Recovery kind but DRBDVolume (S1).
 pub const GROUP: &str = "siterecovery.trilio.io";
-/// API group of the storage kind DRBDVolume [S2].
+/// API group of the storage kind DRBDVolume (S2).
 pub const STORAGE_GROUP: &str = "drbd.io";
 /// The one served version.
 pub const VERSION: &str = "v1alpha1";

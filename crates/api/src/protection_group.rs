@@ -1,4 +1,4 @@
-//! ProtectionGroup: the VMs that fail over together, and the contract `desiredState` [S2].
+//! ProtectionGroup: the VMs that fail over together, and the contract `desiredState` (S2).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -62,7 +62,7 @@ fn running() -> DesiredState {
 }
 
 string_enum! {
-    /// What the VMs of a group do: all run, none runs, some of each or on the way, or not known [S2].
+    /// What the VMs of a group do: all run, none runs, some of each or on the way, or not known (S2).
     pub enum CurrentState { Running = "running", Stopped = "stopped", Mixed = "mixed", Unknown = "unknown" }
 }
 

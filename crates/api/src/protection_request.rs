@@ -1,4 +1,4 @@
-//! ProtectionRequest: puts one KubeVirt VM under replication [S1] [S2].
+//! ProtectionRequest: puts one KubeVirt VM under replication (S1) (S2).
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ pub struct ProtectionRequestSpec {
     #[schemars(length(min = 1, max = 63))]
     #[x_kube(validation = ("self == oldSelf", "spec.vmName and spec.vmNamespace are immutable"))]
     pub vm_namespace: String,
-    /// The cluster that runs the VM. This one field is the role flip: a failover changes it [S1].
+    /// The cluster that runs the VM. This one field is the role flip: a failover changes it (S1).
     #[schemars(length(min = 1, max = 63))]
     pub source_cluster: String,
     /// Replication protocol; A is not supported yet.
@@ -110,7 +110,7 @@ pub struct PlacementHint {
 }
 
 string_enum! {
-    /// Phase of a ProtectionRequest; the first five in this order [S1].
+    /// Phase of a ProtectionRequest; the first five in this order (S1).
     pub enum ProtectionPhase {
         Pending = "Pending", Validating = "Validating", CreatingDRBD = "CreatingDRBD", Syncing = "Syncing",
         Protected = "Protected", Degraded = "Degraded", FailingOver = "FailingOver",

@@ -1,4 +1,4 @@
-//! ReplicationGroupStatus: aggregated replication health of one group [S1] [S2].
+//! ReplicationGroupStatus: aggregated replication health of one group (S1) (S2).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};

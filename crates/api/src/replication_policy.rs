@@ -1,4 +1,4 @@
-//! DRBDReplicationPolicy: DRBD parameters and storage mapping of a zone [S1].
+//! DRBDReplicationPolicy: DRBD parameters and storage mapping of a zone (S1).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};

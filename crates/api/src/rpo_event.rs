@@ -1,4 +1,4 @@
-//! RPOEvent: immutable record of a change of replication health [S1] [S2].
+//! RPOEvent: immutable record of a change of replication health (S1) (S2).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};

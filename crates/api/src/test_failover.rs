@@ -1,4 +1,4 @@
-//! TestFailover: isolated copies of a group's VMs on the standby side [S1].
+//! TestFailover: isolated copies of a group's VMs on the standby side (S1).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -139,7 +139,7 @@ pub struct TestFailoverStatus {
     /// The cluster that the test runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
-    /// Generated namespace of the copies; never user-provided [S1].
+    /// Generated namespace of the copies; never user-provided (S1).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test_namespace: Option<String>,
     /// Progress of each VM.

@@ -1,4 +1,4 @@
-//! ProtectionZone: one disaster-recovery domain of two workload clusters under one manager [S1].
+//! ProtectionZone: one disaster-recovery domain of two workload clusters under one manager (S1).
 
 use std::collections::BTreeMap;
 
@@ -134,7 +134,7 @@ pub struct PortRange {
     #[serde(default = "first_port")]
     #[schemars(range(min = 7000, max = 8000))]
     pub start: i32,
-    /// Last port; 8000 is inside the documented range [S1].
+    /// Last port; 8000 is inside the documented range (S1).
     #[serde(default = "last_port")]
     #[schemars(range(min = 7000, max = 8000))]
     pub end: i32,
@@ -160,11 +160,11 @@ impl Default for PortRange {
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneFailover {
-    /// Wall-clock budget of a failover in seconds, hooks included [S1].
+    /// Wall-clock budget of a failover in seconds, hooks included (S1).
     #[serde(default = "five_minutes")]
     #[schemars(range(min = 60, max = 3600))]
     pub budget_seconds: i32,
-    /// Expiry of the failover Lease in seconds [S2].
+    /// Expiry of the failover Lease in seconds (S2).
     #[serde(default = "five_minutes")]
     #[schemars(range(min = 60, max = 3600))]
     pub lock_lease_seconds: i32,

@@ -1,4 +1,4 @@
-//! The kinds of Ramen: regional disaster recovery over a storage system's own replication. `[S4]` is the "Global
+//! The kinds of Ramen: regional disaster recovery over a storage system's own replication. `(S4)` is the "Global
 //! VolumeGroupReplication Design Document".
 
 pub mod cluster;

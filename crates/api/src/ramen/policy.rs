@@ -81,7 +81,7 @@ pub struct DRPolicyStatus {
     /// Classes that are shared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync: Option<PeerClasses>,
-    /// The same as async.peerClasses [S4 2].
+    /// The same as async.peerClasses (S4 2).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peer_classes: Vec<PeerClass>,
 }

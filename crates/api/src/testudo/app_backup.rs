@@ -1,4 +1,4 @@
-//! AppBackup: Velero Backups of one template on one cluster [S3].
+//! AppBackup: Velero Backups of one template on one cluster (S3).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};

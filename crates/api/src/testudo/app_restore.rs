@@ -1,4 +1,4 @@
-//! AppRestore: one Velero Restore on a registered cluster, and the proof that its data arrived [S3].
+//! AppRestore: one Velero Restore on a registered cluster, and the proof that its data arrived (S3).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! DisasterInstance: one protected application, and which cluster runs it [S3].
+//! DisasterInstance: one protected application, and which cluster runs it (S3).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};

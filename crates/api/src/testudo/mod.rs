@@ -1,4 +1,4 @@
-//! The kinds of Testudo: pilot-light disaster recovery over Velero [S3].
+//! The kinds of Testudo: pilot-light disaster recovery over Velero (S3).
 
 pub mod app_backup;
 pub mod app_restore;

@@ -238,7 +238,7 @@ pub struct ImagePrefixes {
     pub digest_policy: Option<String>,
 }
 
-/// A Velero resource modifier rule, as an AppRestore shows it [S3].
+/// A Velero resource modifier rule, as an AppRestore shows it (S3).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ResourceModifierRule {

@@ -1,4 +1,4 @@
-//! DataSync and ResourceSync: the periodic backup and restore of an instance's volumes and of its other objects [S3].
+//! DataSync and ResourceSync: the periodic backup and restore of an instance's volumes and of its other objects (S3).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
