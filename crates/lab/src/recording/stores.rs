@@ -34,8 +34,8 @@ impl Recording {
         self.add(&format!("stores/{name}/{bucket}"), objects);
     }
 
-    /// Fills the store of this name before anything can reach it.
-    pub(crate) fn fill_store(&self, name: &str, store: &S3) -> Result<()> {
+    /// Writes the recorded objects of the store with this name into a store.
+    pub fn fill_store(&self, name: &str, store: &S3) -> Result<()> {
         for (path, content) in self.below(&format!("stores/{name}")) {
             let (bucket, key) = path.split_once('/').context("an S3 key without a bucket")?;
             let bytes = match content {

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use farshore_lab::bench::quiet_options;
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::name_of;
-use farshore_lab::ramen::{App, DRPC, Options, SITES, User, VGR, VR, classes, peer_of};
+use farshore_lab::ramen::{App, BUCKET, DRPC, Options, SITES, User, VGR, VR, classes, peer_of};
 use farshore_lab::recording::Recording;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -67,7 +67,12 @@ async fn no_pod_restarts_no_replication_restarts_and_failovers_end_and_work() ->
     }
     let mut served = BTreeSet::new();
     for release in recorded::releases() {
-        for (file, state) in states(&release, ENGINE)? {
+        let states = states(&release, ENGINE)?;
+        let (file, protected) = &states[0];
+        Box::pin(loses_east(protected))
+            .await
+            .context(file.clone())?;
+        for (file, state) in states {
             let user = User::new(Arc::new(resume(&state).await.context(file.clone())?))?;
             let (primary, upgraded) = Box::pin(upgrade(&user, &state))
                 .await
@@ -127,12 +132,28 @@ async fn upgrade(user: &User, before: &Recording) -> Result<(&'static str, Recor
     Ok((primary, after))
 }
 
-/// The next failover restores volumes from the release's keys in S3. The oracle compares what the applications find.
+/// The next failover works. The oracle compares what the applications find.
 async fn goes_on(user: &User, primary: &str) -> Result<()> {
     let compared = user.ramen.oracle.compared();
     user.fail_over(&apps(), peer_of(primary)).await?;
     user.settled(&apps(), "FailedOver").await?;
     let compared = user.ramen.oracle.compared() - compared;
+    ensure!(compared == apps().len(), "{compared} volumes were compared");
+    user.promises_kept()
+}
+
+/// A restarted operator writes its keys in S3 again. If the primary site is lost first, the release's keys must do.
+async fn loses_east(protected: &Recording) -> Result<()> {
+    let user = User::new(Arc::new(resume(protected).await?))?;
+    restart_operators(&user.lab, protected).await?;
+    user.lab.set_site("east", false).await?;
+    let store = user.ramen.store("west");
+    for key in user.keys("west") {
+        store.remove(BUCKET, &key);
+    }
+    protected.fill_store("s3-west", store)?;
+    user.fail_over(&apps(), "west").await?;
+    let compared = user.ramen.oracle.compared();
     ensure!(compared == apps().len(), "{compared} volumes were compared");
     user.promises_kept()
 }
