@@ -115,7 +115,13 @@ impl Oracle {
             .collect()
     }
 
-    pub(crate) fn see(&self, cluster: &'static str, kind: &'static str, object: &Value, gone: bool) {
+    pub(crate) fn see(
+        &self,
+        cluster: &'static str,
+        kind: &'static str,
+        object: &Value,
+        gone: bool,
+    ) {
         let court = &mut *self.court();
         let key = key(kind, namespace_of(object), name_of(object));
         let after = if gone { Value::Null } else { slim(object) };
