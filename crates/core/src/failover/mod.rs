@@ -58,6 +58,7 @@ pub mod plan;
 pub mod preflight;
 pub mod safety;
 pub mod scene;
+pub mod scheduling;
 pub mod stages;
 pub mod step;
 pub mod terms;

@@ -14,7 +14,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 
 use crate::Seen;
-use crate::placement::Constraints;
+use crate::placement::{self, Constraints, Placed};
 
 /// The world as one fresh look showed it. What stands on the hub was read or the look failed as a
 /// whole; what stands on a workload cluster may be unknown.
@@ -60,6 +60,9 @@ pub struct Observed {
     /// VirtualMachines of the members that exist on the target, with what they require of a node. Looked at before anything is
     /// stopped; later it is Unknown.
     pub standby: Seen<BTreeMap<VmRef, Constraints>>,
+    /// Those of [`related_vms`](super::scheduling::related_vms) that run on the target, each with its node. Read with
+    /// `standby`, by a planned failover.
+    pub running: Seen<Vec<(Placed, placement::Node)>>,
     /// Jobs of the hooks on the target by name, while hooks run.
     pub jobs: BTreeMap<String, Seen<Job>>,
     /// What stopped the last round of steps, in words.

@@ -1,7 +1,7 @@
 //! What must hold before anything is stopped. A planned failover needs both sides and equal disks, an
 //! unplanned one the target and whole disks there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use farshore_api::conditions::group as group_condition;
 use farshore_api::conditions::{failover as reason, request as condition};
@@ -17,7 +17,7 @@ use super::evidence::{is_primary, mirror_gap, out_of_sync, reports};
 use super::journal::Cause;
 use super::observed::Side;
 use super::scene::{Member, Scene};
-use super::unplanned;
+use super::{scheduling, unplanned};
 use crate::{Seen, conditions, placement, words};
 
 /// Something that may heal by itself or by a person: the failover waits for it within its budget.
@@ -445,7 +445,7 @@ fn standby_ready(seen: &Scene) -> Option<Obstacle> {
         }
     }
     if !unplanned::is(seen) {
-        bad.extend(anti_affinity_conflict(seen));
+        bad.extend(scheduling::conflicts(seen));
     }
     // Several VMs have one node.
     let mut told = BTreeSet::new();
@@ -487,36 +487,6 @@ fn unschedulable(seen: &Scene, vm: &VmRef, node: &Node) -> Option<String> {
         "VM {vm} cannot start on Node {}, which holds its disks and {misfit}",
         node.name
     ))
-}
-
-/// Two standby VMs of the group that the scheduler would not run on their nodes at once.
-fn anti_affinity_conflict(seen: &Scene) -> Option<String> {
-    let standby = seen.standby.present()?;
-    let nodes = seen.nodes.iter();
-    let nodes: BTreeMap<&String, placement::Node> = nodes
-        .filter_map(|(name, node)| Some((name, placement::Node::of(node.present()?))))
-        .collect();
-    let mut placed = Vec::new();
-    for Member { vm, .. } in &seen.cast {
-        let resource = seen.target.resource(vm);
-        let node = resource
-            .present()
-            .and_then(|r| nodes.get(r.spec.node_name.as_ref()?));
-        if let (Some(needs), Some(node)) = (standby.get(vm), node) {
-            placed.push((vm, (vm.namespace.as_str(), needs, node)));
-        }
-    }
-    let mut repelling = placed
-        .iter()
-        .filter(|(_, one)| !one.1.anti_affinity.is_empty());
-    repelling.find_map(|(vm, one)| {
-        let mut others = placed.iter().filter(|(other, _)| other != vm);
-        let (other, (.., node)) = others.find(|(_, other)| placement::repels(*one, *other))?;
-        Some(format!(
-            "VM {vm} on Node {} has a required podAntiAffinity to VM {other} on Node {}",
-            one.2.name, node.name
-        ))
-    })
 }
 
 /// Why no VM can begin on a node, if that is so.

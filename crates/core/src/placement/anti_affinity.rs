@@ -1,5 +1,6 @@
 //! Required pod anti-affinity between protected VMs. A standby has no pod, so the scheduler cannot keep standbys apart.
 
+use farshore_api::DRBDResource;
 use k8s_openapi::api::core::v1::{NodeSelectorRequirement, PodAffinityTerm};
 use serde::{Deserialize, Serialize};
 
@@ -11,14 +12,52 @@ use super::fit::{Node, holds};
 pub struct Placed {
     /// Its namespace.
     pub namespace: String,
+    /// Its name.
+    #[serde(default)]
+    pub name: String,
     /// Name of its node.
     pub node: String,
     /// What it requires, and its labels.
     pub constraints: Constraints,
 }
 
+impl Placed {
+    /// The VM of a resource, if that is bound.
+    pub fn of(resource: &DRBDResource) -> Option<Self> {
+        Some(Self {
+            namespace: resource.metadata.namespace.clone()?,
+            name: resource.spec.vm_ref.name.clone(),
+            node: resource.spec.node_name.clone()?,
+            // An invalid annotation on one resource must not block other VMs.
+            constraints: Constraints::of_resource(resource).unwrap_or_default(),
+        })
+    }
+
+    /// Whether it and this VM must be kept apart, wherever they are.
+    pub(crate) fn may_conflict(&self, namespace: &str, vm: &Constraints) -> bool {
+        let (mut own, mut other) = (
+            self.constraints.anti_affinity.iter(),
+            vm.anti_affinity.iter(),
+        );
+        own.any(|term| selects(term, &self.namespace, namespace, vm))
+            || other.any(|term| selects(term, namespace, &self.namespace, &self.constraints))
+    }
+
+    /// Whether it, on its `node`, and the other VM cannot run at once.
+    pub(crate) fn conflicts(&self, node: &Node, other: OnNode) -> bool {
+        let own = (self.namespace.as_str(), &self.constraints, node);
+        repels(own, other) || repels(other, own)
+    }
+}
+
 /// A VM on a node: namespace, constraints, node.
 pub(crate) type OnNode<'a> = (&'a str, &'a Constraints, &'a Node);
+
+/// The first of the placed VMs that cannot run while this one does.
+pub(crate) fn conflict<'a>(vm: OnNode, placed: &'a [Placed], nodes: &[Node]) -> Option<&'a Placed> {
+    let mut related = placed.iter().filter(|p| p.may_conflict(vm.0, vm.1));
+    related.find(|p| nodes.iter().any(|n| n.name == p.node && p.conflicts(n, vm)))
+}
 
 /// Whether the anti-affinity of one VM forbids it to run while the other does.
 pub(crate) fn repels((namespace, vm, node): OnNode, other: OnNode) -> bool {
@@ -26,15 +65,20 @@ pub(crate) fn repels((namespace, vm, node): OnNode, other: OnNode) -> bool {
         let domain = node.labels.get(&term.topology_key);
         domain.is_some()
             && domain == other.2.labels.get(&term.topology_key)
-            && selects(term, namespace, other)
+            && selects(term, namespace, other.0, other.1)
     })
 }
 
-fn selects(term: &PodAffinityTerm, own: &str, (namespace, vm, _): OnNode) -> bool {
-    let in_scope = match term.namespaces.as_deref().unwrap_or_default() {
+/// Whether a term of a VM in the namespace `own` applies to VMs in `namespace`.
+pub(crate) fn covers(term: &PodAffinityTerm, own: &str, namespace: &str) -> bool {
+    match term.namespaces.as_deref().unwrap_or_default() {
         [] => term.namespace_selector.is_none() && namespace == own,
         listed => listed.iter().any(|n| n == namespace),
-    };
+    }
+}
+
+fn selects(term: &PodAffinityTerm, own: &str, namespace: &str, vm: &Constraints) -> bool {
+    let in_scope = covers(term, own, namespace);
     let Some(selector) = term.label_selector.as_ref().filter(|_| in_scope) else {
         return false;
     };

@@ -146,6 +146,17 @@ impl Node {
         all
     }
 
+    /// A resource of which these VMs together request more than is allocatable, as `memory=8Gi` of the node.
+    pub fn exceeded_by(&self, vms: &[&Constraints]) -> Option<String> {
+        self.allocatable.iter().find_map(|(resource, has)| {
+            let requests = vms
+                .iter()
+                .filter_map(|vm| millis(vm.requests.get(resource)?));
+            (requests.fold(0, i128::saturating_add) > millis(has)?)
+                .then(|| format!("{resource}={has}"))
+        })
+    }
+
     /// The sum of the weights of the VM's preferred node affinities that it matches.
     pub fn preference(&self, vm: &Constraints) -> i64 {
         let affinity = vm.node_affinity.iter();
@@ -236,6 +247,8 @@ pub enum Misfit {
     },
     /// It cannot allocate this request.
     Resource(String),
+    /// Required pod anti-affinity keeps the VM away from this protected VM.
+    AntiAffinity(String),
     /// No selector can single it out.
     NoUniqueHostname,
     /// Its condition Ready is not True.
@@ -260,6 +273,7 @@ impl Misfit {
             | Self::Affinity(_)
             | Self::Topology { .. }
             | Self::Resource(_)
+            | Self::AntiAffinity(_)
             | Self::NoUniqueHostname => false,
             Self::Taint(key) => {
                 key.starts_with("node.kubernetes.io/") || taints::QUORUM.contains(&key.as_str())
@@ -280,6 +294,9 @@ impl fmt::Display for Misfit {
             Self::Affinity(terms) => write!(f, "does not match the VM's node affinity ({terms})"),
             Self::Topology { of, terms } => write!(f, "is outside the topology of {of} ({terms})"),
             Self::Resource(request) => write!(f, "cannot allocate the VM's request {request}"),
+            Self::AntiAffinity(vm) => {
+                write!(f, "violates the required podAntiAffinity with VM {vm}")
+            }
             Self::NoUniqueHostname => write!(f, "has no unique label {HOSTNAME}"),
             Self::NotReady => f.write_str("is NotReady"),
             Self::Cordoned => f.write_str("is cordoned"),

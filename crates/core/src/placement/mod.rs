@@ -23,7 +23,7 @@ use crate::conditions::{self, Truth};
 use crate::words::{Wait, in_context, list};
 
 pub use anti_affinity::Placed;
-pub(crate) use anti_affinity::repels;
+pub(crate) use anti_affinity::{conflict, covers, repels};
 pub use claims::metadata_bytes;
 pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
 pub use fit::{Misfit, Node, explain};

@@ -6,8 +6,8 @@ use farshore_api::conditions::resource as condition;
 use farshore_api::meta::annotations;
 
 use super::{
-    Constraints, Decision, Node, Observed, Step, Verdict, explain, hostname, namespace, reasons,
-    repels, vm,
+    Constraints, Decision, Node, Observed, Step, Verdict, conflict, explain, hostname, namespace,
+    reasons, vm,
 };
 use crate::Note;
 use crate::conditions::{self, Truth};
@@ -89,7 +89,7 @@ fn said(node: &str, address: &str) -> String {
 
 /// The hinted node, if it is eligible; else the node where the disks are in use; else the best eligible node: by
 /// anti-affinity to other VMs, the VM's preference, the number of resources bound, and name. Anti-affinity rules no node
-/// out, because the VM may already be stopped; a planned failover reports a conflict.
+/// out, because the VM may already be stopped; validation and a planned failover refuse a conflict.
 fn choose(seen: &Observed) -> Result<&Node, String> {
     let needs = Constraints::of_resource(&seen.resource).map_err(|error| {
         let annotation = annotations::NODE_CONSTRAINTS;
@@ -102,6 +102,9 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
     })?;
     let unusable = |node: &Node| node.misfit(&needs, &seen.topologies);
     let find = |name: &str| seen.nodes.iter().find(|n| n.name == name);
+    let conflicts = |node: &Node| {
+        conflict((namespace(seen), &needs, node), &seen.placed, &seen.nodes).is_some()
+    };
     if let Some(hinted) = seen
         .resource
         .spec
@@ -109,6 +112,8 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
         .as_deref()
         .and_then(find)
         .filter(|n| unusable(n).is_none())
+        // The source's hint is the node that validation chose.
+        .filter(|n| seen.resource.spec.initial_source || !conflicts(n))
     {
         return Ok(hinted);
     }
@@ -141,13 +146,6 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
         };
     }
     let usable = seen.nodes.iter().filter(|n| unusable(n).is_none());
-    let conflicts = |node: &Node| {
-        let own = (namespace(seen), &needs, node);
-        seen.placed.iter().any(|p| {
-            let other = find(&p.node).map(|node| (p.namespace.as_str(), &p.constraints, node));
-            other.is_some_and(|other| repels(own, other) || repels(other, own))
-        })
-    };
     let best = usable.min_by_key(|n| {
         (
             conflicts(n),

@@ -73,6 +73,9 @@ pub struct Observed {
     /// The ports of all other requests of the namespace; read with `others`.
     #[serde(default)]
     pub taken_ports: Vec<i32>,
+    /// The VMs of other requests that are in the phase `CreatingDRBD`; read with `others`.
+    #[serde(default)]
+    pub starting: Vec<farshore_api::VmRef>,
     /// The DRBDVolumes of this request.
     pub drbd_volumes: Vec<DRBDVolume>,
     /// FailoverRequest that holds the lock of a group of this request.
@@ -271,6 +274,13 @@ pub enum Step {
         need: Need,
         /// The cluster and the version that it is copied from: noted on the copy.
         origin: String,
+    },
+    /// Removes KubeVirt's pending requests to start the standby VM, provided that the VM is as it was read.
+    CancelStart {
+        /// Where.
+        cluster: String,
+        /// A merge patch of the status, with resourceVersion.
+        patch: Value,
     },
     /// Deletes the standby VM.
     DeleteVm {

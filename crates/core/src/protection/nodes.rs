@@ -2,20 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use farshore_api::VmRef;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::resource::{self, Which};
 use super::scene::Scene;
-use super::{Side, health};
 use crate::Seen;
-use crate::placement::{self, Constraints, Misfit, Node, Topology};
+use crate::placement::{self, Constraints, Misfit, Node, Placed, Topology};
 
 /// The nodes of a cluster, and where its storage is.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Site {
     /// All nodes.
     pub nodes: Vec<Node>,
+    /// The other protected VMs that are bound to one of them.
+    #[serde(default)]
+    pub placed: Vec<Placed>,
     /// The topologies of the VM's claims that have one, by name.
     pub claims: BTreeMap<String, Topology>,
     /// The topologies of the storage classes that have one, by name.
@@ -78,7 +81,7 @@ pub(super) fn check(scene: &Scene, vm: &Value, claims: &[&str]) -> Result<Eligib
             hints.target_node,
         ),
     ] {
-        let Some(site) = unbound_site(side) else {
+        let Some(site) = side.site.as_ref().and_then(Seen::present) else {
             continue;
         };
         let (needs, volumes) = (
@@ -86,9 +89,45 @@ pub(super) fn check(scene: &Scene, vm: &Value, claims: &[&str]) -> Result<Eligib
             topologies(scene, site, which, claims),
         );
         let find = |name: &str| site.nodes.iter().find(|n| n.name == name);
+        let misfit = |node: &Node| {
+            let own = (scene.vm.namespace.as_str(), &needs, node);
+            let conflict = placement::conflict(own, &site.placed, &site.nodes);
+            let conflict =
+                conflict.map(|p| Misfit::AntiAffinity(format!("{}/{}", p.namespace, p.name)));
+            let all = node.misfit(&needs, &volumes).into_iter().chain(conflict);
+            all.min_by_key(Misfit::is_temporary)
+        };
+        let ineligible = |cause, temporary| Ineligible {
+            cluster: cluster.into(),
+            cause,
+            temporary,
+        };
+        // A DRBDResource that is left over from an earlier request keeps its node.
+        let left_over = side
+            .resource
+            .present()
+            .filter(|r| r.metadata.deletion_timestamp.is_none());
+        if let Some(name) = left_over.and_then(|r| r.spec.node_name.as_deref()) {
+            let (cause, temporary) = match find(name).map(misfit) {
+                Some(None) => continue,
+                Some(Some(misfit)) => (misfit.to_string(), misfit.is_temporary()),
+                None => ("does not exist".into(), false),
+            };
+            let cause = format!(
+                "DRBDResource {}/{} of an earlier request on cluster {cluster} is bound to node {name}, which {cause}",
+                scene.vm.namespace, scene.resource
+            );
+            return Err(ineligible(cause, temporary));
+        }
+        if let Some(other) = unplaced(scene, site, &needs).filter(|_| which == Which::Target) {
+            let cause = format!(
+                "its required podAntiAffinity cannot be checked until VM {other} has a node on cluster {cluster}"
+            );
+            return Err(ineligible(cause, true));
+        }
         let mut hinted = None;
         if let Some(hint) = hint {
-            let cause = match find(&hint).map(|node| node.misfit(&needs, &volumes)) {
+            let cause = match find(&hint).map(misfit) {
                 Some(misfit) => misfit.map(|m| m.to_string()),
                 None => Some("does not exist".into()),
             };
@@ -109,30 +148,39 @@ pub(super) fn check(scene: &Scene, vm: &Value, claims: &[&str]) -> Result<Eligib
         let candidates = current.map_or(&site.nodes[..], std::slice::from_ref);
         let misfits: Option<Vec<(&Node, Misfit)>> = candidates
             .iter()
-            .map(|node| Some((node, node.misfit(&needs, &volumes)?)))
+            .map(|node| Some((node, misfit(node)?)))
             .collect();
         if let Some(misfits) = misfits {
             let temporary = misfits.iter().any(|(_, m)| m.is_temporary());
             let cause = placement::explain(misfits);
-            return Err(Ineligible {
-                cluster: cluster.into(),
-                cause: match current {
-                    Some(_) => {
-                        format!("the VM stays on its node on cluster {cluster}, and {cause}")
-                    }
-                    None => format!("cluster {cluster} has no eligible node: {cause}"),
-                },
-                temporary,
-            });
+            let cause = match current {
+                Some(_) => format!("the VM stays on its node on cluster {cluster}, and {cause}"),
+                None => format!("cluster {cluster} has no eligible node: {cause}"),
+            };
+            return Err(ineligible(cause, temporary));
         }
     }
     Ok(eligible)
 }
 
-/// A DRBDResource that is left over from an earlier request keeps its node.
-fn unbound_site(side: &Side) -> Option<&Site> {
-    let site = side.site.as_ref().and_then(Seen::present);
-    site.filter(|_| !health::bound(side))
+/// A VM that has passed validation, has no node on this cluster yet, and that the anti-affinity may select. Without
+/// waiting for it, two requests that are created together would both count on the same node.
+fn unplaced<'a>(scene: &'a Scene, site: &Site, needs: &Constraints) -> Option<&'a VmRef> {
+    let covered = |vm: &&VmRef| {
+        let mut terms = needs.anti_affinity.iter();
+        terms.any(|term| placement::covers(term, &scene.vm.namespace, &vm.namespace))
+    };
+    let placed = |vm: &VmRef| {
+        site.placed
+            .iter()
+            .any(|p| p.namespace == vm.namespace && p.name == vm.name)
+    };
+    scene
+        .seen
+        .starting
+        .iter()
+        .filter(covered)
+        .find(|vm| !placed(vm))
 }
 
 /// The class counts even for a claim that is bound: DRBD's metadata gets a new claim of that class.

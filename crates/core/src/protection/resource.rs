@@ -204,9 +204,10 @@ pub(crate) fn changes(scene: &Scene, epoch: i64) -> Vec<Step> {
             (annotations::FORCE_PRIMARY, forced),
             (annotations::RESOLVE_SPLIT_BRAIN, scene.keeps()),
         ];
-        // Until a node is bound, a change of the VM can make one eligible.
-        if live.spec.node_name.is_none() && scene.s.vm.present().is_some() {
-            let which = match cluster == scene.source {
+        // Until a node is bound, a change of the VM can make one eligible. Afterwards other VMs' anti-affinity is checked
+        // against it; without the pinned host name, it is the same before and after a failover.
+        if scene.s.vm.present().is_some() {
+            let which = match cluster == scene.source && live.spec.node_name.is_none() {
                 true => Which::Source,
                 false => Which::Target,
             };

@@ -13,9 +13,9 @@ use farshore_api::{
 use farshore_core::Seen;
 use farshore_core::failover::{
     Needs, Neighbour, Observed, Side, first_ahead, first_queued, hooks, last_move, lock, needs,
-    resolve_members, terms, unplanned,
+    resolve_members, scheduling, terms, unplanned,
 };
-use farshore_core::placement::Constraints;
+use farshore_core::placement::{self, Constraints, Placed};
 use farshore_core::pod::is_ready;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
@@ -77,6 +77,7 @@ pub(super) async fn look(
         agents: Seen::Unknown("they were not looked at".into()),
         neighbours: Seen::Unknown("they were not looked at".into()),
         standby: Seen::Unknown("it was not looked at".into()),
+        running: Seen::Absent,
         jobs: BTreeMap::new(),
         request,
         changed,
@@ -234,6 +235,7 @@ struct Target {
     agents: Option<Seen<BTreeSet<String>>>,
     neighbours: Option<Seen<Vec<Neighbour>>>,
     standby: Option<Seen<BTreeMap<VmRef, Constraints>>>,
+    running: Seen<Vec<(Placed, placement::Node)>>,
     jobs: BTreeMap<String, Seen<Job>>,
 }
 
@@ -245,6 +247,7 @@ impl Target {
             agents: None,
             neighbours: None,
             standby: None,
+            running: Seen::Absent,
             jobs: BTreeMap::new(),
         }
     }
@@ -252,6 +255,7 @@ impl Target {
     fn put_into(self, seen: &mut Observed) {
         seen.target = self.side;
         seen.nodes = self.nodes;
+        seen.running = self.running;
         seen.jobs = self.jobs;
         if let Some(agents) = self.agents {
             seen.agents = agents;
@@ -299,7 +303,12 @@ async fn look_at_target(
         target.neighbours = Some(neighbours(controller, seen, client.clone(), arriving).await);
     }
     if needs.begins {
-        target.standby = Some(standby(seen, client.clone()).await);
+        let standby = standby(seen, client.clone()).await;
+        if let Some(standby) = standby.present().filter(|_| !unplanned::is(seen)) {
+            let related = scheduling::related_vms(seen, &target.side, standby);
+            target.running = running(related, &client).await;
+        }
+        target.standby = Some(standby);
         target.agents = Some(agents(&controller.zone, client.clone()).await);
     }
     if let Some(when) = needs.hooks {
@@ -390,6 +399,37 @@ async fn standby(seen: &Observed, client: Client) -> Seen<BTreeMap<VmRef, Constr
         }
     }
     Seen::Present(there)
+}
+
+/// Those of these VMs that have an instance, with their nodes.
+async fn running(vms: Vec<Placed>, client: &Client) -> Seen<Vec<(Placed, placement::Node)>> {
+    let looks: Vec<_> = vms
+        .into_iter()
+        .map(|vm| {
+            let instances = kubevirt::instances(client, &vm.namespace);
+            let nodes: Api<Node> = Api::all(client.clone());
+            async move {
+                let both =
+                    futures::join!(look_one(&instances, &vm.name), look_one(&nodes, &vm.node));
+                (vm, both)
+            }
+        })
+        .collect();
+    let mut looks = futures::stream::iter(looks).buffered(list::NAMESPACES);
+    let mut all = Vec::new();
+    while let Some((vm, both)) = looks.next().await {
+        match both {
+            (Seen::Unknown(why), _) | (_, Seen::Unknown(why)) => return Seen::Unknown(why),
+            (Seen::Present(instance), Seen::Present(node)) => {
+                let phase = instance.data["status"]["phase"].as_str();
+                if !matches!(phase, Some("Succeeded" | "Failed")) {
+                    all.push((vm, placement::Node::of(&node)));
+                }
+            }
+            _ => {}
+        }
+    }
+    Seen::Present(all)
 }
 
 /// The nodes whose agent is Ready.

@@ -138,7 +138,8 @@ impl Reconciler<ProtectionRequest> for Protection {
             .chain(&decision.status.joining);
         if disks.any(|v| is_new(v.port)) {
             let _held = self.ports.lock().await;
-            (seen.others, seen.taken_ports) = observe::others(&self.hub, &seen.request).await?;
+            (seen.others, seen.taken_ports, seen.starting) =
+                observe::others(&self.hub, &seen.request).await?;
             decision = protection::decide(&seen, self.hub.process.clock.now());
             self.write_status(&name, &seen.request.status, &decision.status)
                 .await?;

@@ -72,21 +72,24 @@ impl Needs {
     }
 }
 
-/// The other requests for the same VM, and the ports of all other requests.
+/// The other requests for the same VM, the ports of all other requests, and the VMs whose DRBDResources are being created.
 pub async fn others(
     hub: &Hub,
     own: &ProtectionRequest,
-) -> Result<(Vec<ProtectionRequest>, Vec<i32>), ReconcileError> {
-    let (vm, mut ports) = (own.vm(), Vec::new());
+) -> Result<(Vec<ProtectionRequest>, Vec<i32>, Vec<farshore_api::VmRef>), ReconcileError> {
+    let (vm, mut ports, mut starting) = (own.vm(), Vec::new(), Vec::new());
     let rival = |other: ProtectionRequest| {
         if other.metadata.name == own.metadata.name {
             return None;
         }
         ports.extend(other.all_volumes().map(|v| v.port));
+        if Needs::of(&other).building && other.metadata.deletion_timestamp.is_none() {
+            starting.push(other.vm());
+        }
         (other.vm() == vm).then_some(other)
     };
     let rivals = hub.read_some(rival).await?;
-    Ok((rivals, ports))
+    Ok((rivals, ports, starting))
 }
 
 /// Reads everything about the request of this name; `None` when it is gone.
@@ -102,7 +105,7 @@ pub async fn observe(
     let needs = Needs::of(&request);
     let policies = hub.read_all::<DRBDReplicationPolicy>().await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
-    let (others, taken_ports) = if needs.validating || needs.added {
+    let (others, taken_ports, starting) = if needs.validating || needs.added {
         others(hub, &request).await?
     } else {
         Default::default()
@@ -120,6 +123,7 @@ pub async fn observe(
         policies,
         others,
         taken_ports,
+        starting,
         drbd_volumes,
         locked_by,
         sides: BTreeMap::new(),
@@ -333,9 +337,10 @@ async fn claims(seen: &mut Observed, remotes: &Remotes, added: bool, on: impl Fn
 
 /// Looks at the nodes and the storage of both clusters.
 async fn sites(seen: &mut Observed, remotes: &Remotes, zone: &str) {
+    let vm = seen.request.vm();
     for (cluster, side) in &mut seen.sides {
         if let Some(client) = remotes.get(cluster) {
-            side.site = Some(super::site::observe(client, zone, side).await);
+            side.site = Some(super::site::observe(client, zone, &vm, side).await);
         }
     }
 }

@@ -3,22 +3,25 @@
 use std::collections::BTreeMap;
 
 use farshore_api::meta::{components, labels};
+use farshore_api::{DRBDResource, VmRef};
 use farshore_core::Seen;
-use farshore_core::placement::{Node, Topology};
+use farshore_core::placement::{Node, Placed, Topology};
 use farshore_core::protection::{Side, Site};
+use farshore_runtime::list;
 use farshore_runtime::remote::{LOOK_LIMIT, look, look_list};
 use k8s_openapi::api::core::v1::{self as core, PersistentVolume, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-/// The nodes of a cluster, and the topologies of its classes and of the claims that `side` shows.
-pub async fn observe(client: &Client, zone: &str, side: &Side) -> Seen<Site> {
-    let site = read(client, zone, side).await;
+/// The nodes of a cluster, the VMs other than `vm` that are bound to them, and
+/// the topologies of its classes and of the claims that `side` shows.
+pub async fn observe(client: &Client, zone: &str, vm: &VmRef, side: &Side) -> Seen<Site> {
+    let site = read(client, zone, vm, side).await;
     site.map_or_else(Seen::Unknown, Seen::Present)
 }
 
-async fn read(client: &Client, zone: &str, side: &Side) -> Result<Site, String> {
+async fn read(client: &Client, zone: &str, vm: &VmRef, side: &Side) -> Result<Site, String> {
     let everything = ListParams::default();
     let of_agents = ListParams::default().labels(&format!(
         "{}={},{}={zone}",
@@ -30,7 +33,12 @@ async fn read(client: &Client, zone: &str, side: &Side) -> Result<Site, String> 
     let pods: Api<Pod> = Api::all(client.clone());
     let classes: Api<StorageClass> = Api::all(client.clone());
     let volumes: Api<PersistentVolume> = Api::all(client.clone());
-    let (nodes, agents, classes) = futures::join!(
+    let resources: Api<DRBDResource> = Api::all(client.clone());
+    let other = |resource: DRBDResource| {
+        Placed::of(&resource).filter(|p| p.namespace != vm.namespace || p.name != vm.name)
+    };
+    let (placed, nodes, agents, classes) = futures::join!(
+        list::look(&resources, &everything, LOOK_LIMIT, other),
         look_list(nodes.list(&everything), LOOK_LIMIT),
         look_list(pods.list(&of_agents), LOOK_LIMIT),
         look_list(classes.list(&everything), LOOK_LIMIT),
@@ -51,6 +59,7 @@ async fn read(client: &Client, zone: &str, side: &Side) -> Result<Site, String> 
     let limited = |class: &StorageClass| Some((class.name_any(), Topology::of_class(class)?));
     Ok(Site {
         nodes: Node::all(&nodes, &agents),
+        placed: known(placed)?.unwrap_or_default(),
         claims,
         classes: classes.iter().filter_map(limited).collect(),
     })

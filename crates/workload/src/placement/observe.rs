@@ -6,7 +6,7 @@ use farshore_api::drbd_resource::DRBDVolumeSpec;
 use farshore_api::meta::{components, labels};
 use farshore_api::{DRBDResource, names};
 use farshore_core::placement::{
-    Anchor, Claim, Constraints, HOSTNAME, Node, Observed, Placed, Topology, VolumeClaims,
+    Anchor, Claim, HOSTNAME, Node, Observed, Placed, Topology, VolumeClaims,
 };
 use farshore_core::quantity;
 use farshore_runtime::controller::{During, ReconcileError};
@@ -316,14 +316,7 @@ async fn nodes(client: &Client, zone: &str) -> Result<Vec<Node>, ReconcileError>
 
 /// The VMs of all DRBDResources that are bound.
 async fn placed(client: &Client) -> Result<Vec<Placed>, ReconcileError> {
-    let bound = |resource: DRBDResource| {
-        Some(Placed {
-            namespace: resource.namespace()?,
-            // What is wrong with another resource does not hold this one up.
-            constraints: Constraints::of_resource(&resource).unwrap_or_default(),
-            node: resource.spec.node_name?,
-        })
-    };
+    let bound = |resource: DRBDResource| Placed::of(&resource);
     list::filter_map(&Api::all(client.clone()), &ListParams::default(), bound)
         .await
         .during("listing DRBDResources")

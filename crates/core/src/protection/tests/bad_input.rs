@@ -380,3 +380,36 @@ fn ports_of_others_are_passed_over_and_kept_once_chosen() {
         "ports are written before anything is created"
     );
 }
+
+#[test]
+fn the_node_of_a_left_over_resource_is_the_only_candidate() {
+    let node = |name: &str, taints: Value| {
+        json!({"name": name, "ready": true, "agent": true, "address": "10.0.0.1", "taints": taints,
+            "labels": {"kubernetes.io/hostname": name, "kubevirt.io/schedulable": "true"}})
+    };
+    let taint = json!([{"key": "dedicated", "effect": "NoSchedule"}]);
+    let site = json!({"nodes": [node("west-1", json!([])), node("west-2", taint)], "claims": {}, "classes": {}});
+    for (bound, cause) in [
+        ("west-1", None),
+        ("west-2", Some("node west-2, which has the taint dedicated")),
+        ("west-3", Some("node west-3, which does not exist")),
+    ] {
+        let resource = json!({"metadata": {"name": "r", "namespace": "shop"}, "spec": {
+            "nodeName": bound, "local": {"nodeName": bound, "address": "10.0.0.1"},
+            "vmRef": {"name": "db01"}, "zone": "metro1", "cluster": WEST, "peerCluster": EAST,
+            "role": "Secondary", "roleEpoch": 1, "protocol": "C", "volumes": [],
+        }});
+        let mut seen = validating();
+        let west = seen.sides.get_mut(WEST).unwrap();
+        west.site = Some(Seen::Present(serde_json::from_value(site.clone()).unwrap()));
+        west.resource = Seen::Present(serde_json::from_value(resource).unwrap());
+        let verdict = verdict(&seen);
+        match cause {
+            Some(cause) => assert!(
+                verdict.contains("NoEligibleNode") && verdict.contains(cause),
+                "{verdict}"
+            ),
+            None => assert!(verdict.starts_with("CreatingDRBD"), "{verdict}"),
+        }
+    }
+}

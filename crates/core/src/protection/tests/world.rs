@@ -103,6 +103,7 @@ pub fn observed() -> Observed {
         policies: vec![policy("metro1-default", true)],
         others: Vec::new(),
         taken_ports: Vec::new(),
+        starting: Vec::new(),
         drbd_volumes: Vec::new(),
         locked_by: None,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
@@ -328,6 +329,11 @@ impl World {
                 };
                 let needs = &mut self.seen.sides.get_mut(cluster).unwrap().needs;
                 needs.insert(need.title(), Seen::Present(copy));
+            }
+            Step::CancelStart { cluster, .. } => {
+                if let Seen::Present(standby) = &mut self.side(cluster).vm {
+                    standby["status"]["stateChangeRequests"].take();
+                }
             }
             Step::DeleteVm { cluster } => self.side(cluster).vm = Seen::Absent,
             Step::DeletePvc { cluster, name } => {

@@ -179,6 +179,7 @@ fn told(
         policies: vec![policy("metro1-default", true)],
         others: vec![],
         taken_ports: vec![],
+        starting: vec![],
         drbd_volumes: vec![],
         locked_by: None,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),

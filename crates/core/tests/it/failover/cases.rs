@@ -918,3 +918,24 @@ fn every_state_and_every_bad_input_is_decided_as_recorded() {
         }
     });
 }
+
+#[test]
+fn the_requests_of_members_that_share_a_node_are_summed() {
+    use farshore_core::failover::{preflight, scene::Scene};
+    for (memory, fits) in [("4Gi", true), ("6Gi", false)] {
+        let mut seen = World::new().seen;
+        let mut small = node(&[]);
+        small.status = serde_json::from_value(json!({"allocatable": {"memory": "8Gi"}})).unwrap();
+        seen.nodes.insert("west-1".into(), Seen::Present(small));
+        let mut standby = seen.standby.present().unwrap().clone();
+        assert_eq!(standby.len(), 2);
+        for needs in standby.values_mut() {
+            needs.requests.insert("memory".into(), memory.into());
+        }
+        seen.standby = Seen::Present(standby);
+        let fact = preflight::obstacle(&Scene::new(&seen)).map(|o| o.fact);
+        assert_eq!(fact.is_none(), fits, "{fact:?}");
+        let cause = "together request more than Node west-1 can allocate (memory=8Gi)";
+        assert!(fact.is_none_or(|fact| fact.contains(cause)));
+    }
+}

@@ -82,6 +82,7 @@ impl World {
             source: side("east", DesiredState::Running, Role::Primary),
             target: side("west", DesiredState::Stopped, Role::Secondary),
             nodes: BTreeMap::from([("west-1".to_string(), Seen::Present(node(&[])))]),
+            running: Seen::Absent,
             agents: Seen::Present(["east-1", "west-1"].map(String::from).into_iter().collect()),
             neighbours: Seen::Present(vec![]),
             standby: Seen::Present(vms().into_iter().map(|vm| (vm, tolerant())).collect()),

@@ -310,57 +310,147 @@ async fn a_test_failover_runs_on_node_local_storage() {
         .unwrap();
 }
 
-/// Protects two VMs that must not share a node. West-2 already holds two standbys, so the count alone would put both on
-/// west-1.
-async fn pair_with_anti_affinity(lab: &Lab, placement: Value) -> [Vm; 2] {
-    let protect = async |vm: &Vm, affinity: Value, placement: Value| {
-        let mut manifests = vm.manifests();
-        let template = &mut manifests.last_mut().unwrap()["spec"]["template"];
-        template["metadata"]["labels"]["app"] = json!(vm.name[..2]);
-        template["spec"]["affinity"] = affinity;
-        for manifest in &manifests {
-            user(lab).apply("east", manifest).await.unwrap();
-        }
-        user(lab).vm_runs("east", vm).await.unwrap();
-        let mut request = user(lab).protection_manifest(vm, "east", "Online");
-        request["spec"]["placement"] = placement;
-        user(lab).apply("hub", &request).await.unwrap();
-        user(lab).protected(vm).await.unwrap();
-    };
-    for name in ["web01", "web02"] {
-        let there = json!({ "targetNode": "west-2" });
-        protect(&Vm::new("shop", name, 1, 16), json!({}), there).await;
+/// Starts a VM on this node of east, with the label `app` of its first two letters and this affinity.
+async fn start_on(lab: &Lab, name: &str, node: &str, affinity: Value) -> Vm {
+    let vm = Vm::new("shop", name, 1, 16);
+    let mut manifests = vm.manifests();
+    let template = &mut manifests.last_mut().unwrap()["spec"]["template"];
+    template["metadata"]["labels"]["app"] = json!(name[..2]);
+    template["spec"]["affinity"] = affinity;
+    template["spec"]["nodeSelector"] = json!({ HOSTNAME: format!("host-{node}") });
+    for manifest in &manifests {
+        user(lab).apply("east", manifest).await.unwrap();
     }
+    user(lab).vm_runs("east", &vm).await.unwrap();
+    vm
+}
+
+/// Two VMs that must not share a value of this node label.
+async fn start_pair(lab: &Lab, key: &str) -> [Vm; 2] {
     let apart = json!({ "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [
-        { "topologyKey": HOSTNAME, "labelSelector": { "matchLabels": { "app": "db" } } },
+        { "topologyKey": key, "labelSelector": { "matchLabels": { "app": "db" } } },
     ] } });
-    let pair = ["db01", "db02"].map(|name| Vm::new("shop", name, 1, 16));
-    for vm in &pair {
-        protect(vm, apart.clone(), placement.clone()).await;
+    [
+        start_on(lab, "db01", "east-1", apart.clone()).await,
+        start_on(lab, "db02", "east-2", apart).await,
+    ]
+}
+
+/// Requests protection for all at once.
+async fn request_all(lab: &Lab, vms: &[Vm], placement: Value) {
+    for vm in vms {
+        let mut request = user(lab).protection_manifest(vm, "east", "Online");
+        request["spec"]["placement"] = placement.clone();
+        user(lab).apply("hub", &request).await.unwrap();
     }
-    user(lab).create_group("shop", &pair).await.unwrap();
+}
+
+/// Protects them, and returns the nodes of their standbys, sorted.
+async fn protect_all(lab: &Lab, vms: &[Vm], placement: Value) -> Vec<String> {
+    request_all(lab, vms, placement).await;
+    let requests: Api<ProtectionRequest> = user(lab).api();
+    let mut nodes = Vec::new();
+    for vm in vms {
+        user(lab).protected(vm).await.unwrap();
+        nodes.extend(
+            requests
+                .get(&vm.name)
+                .await
+                .unwrap()
+                .status
+                .unwrap()
+                .target_node,
+        );
+    }
+    nodes.sort();
+    nodes
+}
+
+/// Two protected VMs that must not share a rack, and whose standbys have come to share one.
+async fn pair_in_one_rack(lab: &Lab) -> [Vm; 2] {
+    let pair = start_pair(lab, "rack").await;
+    protect_all(lab, &pair, json!({})).await;
+    for node in ["west-1", "west-2"] {
+        label(lab, node, "rack", json!("7")).await;
+    }
     pair
 }
 
 #[tokio::test(start_paused = true)]
 async fn standbys_with_anti_affinity_get_different_nodes() {
-    let lab = site().await;
-    let requests: Api<ProtectionRequest> = user(&lab).api();
-    let mut nodes = Vec::new();
-    for vm in pair_with_anti_affinity(&lab, json!({})).await {
-        let status = requests.get(&vm.name).await.unwrap().status.unwrap();
-        nodes.extend(status.target_node);
+    for placement in [json!({}), json!({ "targetNode": "west-1" })] {
+        let lab = site().await;
+        // The count of standbys alone would put both on west-1.
+        for name in ["web01", "web02"] {
+            let vm = start_on(&lab, name, "east-1", json!({})).await;
+            protect_all(&lab, &[vm], json!({ "targetNode": "west-2" })).await;
+        }
+        let pair = start_pair(&lab, HOSTNAME).await;
+        assert_eq!(
+            protect_all(&lab, &pair, placement).await,
+            ["west-1", "west-2"]
+        );
+        user(&lab).create_group("shop", &pair).await.unwrap();
+        user(&lab).fail_over("go", "shop", "west").await.unwrap();
     }
-    assert_eq!(nodes, ["west-1", "west-2"]);
-    user(&lab).fail_over("go", "shop", "west").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_planned_failover_of_standbys_that_cannot_share_their_node_is_refused() {
+async fn of_two_vms_with_anti_affinity_and_one_standby_node_the_second_is_refused() {
     let lab = site().await;
-    pair_with_anti_affinity(&lab, json!({ "targetNode": "west-1" })).await;
+    let taint = json!({ "key": "dedicated", "effect": "NoSchedule" });
+    patch_node(&lab, "west-2", json!({ "spec": { "taints": [taint] } })).await;
+    let pair = start_pair(&lab, HOSTNAME).await;
+    let instances = Api::<DynamicObject>::namespaced_with(
+        lab.cluster("east").admin.clone(),
+        "shop",
+        &vmi_resource(),
+    );
+    let before = instances.list(&Default::default()).await.unwrap().items;
+    request_all(&lab, &pair, json!({})).await;
+    let requests: Api<ProtectionRequest> = user(&lab).api();
+    let second = eventually(NO_ELIGIBLE_NODE, || async {
+        let all = requests.list(&Default::default()).await?.items;
+        Ok(all.into_iter().find_map(|r| {
+            let validated = conditions::get(&r.status.as_ref()?.conditions, VALIDATED)?;
+            (validated.reason == NO_ELIGIBLE_NODE)
+                .then(|| (r.spec.vm_name.clone(), validated.message.clone()))
+        }))
+    });
+    let (second, message) = second.await.unwrap();
+    let first = pair.iter().find(|vm| vm.name != second).unwrap();
+    assert!(
+        message.contains(&format!("podAntiAffinity with VM shop/{}", first.name)),
+        "{message}"
+    );
+    user(&lab).protected(first).await.unwrap();
+    let uid = instances.get(&second).await.unwrap().metadata.uid;
+    assert!(before.iter().any(|i| i.metadata.uid == uid));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_failover_of_standbys_that_cannot_run_together_is_refused() {
+    let lab = site().await;
+    let pair = pair_in_one_rack(&lab).await;
+    user(&lab).create_group("shop", &pair).await.unwrap();
     let failed = user(&lab).fail_over("refused", "shop", "west").await;
     let why = failed.unwrap_err().to_string();
     assert!(why.contains("podAntiAffinity to VM shop/db02"), "{why}");
     assert_eq!(lab.guests.places("shop/db01"), ["east"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_failover_is_refused_while_a_conflicting_vm_of_another_group_runs_there() {
+    let lab = site().await;
+    let [one, two] = pair_in_one_rack(&lab).await;
+    user(&lab).create_group("one", &[one]).await.unwrap();
+    user(&lab).create_group("two", &[two]).await.unwrap();
+    user(&lab).fail_over("go", "one", "west").await.unwrap();
+    let failed = user(&lab).fail_over("refused", "two", "west").await;
+    let why = failed.unwrap_err().to_string();
+    assert!(
+        why.contains("while VM shop/db01 runs on Node west-"),
+        "{why}"
+    );
+    assert_eq!(lab.guests.places("shop/db02"), ["east"]);
 }

@@ -138,6 +138,15 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
         "a disk was resynced or replaced: {was:?}, now {is:?}"
     );
     for site in SITES {
+        let resources = after.objects(site, "DRBDResource");
+        let annotated = resources.into_iter().filter(|r| {
+            r["metadata"]["annotations"][farshore_api::meta::annotations::NODE_CONSTRAINTS]
+                .is_string()
+        });
+        ensure!(
+            annotated.count() == shop().len(),
+            "{site} has VMs that anti-affinity cannot see"
+        );
         ensure_survived(
             &format!("{site}/api/persistentvolumeclaims"),
             before,

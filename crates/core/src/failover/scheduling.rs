@@ -1,0 +1,114 @@
+//! Whether the scheduler can run all standby VMs of a group at once, each on the node of its disks.
+
+use std::collections::BTreeMap;
+
+use farshore_api::VmRef;
+use farshore_api::drbd::Role;
+
+use super::observed::{Observed, Side};
+use super::scene::{Member, Scene};
+use crate::placement::{self, Constraints, Node, Placed};
+use crate::{Seen, words};
+
+/// The protected VMs outside the group that are Primary on the target and must be kept apart from a member.
+pub fn related_vms(
+    seen: &Observed,
+    target: &Side,
+    standby: &BTreeMap<VmRef, Constraints>,
+) -> Vec<Placed> {
+    let members: BTreeMap<VmRef, &Constraints> = seen
+        .members
+        .iter()
+        .filter_map(|m| Some((m.vm(), standby.get(&m.vm())?)))
+        .collect();
+    let resources = target.resources.present().into_iter().flatten();
+    resources
+        .filter(|(vm, r)| r.spec.role == Role::Primary && !members.contains_key(vm))
+        .filter_map(|(_, resource)| Placed::of(resource))
+        .filter(|other| {
+            members
+                .iter()
+                .any(|(vm, needs)| other.may_conflict(&vm.namespace, needs))
+        })
+        .collect()
+}
+
+/// A member and the node of its disks on the target.
+struct Standby<'a> {
+    vm: &'a VmRef,
+    needs: &'a Constraints,
+    node: &'a Node,
+}
+
+impl Standby<'_> {
+    fn on_node(&self) -> (&str, &Constraints, &Node) {
+        (&self.vm.namespace, self.needs, self.node)
+    }
+}
+
+/// Why members that each fit their node would not all start.
+pub(super) fn conflicts(seen: &Scene) -> Vec<String> {
+    let nodes = seen.nodes.iter();
+    let nodes: BTreeMap<&String, Node> = nodes
+        .filter_map(|(name, node)| Some((name, Node::of(node.present()?))))
+        .collect();
+    let all: Vec<Standby> = seen
+        .cast
+        .iter()
+        .filter_map(|Member { vm, .. }| {
+            let needs = seen.standby.present()?.get(vm)?;
+            let node = nodes.get(
+                seen.target
+                    .resource(vm)
+                    .present()?
+                    .spec
+                    .node_name
+                    .as_ref()?,
+            )?;
+            Some(Standby { vm, needs, node })
+        })
+        .collect();
+    let full = nodes.values().filter_map(|node| overcommitted(node, &all));
+    full.chain(within_group(&all))
+        .chain(with_running(seen, &all))
+        .collect()
+}
+
+fn overcommitted(node: &Node, all: &[Standby]) -> Option<String> {
+    let there: Vec<&Standby> = all.iter().filter(|s| s.node.name == node.name).collect();
+    let needs: Vec<&Constraints> = there.iter().map(|s| s.needs).collect();
+    // A single VM that is too large is reported with its other misfits.
+    let allocatable = node.exceeded_by(&needs).filter(|_| there.len() > 1)?;
+    Some(format!(
+        "VMs {} together request more than Node {} can allocate ({allocatable})",
+        words::list_by(&there, |s| s.vm.to_string()),
+        node.name
+    ))
+}
+
+fn within_group(all: &[Standby]) -> Option<String> {
+    let mut repelling = all.iter().filter(|s| !s.needs.anti_affinity.is_empty());
+    repelling.find_map(|one| {
+        let mut others = all.iter().filter(|other| other.vm != one.vm);
+        let other = others.find(|other| placement::repels(one.on_node(), other.on_node()))?;
+        Some(format!(
+            "VM {} on Node {} has a required podAntiAffinity to VM {} on Node {}",
+            one.vm, one.node.name, other.vm, other.node.name
+        ))
+    })
+}
+
+fn with_running(seen: &Scene, all: &[Standby]) -> Option<String> {
+    if let Seen::Unknown(why) = &seen.running {
+        return Some(format!(
+            "the VMs that a required podAntiAffinity selects cannot be read ({why})"
+        ));
+    }
+    seen.running.present()?.iter().find_map(|(other, node)| {
+        let one = all.iter().find(|s| other.conflicts(node, s.on_node()))?;
+        Some(format!(
+            "a required podAntiAffinity keeps VM {} off Node {} while VM {}/{} runs on Node {}",
+            one.vm, one.node.name, other.namespace, other.name, node.name
+        ))
+    })
+}
