@@ -7,7 +7,17 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::readiness::deletion_blocked;
-use super::schedule::{Schedule, oversized_step};
+use super::schedule::{Schedule, oversized_step, stays_off};
+
+const INVALID_SCHEDULE: &str = "InvalidSchedule";
+
+/// Whether the stored status reports the current spec's schedule as invalid.
+pub(super) fn reported_invalid(policy: &DisasterPolicy) -> bool {
+    policy.status.as_ref().is_some_and(|s| {
+        s.reason.as_deref() == Some(INVALID_SCHEDULE)
+            && s.observed_generation == policy.metadata.generation
+    })
+}
 
 /// The status, and when it changes next. `users` keep the policy from being deleted.
 pub fn decide(
@@ -33,7 +43,15 @@ pub fn decide(
         ..DisasterPolicyStatus::default()
     };
     let mut next = None;
-    match Schedule::parse(&spec.schedule, spec.time_zone.as_deref()) {
+    let mut parsed = Schedule::parse(&spec.schedule, spec.time_zone.as_deref());
+    if parsed.is_ok() && reported_invalid(policy) {
+        parsed = Err(stays_off(
+            &spec.schedule,
+            "DisasterPolicy",
+            &policy.metadata,
+        ));
+    }
+    match parsed {
         Ok(schedule) => {
             status.phase = Some(PolicyPhase::Active);
             status.message = oversized_step(&spec.schedule);
@@ -42,7 +60,7 @@ pub fn decide(
                 .next(start.unwrap_or(now))
                 .filter(|_| spec.state == PolicyState::Enabled);
         }
-        Err(why) => (status.reason, status.message) = (Some("InvalidSchedule".into()), Some(why)),
+        Err(why) => (status.reason, status.message) = (Some(INVALID_SCHEDULE.into()), Some(why)),
     }
     if let Some(why) = deletion_blocked(users) {
         status.phase = Some(PolicyPhase::Deleting);
@@ -57,6 +75,31 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_schedule_that_was_invalid_before_the_upgrade_stays_off_until_an_edit() {
+        let mut policy: DisasterPolicy = serde_json::from_value(json!({
+            "metadata": {"name": "p", "generation": 1},
+            "spec": {"type": "DataSync", "state": "Enabled", "schedule": "@every 15m"},
+            "status": {"reason": "InvalidSchedule", "observedGeneration": 1},
+        }))
+        .unwrap();
+        for _ in 0..2 {
+            let (status, next) = decide(&policy, &[], Timestamp::UNIX_EPOCH);
+            assert_eq!(
+                (status.reason.as_deref(), next),
+                (Some("InvalidSchedule"), None)
+            );
+            assert!(status.message.as_ref().unwrap().contains("To turn it on"));
+            policy.status = Some(status);
+        }
+        policy.metadata.generation = Some(2);
+        let (status, next) = decide(&policy, &[], Timestamp::UNIX_EPOCH);
+        assert_eq!(
+            (status.reason, next),
+            (None, Timestamp::from_second(900).ok())
+        );
+    }
 
     #[test]
     fn an_oversized_step_is_reported_and_keeps_running() {

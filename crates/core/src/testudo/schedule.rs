@@ -7,6 +7,7 @@ use croner::Cron;
 use croner::parser::{CronParser, Seconds, Year};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, Zoned};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// A schedule as Velero and Kubernetes take it: five cron fields, a descriptor such as `@daily`, or `@every 15m`.
 #[derive(Clone, Debug)]
@@ -26,6 +27,25 @@ pub fn split_zone(expression: &str) -> (Option<&str>, &str) {
         Some((zone, rest)) => (Some(zone), rest.trim()),
         None => (None, expression),
     }
+}
+
+/// Whether the expression has a form that release 0.1.0 reported as invalid.
+pub(super) fn is_new_form(expression: &str) -> bool {
+    let (zone, rest) = split_zone(expression);
+    let mut fields = rest.split_whitespace().enumerate();
+    zone.is_some()
+        || rest.starts_with("@every ")
+        || rest == "@midnight"
+        || fields.any(|(index, field)| matches!(index, 0 | 1 | 3) && field.contains('?'))
+}
+
+/// The message for a valid schedule that stays off, because an upgrade alone must not start it.
+pub(super) fn stays_off(expression: &str, kind: &str, object: &ObjectMeta) -> String {
+    format!(
+        "schedule {expression:?} was invalid before the upgrade and stays off. To turn it on, change any field in the spec of {kind} {} (now at generation {})",
+        object.name.as_deref().unwrap_or_default(),
+        object.generation.unwrap_or_default()
+    )
 }
 
 /// A warning if a step is larger than its field. `*/90 * * * *` is valid, but runs every hour.
@@ -219,6 +239,22 @@ mod tests {
         }
         assert!(Schedule::parse("TZ=UTC @daily", Some("UTC")).is_ok());
         assert!(Schedule::parse("TZ=UTC @daily", Some("Asia/Shanghai")).is_err());
+    }
+
+    #[test]
+    fn the_forms_that_the_first_release_refused_are_told_from_the_others() {
+        for expression in [
+            "@every 1h",
+            "@midnight",
+            "? * * * *",
+            "0 0 * ? *",
+            "TZ=UTC @daily",
+        ] {
+            assert!(is_new_form(expression), "{expression}");
+        }
+        for expression in ["@daily", "0 0 ? * mon", "0 0 1 * ?", "*/90 * * * *"] {
+            assert!(!is_new_form(expression), "{expression}");
+        }
     }
 
     #[test]

@@ -114,6 +114,25 @@ pub(super) fn backup(seen: &Observed, name: &str) -> Value {
     )
 }
 
+/// Why a valid schedule stays off: it was invalid before the upgrade, and the spec that holds it was not edited since.
+fn stays_off(seen: &Observed, expression: &str) -> Option<String> {
+    let off = match &seen.policy {
+        Some(policy) => schedule::stays_off(expression, "DisasterPolicy", &policy.metadata),
+        None => schedule::stays_off(expression, "AppBackup", &seen.app.metadata),
+    };
+    // The status has no generation, and one reason for every invalid field. Only its message records which schedule was
+    // refused: as release 0.1.0 stored it, or as `off`, which includes the generation.
+    let released = format!("schedule {expression:?} is no five-field cron expression");
+    let stored = seen.app.status.as_ref().and_then(|s| s.message.as_ref());
+    let refused = stored.is_some_and(|stored| *stored == off || stored.starts_with(&released));
+    (refused
+        || seen
+            .policy
+            .as_ref()
+            .is_some_and(crate::testudo::policy::reported_invalid))
+    .then_some(off)
+}
+
 /// The Schedule, if there shall be one. An error says what is wrong with the spec.
 pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>, String> {
     let app = &seen.app;
@@ -135,6 +154,9 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
         .and_then(|p| p.time_zone.as_deref())
         .filter(|zone| !zone.is_empty());
     Schedule::parse(expression, zone)?;
+    if let Some(why) = stays_off(seen, expression) {
+        return Err(why);
+    }
     let paused =
         app.spec.paused == Some(true) || policy.is_some_and(|p| p.schedule_at(now).is_none());
     // Velero resets this when it has skipped; set again and again, it would skip every backup.

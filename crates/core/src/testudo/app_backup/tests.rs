@@ -92,3 +92,52 @@ fn a_template_that_would_do_harm_does_not_reach_velero() {
         assert_eq!((seen.at(0), seen.phase()), (vec![], "FailedValidation"));
     }
 }
+
+/// An AppBackup with the schedule `@every 1h` and this status.
+fn hourly(status: Value) -> Observed {
+    let mut seen = asked();
+    (seen.app.spec.action, seen.app.spec.schedule) = (None, "@every 1h".into());
+    seen.app.metadata.generation = Some(1);
+    seen.app.status = serde_json::from_value(status).unwrap();
+    seen
+}
+
+fn assert_off(seen: &mut Observed, edit: &str) {
+    assert_eq!((seen.at(0), seen.at(1)), (vec![], vec![]));
+    let status = seen.app.status.clone().unwrap();
+    assert_eq!(status.reason.as_deref(), Some("InvalidSpec"));
+    assert!(status.message.unwrap().contains(edit));
+}
+
+#[test]
+fn a_schedule_that_was_invalid_before_the_upgrade_stays_off_until_an_edit() {
+    let message = r#"schedule "@every 1h" is no five-field cron expression (Invalid pattern); write it like "*/15 * * * *""#;
+    let mut seen = hourly(json!({"status": "Failed", "reason": "InvalidSpec", "message": message}));
+    assert_off(&mut seen, "spec of AppBackup a");
+    seen.app.metadata.generation = Some(2);
+    assert!(matches!(seen.at(2)[..], [Step::Schedule(_)]));
+}
+
+#[test]
+fn the_schedule_of_a_policy_stays_off_until_the_policy_is_edited() {
+    let mut seen = hourly(Value::Null);
+    seen.app.spec.disaster_policy = Some("p".into());
+    seen.policy = serde_json::from_value(json!({
+        "metadata": {"name": "p", "generation": 1},
+        "spec": {"type": "AutoBackup", "state": "Enabled", "schedule": "@midnight"},
+        "status": {"reason": "InvalidSchedule", "observedGeneration": 1},
+    }))
+    .unwrap();
+    assert_off(&mut seen, "spec of DisasterPolicy p");
+    seen.policy.as_mut().unwrap().metadata.generation = Some(2);
+    assert!(matches!(seen.at(2)[..], [Step::Schedule(_)]));
+}
+
+#[test]
+fn a_schedule_starts_once_another_invalid_field_is_corrected() {
+    let mut seen = hourly(Value::Null);
+    seen.app.spec.template.ttl = Some("30d".into());
+    assert_eq!(seen.at(0), []);
+    seen.app.spec.template.ttl = None;
+    assert!(matches!(seen.at(1)[..], [Step::Schedule(_)]));
+}

@@ -211,7 +211,17 @@ pub fn decide(observed: &Observed) -> Decision {
             ..Decision::default()
         },
     };
-    pass.warn(condition::INVALID_TRIGGER, sync.invalid_trigger());
+    match sync.invalid_trigger() {
+        Some((reason, message)) => {
+            let mut report = Report::new(&mut pass.out.status.conditions, &sync.metadata, pass.now);
+            if report.set(condition::INVALID_TRIGGER, true, reason, &message) {
+                pass.out
+                    .notes
+                    .push(Note::warning(condition::INVALID_TRIGGER, message));
+            }
+        }
+        None => pass.warn(condition::INVALID_TRIGGER, None),
+    }
     match (sync.status.run.clone(), observed.due()) {
         (Some(run), _) => pass.advance(run),
         (None, Some(cause)) => pass.start(cause),

@@ -502,3 +502,37 @@ fn a_repository_that_velero_cannot_maintain_is_named_and_the_run_goes_on() {
         assert_eq!((said, status.state), (named, Some(SyncState::InProgress)));
     }
 }
+
+#[test]
+fn a_schedule_that_was_invalid_before_the_upgrade_stays_off_until_an_edit() {
+    let mut world = World::new();
+    world.0.sync.metadata.generation = Some(1);
+    // Leaves the condition that release 0.1.0 wrote for `@every`.
+    world.0.sync.trigger.schedule = Some("never".into());
+    world.run(succeeded(&[]));
+    world.0.sync.trigger.schedule = Some("@every 1m".into());
+    for _ in 0..2 {
+        assert_eq!(world.due(600), None);
+        world.look();
+        let off = conditions::get(&world.status().conditions, "InvalidTrigger").unwrap();
+        assert_eq!(off.reason, "InvalidTrigger");
+        assert!(off.message.contains("To turn it on"), "{}", off.message);
+    }
+    world.0.sync.metadata.generation = Some(2);
+    assert_eq!(world.due(600), Some(Cause::Schedule));
+}
+
+#[test]
+fn an_invalid_manual_trigger_turns_no_schedule_off() {
+    for schedule in ["@every 1m", "* * * * *"] {
+        let mut world = World::new();
+        world.0.sync.trigger.schedule = Some(schedule.into());
+        world.0.sync.trigger.manual = Some("now".into());
+        world.run(succeeded(&[]));
+        assert!(conditions::is_true(
+            &world.status().conditions,
+            "InvalidTrigger"
+        ));
+        assert_eq!(world.due(600), Some(Cause::Schedule), "{schedule}");
+    }
+}

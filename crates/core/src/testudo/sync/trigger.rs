@@ -1,10 +1,12 @@
 //! When a run starts (S3).
 
 use farshore_api::testudo::sync::Cause;
+use farshore_api::testudo::sync::condition::INVALID_TRIGGER;
 use jiff::Timestamp;
 
 use super::{Observed, Subject};
-use crate::testudo::schedule::Schedule;
+use crate::conditions;
+use crate::testudo::schedule::{self, Schedule};
 
 fn given(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.is_empty())
@@ -12,10 +14,24 @@ fn given(text: &Option<String>) -> Option<&str> {
 
 impl Subject {
     fn schedule(&self) -> Option<Result<Schedule, String>> {
-        Some(Schedule::parse(
-            given(&self.trigger.schedule)?,
-            self.trigger.time_zone.as_deref(),
-        ))
+        let expression = given(&self.trigger.schedule)?;
+        let parsed = Schedule::parse(expression, self.trigger.time_zone.as_deref());
+        Some(
+            match parsed.is_ok() && self.has_new_form() && self.reported_invalid() {
+                true => Err(schedule::stays_off(expression, self.kind(), &self.metadata)),
+                false => parsed,
+            },
+        )
+    }
+
+    fn has_new_form(&self) -> bool {
+        given(&self.trigger.schedule).is_some_and(schedule::is_new_form)
+    }
+
+    fn reported_invalid(&self) -> bool {
+        conditions::get(&self.status.conditions, INVALID_TRIGGER).is_some_and(|c| {
+            c.reason == INVALID_TRIGGER && c.observed_generation == self.metadata.generation
+        })
     }
 
     /// The first tick after a moment.
@@ -27,10 +43,16 @@ impl Subject {
         given(&self.trigger.manual).filter(|stamp| stamp.parse::<Timestamp>().is_ok())
     }
 
-    pub(super) fn invalid_trigger(&self) -> Option<String> {
+    /// Reason and message of the condition `InvalidTrigger`.
+    pub(super) fn invalid_trigger(&self) -> Option<(&'static str, String)> {
         let manual = given(&self.trigger.manual).filter(|_| self.manual().is_none());
         let manual = manual.map(|stamp| format!("trigger.manual {stamp:?} is no RFC 3339 timestamp; write the output of: date -u +%FT%TZ"));
-        manual.or_else(|| self.schedule()?.err())
+        // The usual reason would turn such a schedule off at the next reconcile.
+        let reason = match self.has_new_form() && matches!(self.schedule(), Some(Ok(_))) {
+            true => "InvalidManualTrigger",
+            false => INVALID_TRIGGER,
+        };
+        Some((reason, manual.or_else(|| self.schedule()?.err())?))
     }
 }
 
