@@ -124,7 +124,7 @@ impl Cluster {
             kube::Error::Api(_) if why.contains("failed calling webhook") => Exit::Unreachable.because(format!(
                 "{who} cannot check the request: {why}. See whether the zone's manager runs, then try again"
             )),
-            _ if failure::is_certificate(cause) => Exit::Unreachable.because(format!(
+            _ if failure::is_certificate(cause) => crate::exit::certificate_error(format!(
                 "{who} responds, but the TLS certificate check failed: {why}. Check the CA, the server name and the client certificate in the kubeconfig"
             )),
             _ if is_silence(cause) => Exit::Unreachable.because(format!(

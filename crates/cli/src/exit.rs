@@ -27,6 +27,7 @@ pub enum Exit {
 struct Failure {
     exit: Exit,
     message: String,
+    is_certificate: bool,
 }
 
 impl Exit {
@@ -35,6 +36,7 @@ impl Exit {
         anyhow::Error::new(Failure {
             exit: self,
             message: message.into(),
+            is_certificate: false,
         })
     }
 
@@ -44,6 +46,22 @@ impl Exit {
             .downcast_ref::<Failure>()
             .map_or(Self::Error, |failure| failure.exit)
     }
+}
+
+/// An [`Exit::Unreachable`] of a cluster that responds with a certificate error.
+pub fn certificate_error(message: String) -> anyhow::Error {
+    anyhow::Error::new(Failure {
+        exit: Exit::Unreachable,
+        message,
+        is_certificate: true,
+    })
+}
+
+/// Whether this is a [`certificate_error`].
+pub fn is_certificate(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<Failure>()
+        .is_some_and(|failure| failure.is_certificate)
 }
 
 /// Prints the error, if there is one, and returns the exit code.

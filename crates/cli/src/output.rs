@@ -55,6 +55,15 @@ fn wrapped(line: &str, width: usize) -> String {
     done + &row
 }
 
+/// A value as YAML, with control characters escaped.
+pub fn yaml(value: &serde_json::Value) -> anyhow::Result<String> {
+    Ok(match serde_saphyr::to_string(value)? {
+        yaml if lines(&yaml) == yaml => yaml,
+        // An escape would change an unquoted scalar. JSON is YAML too, and quotes all of them.
+        _ => lines(&format!("{value:#}\n")),
+    })
+}
+
 /// The form of a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
@@ -71,11 +80,7 @@ impl Format {
         Ok(match self {
             Self::Table | Self::Wide => fitted(text, &Term::stdout()),
             Self::Json => format!("{value:#}"),
-            Self::Yaml => match serde_saphyr::to_string(&value)? {
-                yaml if lines(&yaml) == yaml => yaml.trim_end().into(),
-                // An escape would change an unquoted scalar. JSON is YAML too, and quotes all of them.
-                _ => format!("{value:#}"),
-            },
+            Self::Yaml => yaml(&value)?.trim_end().into(),
         })
     }
 

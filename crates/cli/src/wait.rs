@@ -133,6 +133,12 @@ pub async fn until<T>(
                 Err(error) if over => {
                     return Err(advise(&error, &format!("The outcome is not known. {next}")));
                 }
+                Err(error) if crate::exit::is_certificate(&error) => Progress {
+                    lines: vec![
+                        format!("warning: {error}. Trying again until the timeout.").into(),
+                    ],
+                    end: None,
+                },
                 Err(_) => Progress {
                     lines: vec![
                         format!(

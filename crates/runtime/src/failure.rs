@@ -29,9 +29,11 @@ pub fn cause(error: &(dyn Error + 'static)) -> String {
     }
 }
 
-/// Whether one side of the TLS handshake rejected the other's certificate. The server is up then.
+/// Whether one side of the TLS handshake rejected the other's certificate. The server is up then. A handshake with
+/// a proxy does not count: it shows nothing of the server.
 pub fn is_certificate(error: &(dyn Error + 'static)) -> bool {
     chain(error)
+        .take_while(|error| !error.is::<ProxyError>())
         .filter_map(|error| error.downcast_ref::<rustls::Error>())
         .any(|tls| {
             matches!(

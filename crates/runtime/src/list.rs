@@ -15,6 +15,8 @@ use crate::remote;
 
 /// Objects in one answer of an API server.
 pub(crate) const PAGE: u32 = 100;
+/// Pages of one list, so that a server that always returns a continue token cannot keep it going.
+const MAX_PAGES: u32 = 10_000;
 /// Namespaces that are listed at a time: a group may have one for each VM.
 pub const NAMESPACES: usize = 16;
 
@@ -64,7 +66,7 @@ where
     let client = api.clone().into_client();
     let mut params = selected.clone().limit(PAGE);
     let mut kept = Vec::new();
-    loop {
+    for _ in 0..MAX_PAGES {
         let text = timeout(limit, page(&client, api.resource_url(), &params)).await?;
         let parse = |text: String| serde_json::from_str(&text).map_err(kube::Error::SerdeError);
         let page: ObjectList<K> = match text.and_then(parse) {
@@ -77,6 +79,11 @@ where
             return Ok(Ok(kept));
         }
     }
+    let why = format!(
+        "the list {} has more than {MAX_PAGES} pages",
+        api.resource_url()
+    );
+    Ok(Err(kube::Error::Service(why.into())))
 }
 
 fn page<'a>(
@@ -107,4 +114,28 @@ fn without_managed_fields(mut json: &str) -> String {
         }
     }
     kept + json
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::core::v1::Pod;
+    use kube::client::Body;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_list_that_never_ends_is_an_error() {
+        let server = tower::service_fn(|_: http::Request<Body>| {
+            let page = br#"{"metadata": {"continue": "more"}, "items": []}"#;
+            std::future::ready(http::Response::builder().body(Body::from(page.to_vec())))
+        });
+        let pods: Api<Pod> = Api::all(Client::new(server, "default"));
+        let error = filter_map(&pods, &ListParams::default(), Some)
+            .await
+            .unwrap_err();
+        assert!(
+            error.to_string().contains("more than 10000 pages"),
+            "{error}"
+        );
+    }
 }

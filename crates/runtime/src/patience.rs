@@ -8,12 +8,14 @@ use futures::future::BoxFuture;
 use futures::stream;
 use http::{Request, Response};
 use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, BodyStream, Full, StreamBody};
+use http_body_util::{BodyExt, BodyStream, Full, LengthLimitError, Limited, StreamBody};
 use kube::client::Body;
 use tower::{BoxError, Layer, Service};
 
 /// Time for a whole answer, watches and followed logs excepted.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(30);
+/// Size of a whole response, which is held in memory. etcd stores no object above a few MiB.
+const SIZE_LIMIT: usize = 256 << 20;
 /// A watch that says nothing for so long is ended, and so opened anew: a kube-apiserver sends a bookmark
 /// about every minute to who asks for them, as every watch here does, and where it sends none, opening the
 /// watch again costs one request. Without this a connection that lost its
@@ -21,7 +23,7 @@ pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// take.
 const SILENCE_LIMIT: Duration = Duration::from_secs(90);
 
-/// Bounds the time of every answer that has an end, and the silence of every watch.
+/// Bounds the time and size of every answer that has an end, and the silence of every watch.
 #[derive(Clone, Copy, Debug)]
 pub struct PatienceLayer;
 
@@ -82,7 +84,10 @@ where
         Box::pin(async move {
             let whole = async {
                 let (head, body) = answer.await.map_err(Into::into)?.into_parts();
-                let bytes = body.collect().await.map_err(Into::into)?.to_bytes();
+                let collected = Limited::new(body, SIZE_LIMIT).collect().await;
+                let bytes = collected
+                    .map_err(|error| too_large(error, &target))?
+                    .to_bytes();
                 Ok(Response::from_parts(
                     head,
                     Full::new(bytes)
@@ -113,6 +118,15 @@ where
         frame.map(|frame| (frame.map_err(Into::into), (frames, target)))
     });
     StreamBody::new(heard).boxed_unsync()
+}
+
+/// Names the size limit if that is the cause.
+fn too_large(error: BoxError, target: &str) -> BoxError {
+    if !error.is::<LengthLimitError>() {
+        return error;
+    }
+    let limit = SIZE_LIMIT >> 20;
+    format!("the API server's response to {target} is larger than {limit} MiB").into()
 }
 
 fn late(target: &str) -> BoxError {
@@ -177,5 +191,18 @@ mod tests {
         let said = said.unwrap_err();
         assert_eq!(after, 30);
         assert!(said.contains("GET /api/v1/pods within 30 s"), "{said}");
+    }
+
+    #[tokio::test]
+    async fn a_response_beyond_the_size_limit_is_an_error() {
+        let chunk = Bytes::from(vec![b'x'; 1 << 20]);
+        let server = tower::service_fn(move |_: Request<Body>| {
+            let chunks = stream::repeat(chunk.clone()).take(257);
+            let body = StreamBody::new(chunks.map(|c| Ok::<_, Infallible>(Frame::data(c))));
+            std::future::ready(Ok::<_, Infallible>(Response::new(body)))
+        });
+        let request = Request::get("/api/v1/pods").body(Body::empty()).unwrap();
+        let error = PatienceLayer.layer(server).call(request).await.unwrap_err();
+        assert!(error.to_string().contains("larger than 256 MiB"), "{error}");
     }
 }

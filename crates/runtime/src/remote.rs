@@ -63,7 +63,9 @@ struct Cached {
 pub enum RemoteError {
     /// No such Secret.
     #[error(
-        "Secret {namespace}/{name} with the kubeconfig of cluster {cluster} does not exist; create it with `kubectl -n {namespace} create secret generic {name} --from-file={key}=<file> --dry-run=client -o yaml | kubectl apply -f -`"
+        "Secret {namespace}/{name} with the kubeconfig of cluster {cluster} does not exist; create it with `kubectl -n {namespace} create secret generic {} --from-file={}=<file> --dry-run=client -o yaml | kubectl apply -f -`",
+        farshore_core::text::shell(.name),
+        farshore_core::text::shell(.key)
     )]
     SecretNotFound {
         /// Namespace of the Secret.

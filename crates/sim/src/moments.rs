@@ -9,8 +9,8 @@ use crate::schedule::{Event, Group, Part, Schedule, Stem, What};
 
 /// When the failover is asked for, in milliseconds.
 const BEGINS: u64 = 1_000;
-/// How long something stays away, in milliseconds.
-const AWAY: u64 = 20_000;
+/// How long something stays away, in milliseconds: longer than an operator's Lease.
+const AWAY: u64 = 45_000;
 /// What the log says when a world has come about.
 const PROTECTED: &str = "everything is protected";
 

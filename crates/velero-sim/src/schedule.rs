@@ -97,6 +97,8 @@ fn next(expression: &str, after: Timestamp) -> Option<Timestamp> {
     if !expression.starts_with('@') && expression.split_whitespace().count() != 5 {
         return None;
     }
+    // croner knows no `@midnight`, and `?` only in the day fields.
+    let expression = expression.replace("@midnight", "@daily").replace('?', "*");
     Some(
         expression
             .parse::<Cron>()
@@ -123,4 +125,20 @@ fn backup(schedule: &Value, now: Timestamp) -> Value {
         metadata["ownerReferences"] = owned_by(schedule);
     }
     api::new("Backup", metadata, template.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn midnight_and_question_marks_are_taken() {
+        let after: Timestamp = "2026-05-01T10:30:00Z".parse().unwrap();
+        for (expression, tick) in [
+            ("@midnight", "2026-05-02T00:00:00Z"),
+            ("0 ? ? ? ?", "2026-05-01T11:00:00Z"),
+        ] {
+            assert_eq!(next(expression, after), Some(tick.parse().unwrap()));
+        }
+    }
 }

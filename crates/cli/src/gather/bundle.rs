@@ -50,7 +50,7 @@ impl Bundle {
     /// Adds an object as YAML.
     pub(super) fn object(&self, path: &str, mut object: Value) {
         redact::object(&mut object);
-        match serde_saphyr::to_string(&object) {
+        match crate::output::yaml(&object) {
             Ok(yaml) => self.keep(path, yaml),
             Err(error) => self.gap(&format!("{path}: {error}")),
         }
@@ -197,5 +197,15 @@ mod tests {
     fn no_name_leads_out_of_the_bundle() {
         assert_eq!(inside("/drbd/../..\\x/r0.res"), "_/drbd/_/.._x/r0.res");
         assert_eq!(inside(&format!("{}.yaml", "n".repeat(253))).len(), 255);
+    }
+
+    #[test]
+    fn an_object_keeps_its_value_without_raw_bidi_controls() {
+        let bundle = Bundle::new(100_000, Clock::system());
+        let object = serde_json::json!({"note": "a\u{202e}b"});
+        bundle.object("a.yaml", object.clone());
+        let yaml = &bundle.into_files()["a.yaml"];
+        assert!(!yaml.contains('\u{202e}'), "{yaml:?}");
+        assert_eq!(serde_saphyr::from_str::<Value>(yaml).unwrap(), object);
     }
 }

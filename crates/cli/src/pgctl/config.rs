@@ -101,7 +101,7 @@ pub fn choose(globals: &Globals) -> anyhow::Result<Entry> {
             zone: None,
         });
     }
-    require_named(globals)?;
+    warn_if_missing(globals);
     let file = File::read(globals)?;
     let name = globals.hub.as_ref().or(file.current.as_ref());
     name.map_or(Ok(Entry::default()), |name| file.hub(name).cloned())
@@ -115,17 +115,19 @@ fn path(globals: &Globals) -> PathBuf {
     })
 }
 
-/// A mistyped `--config` would send the command to kubectl's current context. PGCTL_CONFIG only moves the default, which
-/// need not exist yet.
-fn require_named(globals: &Globals) -> anyhow::Result<()> {
+/// A mistyped `--config` sends the command to kubectl's current context, but scripts may rely on that. PGCTL_CONFIG only
+/// moves the default, which need not exist yet.
+fn warn_if_missing(globals: &Globals) {
     let default = std::env::var_os("PGCTL_CONFIG").map(PathBuf::from);
-    match &globals.config {
-        Some(named) if globals.config != default && !named.exists() => Err(Exit::Usage.because(format!(
-            "the file {0} of --config does not exist. Correct the name, or create it with: {1} --config {0} config set-hub NAME",
-            named.display(),
+    if let Some(named) = &globals.config
+        && globals.config != default
+        && !named.exists()
+    {
+        crate::output::note(&format!(
+            "warning: the file {0} of --config does not exist, so no named hub is used. Correct the name, or create it with: {1} --config {0} config set-hub NAME",
+            farshore_core::text::shell(&named.to_string_lossy()),
             super::program()
-        ))),
-        _ => Ok(()),
+        ));
     }
 }
 
@@ -199,7 +201,7 @@ impl File {
 impl Verb {
     pub async fn run(self, globals: &Globals) -> anyhow::Result<()> {
         if !matches!(self, Self::SetHub { .. } | Self::SetCluster { .. }) {
-            require_named(globals)?;
+            warn_if_missing(globals);
         }
         let mut file = File::read(globals)?;
         let done = match self {

@@ -159,7 +159,16 @@ fn obstacle(lines: &[String]) -> Option<(&String, &'static str)> {
 impl Plan {
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         let request = self.terms.request(session, &self.group, &self.to).await?;
-        let (lines, text) = planned(session, &request).await?;
+        let (lines, text) =
+            planned(session, &request)
+                .await
+                .map_err(|error| match Exit::of(&error) {
+                    Exit::Error => advise(
+                        &error,
+                        "To fail over without a plan, use `pgctl failover` with --skip-plan.",
+                    ),
+                    _ => error,
+                })?;
         let (obstacle, why) = obstacle(&lines).unzip();
         session.hub.print(
             &json!({ "plan": lines, "obstacle": obstacle }),

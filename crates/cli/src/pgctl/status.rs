@@ -213,6 +213,9 @@ impl Status {
             let (text, answered) =
                 match wait::bounded(&session.hub.cluster, self.read(session)).await {
                     Ok(report) => (self.render(session, &report)?, true),
+                    Err(error) if crate::exit::is_certificate(&error) => {
+                        (format!("warning: {error}. Trying again."), false)
+                    }
                     Err(error) if Exit::of(&error) == Exit::Unreachable => (
                         format!(
                             "The hub ({}) does not answer; trying again.",

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use farshore_core::zone::access::kubeconfig_fault;
+use farshore_core::zone::access::accepts;
+use farshore_runtime::failure::is_certificate;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
@@ -14,8 +15,8 @@ use tokio::time::Instant;
 use super::account::{self, Order};
 use super::kubeconfig::{Kubeconfig, endpoint_of};
 use super::store::{Place, Slot, Store, TO_REVOKE};
-use super::{AS_ADMINISTRATOR, Source};
-use crate::cluster::{Access, Cluster, name};
+use super::{AS_ADMINISTRATOR, Source, probe};
+use crate::cluster::{Access, Cluster, is_silence, name};
 use crate::exit::{Exit, advise};
 use crate::output::{self, Format};
 use crate::time;
@@ -59,17 +60,16 @@ impl Rotate {
         let before = version(store.existing(&slot)?);
         store.may(hub, "patch", &slot).await?;
         let old = slot.kubeconfig();
-        let own = account::as_itself(&old, cluster).await;
-        let old_works = match &own {
-            Ok(own) => store.confirm(cluster, own, hub).await.is_ok(),
-            Err(_) => false,
-        };
         let issuer = if self.source.is_named() {
             self.source.connect(access, cluster).await?
         } else {
-            own?
+            account::as_itself(&old, cluster).await?
         };
         let uid = store.confirm(cluster, &issuer, hub).await?;
+        let old_works = match works(&old, cluster, &issuer, &uid).await {
+            Some(works) => works,
+            None => accepts(&store.zones.get(&self.place.zone).await?, cluster, &before),
+        };
         let new = self.issue(&issuer, &uid, &old, old_works).await?;
 
         let stored = match write(&store, &slot, &before, &new, Some(&old), &slot.tokens()).await {
@@ -194,18 +194,9 @@ impl Rotate {
     }
 
     /// Waits until the zone controller has reached the cluster with this version of the Secret.
-    async fn accepted(&self, hub: &Cluster, store: &Store, version: &String) -> anyhow::Result<()> {
+    async fn accepted(&self, hub: &Cluster, store: &Store, version: &str) -> anyhow::Result<()> {
         wait::until(hub, self.timeout, UNFINISHED, async || {
             let zone = store.zones.get(&self.place.zone).await?;
-            let usable = kubeconfig_fault(&zone, &self.cluster).is_none();
-            let status = zone.status.unwrap_or_default();
-            let read = status.credentials.iter().any(|c| {
-                c.cluster == self.cluster && c.secret_resource_version.as_ref() == Some(version)
-            });
-            let reached = status
-                .clusters
-                .iter()
-                .any(|c| c.name == self.cluster && c.reachable);
             let mut lines = vec![
                 "The new token is tested and stored; the zone has to accept it."
                     .to_owned()
@@ -218,7 +209,7 @@ impl Rotate {
             }));
             Ok(Progress {
                 lines,
-                end: (read && reached && usable).then_some(()),
+                end: accepts(&zone, &self.cluster, version).then_some(()),
             })
         })
         .await
@@ -244,6 +235,21 @@ impl Rotate {
             Err(error) if Exit::of(&error) != Exit::Timeout => Err(error),
             _ => Ok(()),
         }
+    }
+}
+
+/// Whether a stored kubeconfig opens the cluster with this UID. `None` if this machine cannot tell: only the hub may be
+/// able to reach the stored proxy.
+async fn works(stored: &Kubeconfig, cluster: &str, issuer: &Cluster, uid: &str) -> Option<bool> {
+    let Ok(own) = stored.connect_like(cluster, issuer).await else {
+        return Some(false);
+    };
+    let proxied = stored
+        .endpoint()
+        .is_some_and(|e| e["proxy-url"].is_string());
+    match probe::identity(&own).await {
+        Err(error) if proxied && is_silence(&error) && !is_certificate(&error) => None,
+        found => Some(found.is_ok_and(|found| found == uid)),
     }
 }
 

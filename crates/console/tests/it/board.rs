@@ -244,6 +244,12 @@ fn a_kubeconfig_that_does_not_work_is_no_lost_site() {
         let board = board(&zone(|of| {
             let ready = &mut of["zone"]["conditions"][0];
             (ready["status"], ready["reason"]) = (json!("False"), json!(reason));
+            let mut usable = ready.clone();
+            usable["type"] = json!("ClusterUsable.east");
+            of["zone"]["conditions"]
+                .as_array_mut()
+                .unwrap()
+                .push(usable);
             let probe = &mut of["zone"]["clusters"][0];
             (probe["reachable"], probe["message"]) = (json!(reachable), json!("why"));
             let mut unread = condition("Reachable", "False");

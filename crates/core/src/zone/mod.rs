@@ -237,6 +237,7 @@ impl Observed {
             .find(|c| c.name == cluster)
             .map(|c| &c.kubeconfig_secret_ref);
         let (name, key) = secret.map_or(("", "kubeconfig"), |s| (&s.name, &s.key));
+        let (name, key) = (crate::text::shell(name), crate::text::shell(key));
         format!(
             "Put the kubeconfig of another cluster into its Secret with: kubectl -n {} create secret generic {name} --from-file={key}=<file> --dry-run=client -o yaml | kubectl apply -f -",
             self.namespace()

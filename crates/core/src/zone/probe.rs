@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::permissions::Permission;
 use super::{Claim, Fault};
-use crate::words;
+use crate::{text, words};
 
 /// What the API server of a cluster answered to a question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -212,7 +212,7 @@ impl Judge<'_> {
         Fault {
             reason: reason.into(),
             by: format!("cluster {cluster}: {why}"),
-            command: format!("kubectl -n {namespace} get secret {secret}"),
+            command: format!("kubectl -n {namespace} get secret {}", text::shell(secret)),
         }
     }
 

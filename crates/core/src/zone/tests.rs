@@ -502,3 +502,39 @@ fn only_what_came_under_protection_counts_as_protected() {
     let all = ["Protected", "Degraded", "FailingOver", "Failed", "Syncing"].map(request);
     assert_eq!(protected_vms(&all), 3);
 }
+
+#[test]
+fn the_fault_of_one_cluster_does_not_hide_that_of_the_other() {
+    let after = |before: ProtectionZoneStatus, case: Value| {
+        let mut observed = observed(&serde_json::from_value(case).unwrap());
+        observed.zone.status = Some(before);
+        zone(Some(
+            conclude(&observed, &Outcomes::default(), at(0)).status,
+        ))
+    };
+    for (west, accepted, none_lost) in [
+        (json!({}), true, true),
+        (json!({"version": "unauthorized"}), false, true),
+        (json!({"apis": {"given": {}}}), true, true),
+        (json!({"version": {"silent": "why"}}), false, false),
+    ] {
+        let east = json!({"version": {"untrusted": "UnknownIssuer"}});
+        let zone = after(ready(), json!({"east": east, "west": west}));
+        let fault = access::kubeconfig_fault(&zone, "east");
+        assert!(fault.is_some_and(|fault| fault.is_certificate()), "{west}");
+        assert!(!access::accepts(&zone, "east", "7"), "{west}");
+        assert_eq!(access::kubeconfig_fault(&zone, "west"), None);
+        assert_eq!(access::accepts(&zone, "west", "7"), accepted, "{west}");
+        assert_eq!(access::only_kubeconfigs_fail(&zone), none_lost, "{west}");
+
+        let fixed = after(zone.status.unwrap(), json!({"west": west}));
+        assert!(access::accepts(&fixed, "east", "7") && !access::accepts(&fixed, "east", "8"));
+    }
+}
+
+#[test]
+fn the_name_of_a_secret_is_one_word_in_a_command() {
+    let missing = Looked::new(Credential::Missing("why".into()));
+    let fault = judge("east", "dr-metro1", "a; b", &missing).unwrap_err();
+    assert_eq!(fault.command, "kubectl -n dr-metro1 get secret 'a; b'");
+}

@@ -25,9 +25,13 @@ pub(super) async fn answer(look: &Look, asked: Asked<FailoverRequest>) -> Verdic
         && asked.dry_run
         && verdict.refusal.is_none()
     {
-        // A plan takes many reads. On a slow hub the verdict is returned without it.
+        // A plan takes many reads. With slow API servers the verdict is returned without it.
         let lines = timeout_at(deadline, planned(&look.hub, new)).await;
-        let lines = lines.unwrap_or_else(|_| Err(ReconcileError::new("reading the hub timed out")));
+        let lines = lines.unwrap_or_else(|_| {
+            Err(ReconcileError::new(
+                "the API servers are too slow for a plan within the webhook's timeout",
+            ))
+        });
         verdict
             .warnings
             .extend(lines.unwrap_or_else(|why| vec![format!("it cannot be planned now: {why}")]));

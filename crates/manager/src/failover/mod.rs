@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use farshore_api::failover_request::FailoverType;
 use farshore_api::{FailoverRequest, ProtectionZone, VmRef, meta::managers};
 use farshore_core::failover::plan::plan;
 use farshore_core::failover::{LOOK_AGAIN, decide};
@@ -27,9 +28,8 @@ use crate::hub::Hub;
 
 /// Pause after somebody else wrote first.
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
-/// How long a plan waits for a cluster. A lost site is what one is made for, and a user waits for the dry run
-/// that returns it.
-const PLAN_PATIENCE: Duration = Duration::from_secs(2);
+/// How long the plan of an unplanned failover waits for a cluster: a site is probably lost, and a user is waiting.
+const UNPLANNED_PATIENCE: Duration = Duration::from_secs(2);
 /// Failovers carried out at the same time.
 const CONCURRENCY: u16 = 8;
 
@@ -65,7 +65,12 @@ pub(crate) async fn planned(
         return Ok(vec![]);
     };
     let controller = FailoverController::new(&hub.process, &zone, hub.clusters.clone());
-    let seen = observe::look(&controller, request, None, PLAN_PATIENCE).await?;
+    // A lost cluster fails its first read. A slow one must not be planned as lost: the caller's deadline ends the wait.
+    let patience = match request.spec.failover_type {
+        FailoverType::Unplanned => UNPLANNED_PATIENCE,
+        FailoverType::Planned => Duration::MAX,
+    };
+    let seen = observe::look(&controller, request, None, patience).await?;
     Ok(plan(&seen, hub.process.clock.now()).lines(&seen))
 }
 

@@ -182,6 +182,17 @@ async fn a_certificate_error_is_told_from_a_refused_connection() {
         }
     }
 
+    // A server with another CA stands in for the proxy: the handshake fails before any request.
+    let mut proxied = cluster.clone();
+    proxied["proxy-url"] = json!(format!("https://{}", server().await.0));
+    let error = ask(&proxied, &token).await.unwrap_err();
+    assert!(!is_certificate(&error), "{error:?}");
+    let why = cause(&error);
+    assert!(
+        why.starts_with("proxy ") && why.contains("invalid peer certificate"),
+        "{why}"
+    );
+
     // Bound, so that the port is ours, and not listening.
     let closed = TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();

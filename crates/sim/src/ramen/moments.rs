@@ -11,7 +11,7 @@ use crate::moments::writer;
 use crate::stage::{REACHED, first_scene};
 
 /// How long an outage lasts, in milliseconds: until a Lease has run out and a ManagedCluster is Unknown.
-const AWAY: u64 = 20_000;
+const AWAY: u64 = 45_000;
 
 /// Stories of one scene that nothing disturbs, by name. Each begins on east.
 pub fn stories() -> Vec<(String, Schedule)> {

@@ -11,7 +11,7 @@ use crate::moments::writer;
 use crate::stage::{REACHED, first_scene};
 
 /// How long a short outage lasts, in milliseconds.
-const AWAY: u64 = 20_000;
+const AWAY: u64 = 45_000;
 
 /// Stories of one scene that nothing disturbs, by name.
 pub fn stories() -> Vec<(&'static str, Schedule)> {

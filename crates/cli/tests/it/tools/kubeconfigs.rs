@@ -63,6 +63,7 @@ fn kubeconfigs_work_or_are_refused_with_their_cause() {
     a_stored_plugin_is_not_run(&t);
     a_stored_file_works_as_people_save_it(&t);
     another_ca_is_no_lost_site(&t);
+    a_certificate_error_of_the_hub_is_named_while_waiting(&t);
     let restarts = t.does("kubectl get pods -A -o jsonpath='{..restartCount}'");
     assert!(restarts.split(' ').all(|count| count == "0"), "{restarts}");
     assert!(t.close());
@@ -84,8 +85,8 @@ fn own_files(t: &Terminal) {
     says(&t.does(elsewhere), &["metro"]);
 
     says(
-        &t.exits(2, "pgctl --config typo.yaml status"),
-        &["typo.yaml", "does not exist"],
+        &t.does("pgctl --config typo.yaml status 2>&1 >/dev/null"),
+        &["warning", "typo.yaml", "does not exist"],
     );
     t.does("PGCTL_CONFIG=not-yet.yaml pgctl status");
     write(t, "broken.yaml", "hubs: {}\ncurrnet: a\n");
@@ -136,6 +137,16 @@ fn a_stored_file_works_as_people_save_it(t: &Terminal) {
     );
     wait_for_reason(t, ZONE, "Ready", "Ready");
     t.does("tsrctl zone-credential inspect --zone metro");
+}
+
+fn a_certificate_error_of_the_hub_is_named_while_waiting(t: &Terminal) {
+    write(t, "another-ca", with_another_ca(t));
+    let out = t.exits(
+        3,
+        "pgctl --kubeconfig another-ca status --wait --timeout 2s",
+    );
+    says(&out, &["certificate check failed", "Trying again"]);
+    assert!(!out.contains("does not answer"), "{out}");
 }
 
 fn another_ca_is_no_lost_site(t: &Terminal) {

@@ -11,6 +11,7 @@ use super::wish::Want;
 use crate::ramen::cluster::ID_CHANGED;
 use crate::ramen::report::{current, holds};
 use crate::ramen::{annotation, epoch, path, place};
+use crate::text::shell;
 use crate::{Seen, conditions, words};
 
 /// A cluster and the application's VRG there.
@@ -142,10 +143,12 @@ impl Site {
     pub(super) fn look(&self) -> String {
         match self.view.present().map(|vrg| place(&vrg.metadata)) {
             Some((namespace, name)) => format!(
-                "kubectl --context {} -n {namespace} describe vrg {name}",
-                self.name
+                "kubectl --context {} -n {} describe vrg {}",
+                shell(&self.name),
+                shell(namespace),
+                shell(name)
             ),
-            None => format!("kubectl describe drcluster {}", self.name),
+            None => format!("kubectl describe drcluster {}", shell(&self.name)),
         }
     }
 }

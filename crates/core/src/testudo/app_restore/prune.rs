@@ -74,7 +74,9 @@ impl Report {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+// Two attributes: clippy recognizes test code by a plain `cfg(test)` only.
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::process::Command;
 

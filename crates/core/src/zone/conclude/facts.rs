@@ -6,13 +6,15 @@ use farshore_api::zone::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::super::access::CLUSTER_USABLE;
 use super::super::certificate::Certificate;
 use super::super::{Claim, Fault, Site};
 use super::{Writer, second};
+use crate::conditions::{self, Truth};
 use crate::status_differs;
 
 impl Writer<'_> {
-    /// Status without phase and conditions of this cycle: what the clusters are.
+    /// What the clusters are: the status without this cycle's phase and the conditions of the whole zone.
     pub(super) fn facts(&self) -> ProtectionZoneStatus {
         let count = |n: usize| Some(i32::try_from(n).unwrap_or(i32::MAX));
         let spec = &self.observed.zone.spec.clusters;
@@ -69,7 +71,35 @@ impl Writer<'_> {
                 not_after: cluster.not_after.clone(),
             });
         }
+        self.report_failed_probes(&mut status);
         status
+    }
+
+    fn report_failed_probes(&self, status: &mut ProtectionZoneStatus) {
+        let clusters = self.observed.clusters.iter();
+        let failed: Vec<_> = clusters
+            .filter_map(|c| {
+                Some((
+                    format!("{CLUSTER_USABLE}{}", c.name),
+                    c.probe.as_ref().err()?,
+                ))
+            })
+            .collect();
+        status.conditions.retain(|c| {
+            !c.type_.starts_with(CLUSTER_USABLE)
+                || failed.iter().any(|(type_, _)| *type_ == c.type_)
+        });
+        for (type_, fault) in failed {
+            conditions::set(
+                &mut status.conditions,
+                &type_,
+                Truth::False,
+                &fault.reason,
+                &fault.by,
+                status.observed_generation,
+                self.now,
+            );
+        }
     }
 
     /// When the webhook certificates end, as far as that was ever seen.

@@ -212,10 +212,10 @@ fn a_certificate_error_on_the_source_does_not_suggest_an_unplanned_failover() {
     for (reason, reachable) in [("CertificateInvalid", true), ("ClusterUnreachable", false)] {
         let mut world = World::in_state(FailoverState::Validating);
         world.seen.source = Side::unknown("east", "why");
-        let ready = json!({"type": "Ready", "status": "False", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let usable = json!({"type": "ClusterUsable.east", "status": "False", "reason": reason, "message": "probe", "lastTransitionTime": "2026-01-01T00:00:00Z"});
         let east =
             json!({"name": "east", "reachable": reachable, "leaseHeld": true, "message": "probe"});
-        let status = json!({"conditions": [ready], "clusters": [east]});
+        let status = json!({"conditions": [usable], "clusters": [east]});
         world.seen.zone.status = serde_json::from_value(status).unwrap();
         world.round();
         let message = json!(world.status()).to_string();

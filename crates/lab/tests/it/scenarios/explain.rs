@@ -101,3 +101,27 @@ async fn the_way_out_of_a_lost_site_is_planned_in_time() {
     let said = plan::plan(hub, &request).await.unwrap_err().to_string();
     assert!(said.contains("-n (this was default)"), "{said}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_site_is_not_planned_as_lost() {
+    let (lab, _) = lab_with_group().await;
+    user(&lab).group_ready("shop").await.unwrap();
+    let manifest = user(&lab).failover_manifest("out", "shop", "west");
+    let request: FailoverRequest = serde_json::from_value(manifest).unwrap();
+    for (fault, expected) in [
+        ("slow east 3000", "Start VMs shop/db01, shop/web01"),
+        ("slow east 60000", "failoverType unplanned"),
+        ("slow west 4500", "too slow for a plan"),
+    ] {
+        lab.inject(&fault.parse().unwrap()).await.unwrap();
+        let plan = plan::plan(&lab.cluster("hub").admin, &request).await;
+        let told = plan.map_or_else(|error| error.to_string(), |lines| lines.join("\n"));
+        assert!(told.contains(expected), "{fault}: {told}");
+        let lost = fault == "slow east 60000";
+        assert_eq!(
+            told.contains("cluster east does not answer"),
+            lost,
+            "{told}"
+        );
+    }
+}
