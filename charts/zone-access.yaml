@@ -69,6 +69,10 @@ rules:
   - apiGroups: ["kubevirt.io"]
     resources: ["virtualmachines"]
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
+  # To cancel a start that KubeVirt still has pending for a standby VM.
+  - apiGroups: ["kubevirt.io"]
+    resources: ["virtualmachines/status"]
+    verbs: ["patch"]
   - apiGroups: ["kubevirt.io"]
     resources: ["virtualmachineinstancemigrations"]
     verbs: ["list"]

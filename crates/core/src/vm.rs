@@ -105,6 +105,13 @@ pub fn is_halted(vm: &Value) -> bool {
     }
 }
 
+/// Whether KubeVirt holds a request to start the VM. It makes one when an instance of a `RerunOnFailure` VM fails, keeps it when
+/// the VM is halted meanwhile, and then sets the run strategy to `Always` as soon as admission lets it.
+pub fn has_start_request(vm: &Value) -> bool {
+    let requests = vm["status"]["stateChangeRequests"].as_array();
+    requests.is_some_and(|all| all.iter().any(|request| request["action"] == "Start"))
+}
+
 /// The field that says whether the VM shall run, with its value.
 fn run_state(vm: &Value) -> Option<(&'static str, &Value)> {
     let spec = vm.get("spec")?;

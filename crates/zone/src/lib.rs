@@ -72,5 +72,8 @@ async fn lead(process: &Process) -> Result<(), ProcessError> {
 /// What the credential of a workload cluster must be allowed to do there, as its administrator grants it:
 /// asked of every cluster by SelfSubjectAccessReview.
 pub fn required_permissions() -> Result<BTreeSet<Permission>, ChartError> {
-    Ok(permissions::of_roles(&farshore_chart::zone_access()?))
+    let mut required = permissions::of_roles(&farshore_chart::zone_access()?);
+    // A credential of release 0.1.0 lacks this one, and its zone must stay Ready. The step that needs it reports the refusal.
+    required.retain(|p| p.resource != "virtualmachines" || p.subresource != "status");
+    Ok(required)
 }

@@ -118,6 +118,8 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
     phase(scene, decision, &health, epoch, joins.as_deref());
     if !flips {
         dependencies::decide(scene, decision);
+        // Last: a credential of release 0.1.0 lacks the permission, and that must hold up no other step.
+        decision.steps.extend(standby::cancel_start(scene));
     }
 }
 

@@ -141,6 +141,24 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
     }
 }
 
+/// Cancels a start that KubeVirt still has pending for the halted standby, as after the loss of its site. Only our webhook holds
+/// that start back, and only while the VM is protected.
+pub(crate) fn cancel_start(scene: &Scene) -> Option<Step> {
+    let standby = scene.t.vm.present()?;
+    let protected = disks::owner(standby) == Some(&scene.owner());
+    if !protected || !vm::is_halted(standby) || !vm::has_start_request(standby) {
+        return None;
+    }
+    let mut cancelled = standby.clone();
+    cancelled["status"]
+        .as_object_mut()?
+        .remove("stateChangeRequests");
+    Some(Step::CancelStart {
+        cluster: scene.target.into(),
+        patch: vm::patch(standby, &cancelled)?,
+    })
+}
+
 /// What was said of the standby is not said of the VM that runs from now on: it would be stopped for that.
 pub(crate) fn change_sides(scene: &Scene, decision: &mut Decision) {
     let all = &decision.status.conditions;

@@ -9,7 +9,7 @@ use farshore_api::protection_request::ProtectionPhase;
 use serde_json::Value;
 
 use super::scene::Scene;
-use super::{Decision, MOVING, Side, Step, disks, health, resource, roles, settled};
+use super::{Decision, MOVING, Side, Step, disks, health, resource, roles, settled, standby};
 use crate::conditions::Truth;
 use crate::words::Wait;
 use crate::{Seen, vm};
@@ -174,6 +174,12 @@ fn doing(scene: &Scene, step: &Step) -> Option<Wait<'static>> {
             format!("VirtualMachine {vm} (cluster {cluster}) is written to {purpose}"),
             scene.look_at_vm(cluster),
         ),
+        Step::CancelStart { cluster, .. } => (
+            format!(
+                "a pending start of the standby VirtualMachine {vm} (cluster {cluster}) is cancelled first, which needs the permissions of the current charts/zone-access.yaml"
+            ),
+            scene.look_at_vm(cluster),
+        ),
         Step::DeleteVm { cluster } => (
             format!("the standby VirtualMachine {vm} (cluster {cluster}) is deleted"),
             scene.look_at_vm(cluster),
@@ -245,6 +251,10 @@ fn next(scene: &Scene, decision: &Decision) -> Next {
             "It goes on as soon as that VM has stopped; to keep what it writes, set spec.sourceCluster to that cluster first",
             scene.look_at_vm(scene.target),
         );
+    }
+    // With its own disks back, the standby would start beside the source.
+    if let Some(step) = standby::cancel_start(scene) {
+        return Ok(vec![step]);
     }
     let gone = lost(decision, scene.s, scene.t).filter(|_| !scene.gives_up_copy());
     if let Some(gone) = gone {

@@ -74,7 +74,36 @@ async fn machine(sim: Arc<Sim>, vm: Arc<DynamicObject>) -> Result<Option<Duratio
         })
         .to_string();
     let ended = matches!(phase.as_str(), "Failed" | "Succeeded");
+    let machines: Api<DynamicObject> =
+        Api::namespaced_with(sim.client.clone(), &namespace, &vm_resource());
+    // KubeVirt restarts a failed RerunOnFailure VM through a start request. Only a new instance removes that.
+    let requested = vm.data["status"]["stateChangeRequests"][0]["action"] == "Start";
+    let deleted = live
+        .as_ref()
+        .is_some_and(|i| i.metadata.deletion_timestamp.is_some());
+    let fails = phase == "Failed" && !deleted && spec["runStrategy"] == "RerunOnFailure";
+    let started = live.is_some() && !ended && !deleted;
+    if (fails && !requested) || (requested && started) {
+        let requests = fails.then(|| json!([{ "action": "Start" }]));
+        let patch = Patch::Merge(json!({ "status": { "stateChangeRequests": requests } }));
+        absent_is_fine(
+            machines
+                .patch_status(&name, &PatchParams::apply(MANAGER), &patch)
+                .await,
+        )?;
+    }
     match &live {
+        // It also starts a VM that was halted meanwhile, by changing its run strategy.
+        None if requested && spec["runStrategy"] == "Halted" => {
+            let patch = Patch::Merge(json!({
+                "metadata": { "resourceVersion": vm.resource_version() }, "spec": { "runStrategy": "Always" },
+            }));
+            absent_is_fine(
+                machines
+                    .patch(&name, &PatchParams::apply(MANAGER), &patch)
+                    .await,
+            )?;
+        }
         None if wanted => {
             let mut template = spec["template"].clone();
             let mut metadata = template["metadata"].take();
@@ -114,8 +143,6 @@ async fn machine(sim: Arc<Sim>, vm: Arc<DynamicObject>) -> Result<Option<Duratio
         "conditions": [{ "type": "Ready", "status": if ready { "True" } else { "False" } }],
     });
     if !says(&vm.data["status"], &status) {
-        let machines: Api<DynamicObject> =
-            Api::namespaced_with(sim.client.clone(), &namespace, &vm_resource());
         let patch = Patch::Merge(json!({ "status": status }));
         absent_is_fine(
             machines

@@ -12,7 +12,7 @@ use farshore_runtime::{apply, secret};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -267,6 +267,15 @@ impl Actor<'_> {
                 need,
                 origin,
             } => self.copy(cluster, need, origin).await?,
+            Step::CancelStart { cluster, patch } => {
+                let api = kubevirt::vms(self.client(cluster)?, self.namespace());
+                let params = PatchParams::apply(managers::PROTECTION);
+                api.patch_status(&vm.name, &params, &Patch::Merge(patch))
+                    .await
+                    .during(format!(
+                        "cancelling the pending start of the standby VirtualMachine {vm} on cluster {cluster}"
+                    ))?;
+            }
             Step::DeleteVm { cluster } => {
                 let live = self.seen.sides.get(cluster).and_then(|s| s.vm.present());
                 let uid = live

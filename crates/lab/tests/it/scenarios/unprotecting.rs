@@ -163,3 +163,49 @@ async fn an_old_copy_becomes_the_standby_again_when_a_person_says_so() {
     pass(5).await;
     assert_whole(&lab, "west", vms).await;
 }
+
+/// A site that returns has this request on each RerunOnFailure VM that died with it.
+#[tokio::test(start_paused = true)]
+async fn a_pending_start_of_the_standby_is_cancelled() {
+    let (lab, vms) = lab_with_group().await;
+    user(&lab).fail_over("away", "shop", "west").await.unwrap();
+    let east = user(&lab).machines("east", "shop");
+    let (vm, params) = (&vms[0], PatchParams::default());
+    let start = Patch::Merge(json!({"status": {"stateChangeRequests": [{"action": "Start"}]}}));
+    let standby = || async { plain(&east.get(&vm.name).await.unwrap()) };
+
+    east.patch_status(&vm.name, &params, &start).await.unwrap();
+    eventually("the start cancelled", || async {
+        Ok(standby().await["status"]["stateChangeRequests"]
+            .is_null()
+            .then_some(()))
+    })
+    .await
+    .unwrap();
+
+    let groups: Api<farshore_api::ProtectionGroup> = user(&lab).api();
+    groups
+        .delete("shop", &DeleteParams::default())
+        .await
+        .unwrap();
+    eventually("the group gone", || async {
+        Ok(groups.get_opt("shop").await?.is_none().then_some(()))
+    })
+    .await
+    .unwrap();
+    let requests: Api<ProtectionRequest> = user(&lab).api();
+    east.patch_status(&vm.name, &params, &start).await.unwrap();
+    requests
+        .delete(&vm.name, &DeleteParams::default())
+        .await
+        .unwrap();
+    eventually("the request gone", || async {
+        Ok(requests.get_opt(&vm.name).await?.is_none().then_some(()))
+    })
+    .await
+    .unwrap();
+    pass(60).await;
+    user(&lab).vm_runs("west", vm).await.unwrap();
+    assert_eq!(standby().await["spec"]["runStrategy"], "Halted");
+    assert_eq!(lab.guests.violations(), Vec::<String>::new());
+}
