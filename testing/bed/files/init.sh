@@ -11,7 +11,9 @@ mount -t tmpfs tmpfs /dev/shm
 mount -t tmpfs tmpfs /run
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 mount --make-rshared /
-mkdir /run/lock
+mkdir -p /run/lock /var/lib/cni
+# A power cut can leave empty files in this cache, and containerd then never removes their pods.
+mount -t tmpfs tmpfs /var/lib/cni
 modprobe -a virtio_pci virtio_net virtio_blk dm_mod loop overlay br_netfilter veth nf_conntrack
 
 hostname "$HOST"

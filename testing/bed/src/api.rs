@@ -96,8 +96,13 @@ pub fn is_deleted(object: &Value) -> bool {
 }
 
 pub fn is_ready(object: &Value) -> bool {
+    holds(object, "Ready")
+}
+
+/// Whether the condition of this type is True.
+pub fn holds(object: &Value, kind: &str) -> bool {
     let mut conditions = items(object, "/status/conditions").iter();
-    conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "True")
+    conditions.any(|condition| condition["type"] == kind && condition["status"] == "True")
 }
 
 /// The path of a resource's collection in the namespace of `object`.

@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use anyhow::Context;
 use serde_json::{Value, json};
 
-use crate::api::Api;
+use crate::api::{Api, holds};
 use crate::layout::{self, Cluster};
 use crate::peers::Peers;
 use crate::shell::{quote, until, user};
@@ -105,9 +106,14 @@ pub async fn install(site: Cluster) -> anyhow::Result<()> {
             }
         }
     }
-    user(&format!(
-        "{kubectl} wait --for=condition=Established crd --all --timeout=15m"
-    ))
+    until("the CRDs", async || {
+        let established = api
+            .list(path)
+            .await?
+            .iter()
+            .all(|crd| holds(crd, "Established"));
+        established.then_some(()).context("one is not established")
+    })
     .await?;
     user(&format!(
         "{kubectl} create --validate=false -f testing/bed/files/site.yaml"

@@ -111,7 +111,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
     }
     match command {
         Command::Up(build) => {
-            check_can_start().await?;
+            claim().await?;
             let started = interruptible(up(build)).await;
             if started.is_err() {
                 down().await?;
@@ -155,7 +155,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
 async fn test(build: Build, slow: bool, keep: bool, from: Option<Step>) -> anyhow::Result<()> {
     let steps = Step::story(slow, from)?;
     if from.is_none() {
-        check_can_start().await?;
+        claim().await?;
     }
     let result = interruptible(async {
         if from.is_none() {
@@ -178,14 +178,17 @@ async fn test(build: Build, slow: bool, keep: bool, from: Option<Step>) -> anyho
     result.map(|()| progress(&format!("Passed {} steps with {summary}", steps.len())))
 }
 
-async fn check_can_start() -> anyhow::Result<()> {
+/// Checks that a bed can start, and creates its folder, so that no second one does.
+async fn claim() -> anyhow::Result<()> {
     packages::check().await?;
     Peers::from_environment()?;
-    ensure!(
-        !network::path().exists() && !layout::state().exists(),
-        "a bed exists already. Run: cargo xtask bed down"
-    );
-    Ok(())
+    fs::create_dir_all(layout::packages())?;
+    let exists = "a bed exists already. Run: cargo xtask bed down";
+    ensure!(!network::path().exists(), exists);
+    fs::DirBuilder::new()
+        .mode(0o700)
+        .create(layout::state())
+        .context(exists)
 }
 
 async fn up(build: Build) -> anyhow::Result<()> {
@@ -196,7 +199,6 @@ async fn up(build: Build) -> anyhow::Result<()> {
         Some(folder) => folder,
         None => images::build_programs().await?,
     };
-    fs::DirBuilder::new().mode(0o700).create(layout::state())?;
     fs::write(layout::state().join("summary"), peers.summary())?;
     credentials::create()?;
     images::link_programs(&programs, &packages, &peers)?;
@@ -220,10 +222,12 @@ async fn down() -> anyhow::Result<()> {
 async fn interruptible(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
     tokio::select! {
         result = work => result,
         _ = interrupt.recv() => Err(anyhow!("interrupted")),
         _ = terminate.recv() => Err(anyhow!("terminated")),
+        _ = hangup.recv() => Err(anyhow!("the terminal was closed")),
     }
 }
 

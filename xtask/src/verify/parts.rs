@@ -25,7 +25,7 @@ pub(super) const PARTS: &[Part] = &[
     Part {
         name: "upstream-crds",
         about: "each engine's scenarios on the peers' real CRDs, from FARSHORE_UPSTREAM_CRDS",
-        tools: &[],
+        tools: &["kubectl"],
         peer: Some(UPSTREAM_CRDS),
         run: upstream_crds,
     },
@@ -95,10 +95,10 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "bed",
-        about: "Site Recovery on the test bed: real nodes, DRBD and our images",
+        about: "Site Recovery on the test bed: its story, and a failover on slow clusters",
         tools: &[],
         peer: None,
-        run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test site-recovery")),
+        run: bed,
     },
 ];
 
@@ -184,11 +184,12 @@ fn browser(shell: &mut Shell) -> Result<()> {
 
 fn demos(shell: &mut Shell) -> Result<()> {
     shell.kube_assets()?;
-    let (program, place) = (shell.release("farshore")?, tempfile::tempdir()?);
+    let place = tempfile::tempdir()?;
     let mut demos = Vec::new();
     for engine in ["embedded", "kube"] {
         for story in ["site-recovery", "testudo", "ramen"] {
-            let mut demo = shell.command(&program);
+            // As the README has it: the lab must build with its own features alone.
+            let mut demo = shell.cargo("run --release --locked --");
             demo.args(["demo", "--story", story, "--engine", engine, "--dir"]);
             demo.arg(place.path().join(format!("{story}-{engine}")));
             demos.push(demo);
@@ -206,4 +207,12 @@ fn install(shell: &mut Shell) -> Result<()> {
         command.arg("--help");
         command
     }))
+}
+
+fn bed(shell: &mut Shell) -> Result<()> {
+    if let Some(folder) = std::env::var_os(UPSTREAM_CRDS) {
+        shell.set(UPSTREAM_CRDS, std::path::absolute(folder)?);
+    }
+    let test = "run --quiet -p farshore-bed -- test site-recovery";
+    run_each([shell.cargo(test), shell.cargo(&format!("{test} --slow"))])
 }

@@ -112,10 +112,24 @@ pub async fn volume_of(site: Cluster, claim: &str) -> anyhow::Result<(Node, Stri
     ))
 }
 
-/// Checks that no container of the bed has restarted.
-pub async fn no_restarts() -> anyhow::Result<()> {
+/// The instance that writes to each disk.
+pub fn instances() -> anyhow::Result<Vec<String>> {
+    Ok(ledger::read()?
+        .into_values()
+        .map(|disk| disk.instance)
+        .collect())
+}
+
+/// Checks that what happened to east has restarted no VM, and no container of the hub or of west.
+pub async fn undisturbed(before: &[String]) -> anyhow::Result<()> {
+    ensure!(instances()? == before, "a VM has restarted");
+    no_restarts(&[Cluster::Hub, Cluster::West]).await
+}
+
+/// Checks that no container of these clusters has restarted. A node that reboots restarts its containers.
+pub async fn no_restarts(clusters: &[Cluster]) -> anyhow::Result<()> {
     let mut containers = 0;
-    for cluster in Cluster::ALL {
+    for &cluster in clusters {
         for pod in Api::new(cluster, "admin")
             .await?
             .list(&format!("{CORE}/pods"))
@@ -150,6 +164,11 @@ pub async fn owners_choices(site: Cluster, unprotected: bool) -> anyhow::Result<
         selector["tier"] == "database",
         "db01 has lost its node selector: {selector}"
     );
+    let strategy = text(&vm, "/spec/runStrategy");
+    ensure!(
+        strategy == "RerunOnFailure",
+        "db01 has the run strategy {strategy}"
+    );
     if unprotected {
         ensure!(
             *selector == serde_json::json!({"tier": "database"}),
@@ -159,8 +178,27 @@ pub async fn owners_choices(site: Cluster, unprotected: bool) -> anyhow::Result<
     Ok(())
 }
 
-/// Checks that no node of the sites has a DRBD device.
-pub async fn no_drbd_devices() -> anyhow::Result<()> {
+/// Checks that the sites have no anchor, no volume of Farshore's own and no DRBD device.
+pub async fn nothing_left() -> anyhow::Result<()> {
+    for site in Cluster::SITES {
+        let api = Api::new(site, "admin").await?;
+        until(
+            &format!("Farshore's objects to leave {}", site.name()),
+            async || {
+                for resource in ["pods", "persistentvolumeclaims", "persistentvolumes"] {
+                    for object in api.list(&format!("{CORE}/{resource}")).await? {
+                        ensure!(
+                            !name(&object).contains("drbd"),
+                            "{resource}/{} is left",
+                            name(&object)
+                        );
+                    }
+                }
+                Ok(())
+            },
+        )
+        .await?;
+    }
     for node in Cluster::SITES.into_iter().flat_map(Cluster::nodes) {
         let devices = nodes::run(node, "ls /sys/block | grep drbd || true").await?;
         ensure!(

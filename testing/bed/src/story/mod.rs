@@ -26,6 +26,7 @@ pub enum Step {
     Failback,
     LoseSite,
     SiteReturns,
+    RoundTrip,
     RebootStandby,
     Unprotect,
     Uninstall,
@@ -48,6 +49,7 @@ impl Step {
                 Failback,
                 LoseSite,
                 SiteReturns,
+                RoundTrip,
                 RebootStandby,
                 Unprotect,
                 Uninstall,
@@ -98,7 +100,7 @@ async fn take(step: Step) -> anyhow::Result<()> {
         Step::Failback => {
             command("pgctl failback shop --yes --wait").await?;
             protected_on(East).await?;
-            checks::no_restarts().await
+            checks::no_restarts(&Cluster::ALL).await
         }
         Step::LoseSite => {
             progress("  East loses power: its nodes and its control plane");
@@ -107,10 +109,25 @@ async fn take(step: Step) -> anyhow::Result<()> {
             checks::vms(VMS, West, &[West], &[West]).await
         }
         Step::SiteReturns => {
+            let before = checks::instances()?;
             clusters::power_on(East).await?;
-            protected_on(West).await
+            protected_on(West).await?;
+            checks::undisturbed(&before).await
+        }
+        Step::RoundTrip => {
+            // The kubelets of east have seen launcher pods die with their disks, and must still be able to start new ones.
+            for site in [East, West] {
+                command(&format!(
+                    "pgctl failover shop --to {} --yes --wait",
+                    site.name()
+                ))
+                .await?;
+                protected_on(site).await?;
+            }
+            Ok(())
         }
         Step::RebootStandby => {
+            let before = checks::instances()?;
             let (node, _) = checks::volume_of(East, "db01").await?;
             progress(&format!(
                 "  {} loses power, and boots again",
@@ -120,7 +137,8 @@ async fn take(step: Step) -> anyhow::Result<()> {
             checks::vms(VMS, West, BOTH, &[West]).await?;
             nodes::power_on(node)?;
             clusters::wait_for_node(&Api::new(East, "admin").await?, node).await?;
-            protected_on(West).await
+            protected_on(West).await?;
+            checks::undisturbed(&before).await
         }
         Step::Unprotect => {
             command("pgctl group delete shop --yes --wait").await?;
@@ -132,7 +150,7 @@ async fn take(step: Step) -> anyhow::Result<()> {
             manual::follow(manual::UNINSTALL).await?;
             checks::vms(VMS, West, BOTH, &[West]).await?;
             checks::owners_choices(West, true).await?;
-            checks::no_drbd_devices().await
+            checks::nothing_left().await
         }
         Step::ProtectOne => {
             command("pgctl protect db01 -n shop --zone metro --source east --wait").await?;
@@ -145,10 +163,13 @@ async fn take(step: Step) -> anyhow::Result<()> {
             for cluster in Cluster::ALL {
                 relay::set_delay(cluster, Duration::from_secs(3))?;
             }
-            command("pgctl failover shop --to west --budget 30m --timeout 35m --yes --wait")
-                .await?;
+            // A plan takes more requests than fit into an admission webhook's timeout.
+            command(
+                "pgctl failover shop --to west --skip-plan --budget 30m --timeout 35m --yes --wait",
+            )
+            .await?;
             checks::vms(&["db01"], West, BOTH, BOTH).await?;
-            checks::no_restarts().await
+            checks::no_restarts(&Cluster::ALL).await
         }
     }
 }
