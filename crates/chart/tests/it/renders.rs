@@ -347,7 +347,7 @@ fn a_webhook_that_is_down_stops_only_people_and_deletions_that_wait_for_it_anywa
     let mut closed = Vec::new();
     for (_, webhooks) in with_all_webhooks() {
         for webhook in &webhooks {
-            assert_eq!(webhook["timeoutSeconds"], 5);
+            assert_eq!(webhook["timeoutSeconds"], 15);
             assert_eq!(webhook["sideEffects"], "None");
             assert_eq!(webhook["admissionReviewVersions"], json!(["v1"]));
             assert!(webhook["namespaceSelector"].is_object(), "{webhook}");
