@@ -83,7 +83,7 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     );
     says(
         &t.exits(2, &tsrctl("create --cluster north")),
-        &["no context north"],
+        &[r#"no context "north""#],
     );
     t.does(&tsrctl("create --cluster east --dry-run"));
     t.exits(1, "kubectl get namespace dr-metro || kubectl --context east get namespace site-recovery-access");
