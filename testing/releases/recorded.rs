@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../testing/releases")
 }
 
 /// The folder of the release that this run records, if it records one.

@@ -47,7 +47,7 @@ struct Figures {
 /// Builds the targets and runs those asked for. Fails when one finds a fault.
 pub fn run(arguments: &[String]) -> anyhow::Result<()> {
     let wish = wish(arguments)?;
-    let folder = crate::crd_docs::root().join("fuzz");
+    let folder = crate::crd_docs::root().join("testing/fuzz");
     let known = targets(&folder)?;
     for target in &wish.targets {
         if !known.contains(target) {
@@ -283,7 +283,7 @@ mod tests {
 
     #[test]
     fn every_target_is_a_binary_and_has_its_words() {
-        let folder = crate::crd_docs::root().join("fuzz");
+        let folder = crate::crd_docs::root().join("testing/fuzz");
         let manifest = fs::read_to_string(folder.join("Cargo.toml")).unwrap();
         let all = targets(&folder).unwrap();
         assert_eq!(all.len(), manifest.matches("[[bin]]").count());

@@ -18,7 +18,7 @@ usage: cargo xtask <task>
           compares its API server with the real one, which it takes from KUBEBUILDER_ASSETS (release build)
   e2e-drbd
           run the node agent on a real kernel, in two virtual machines under QEMU (release build)
-  mutants check that the simulation notices deliberate faults: `mutants [name …]`, all of tests/mutations unless told
+  mutants check that the simulation notices deliberate faults: `mutants [name …]`, all of testing/mutations unless told
   fuzz    fuzz the API server: `fuzz [target …] [--seconds N]`, each target for 600 seconds unless told";
 
 fn main() -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! Deliberate faults: each patch of `tests/mutations` breaks one decision, and the simulation must
+//! Deliberate faults: each patch of `testing/mutations` breaks one decision, and the simulation must
 //! notice. A simulation that lets them pass would let a real one pass, too. A patch whose name begins with `testudo-`
 //! or `ramen-` meets the histories of that story.
 
@@ -17,7 +17,7 @@ const PROFILE: &str = "mutants";
 
 /// The patches, in order.
 pub fn patches() -> anyhow::Result<Vec<PathBuf>> {
-    let folder = crate::crd_docs::root().join("tests/mutations");
+    let folder = crate::crd_docs::root().join("testing/mutations");
     let entries =
         std::fs::read_dir(&folder).with_context(|| format!("reading {}", folder.display()))?;
     let mut all: Vec<PathBuf> = entries

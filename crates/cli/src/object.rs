@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use farshore_core::explain::Asked;
+use farshore_site_recovery_core::explain::Asked;
 
 /// Kinds by the names that kubectl knows them by, in full first.
 const KINDS: [(Asked, &[&str]); 10] = [

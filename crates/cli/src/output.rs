@@ -4,7 +4,7 @@
 use std::io::{IsTerminal, Write};
 
 use console::{Term, measure_text_width};
-use farshore_core::text::lines;
+use farshore_common::text::lines;
 use serde::Serialize;
 
 use crate::exit::Exit;
@@ -95,7 +95,9 @@ pub async fn reader_gone() {
     #[cfg(unix)]
     {
         use std::os::fd::AsFd;
-        use tokio::{io::Interest, net::unix::pipe::Sender};
+
+        use tokio::io::Interest;
+        use tokio::net::unix::pipe::Sender;
         // Unchecked leaves stdout blocking; nothing is written through this copy.
         let copy = std::io::stdout().as_fd().try_clone_to_owned();
         if let Ok(out) = copy.and_then(Sender::from_owned_fd_unchecked)

@@ -2,8 +2,8 @@
 
 use anyhow::bail;
 use farshore_api::FailoverRequest;
-use farshore_core::failover::plan::WHOLE;
 use farshore_runtime::dry_run;
+use farshore_site_recovery_core::failover::plan::WHOLE;
 use kube::{Client, Resource};
 
 /// The sentences of the plan, in order. Nothing is stored. The hub also accepts a request that nobody has planned, so

@@ -1,7 +1,7 @@
 //! Columns as kubectl prints them. Where a terminal is too narrow for them, each row becomes a block: nothing is cut.
 
 use console::{Term, measure_text_width};
-use farshore_core::text;
+use farshore_common::text;
 
 /// A cell of what may not be known.
 pub fn cell(value: Option<impl ToString>) -> String {

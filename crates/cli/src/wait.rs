@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use console::{Term, measure_text_width};
-use farshore_core::{text, words};
+use farshore_common::{text, words};
 use farshore_runtime::Clock;
 use tokio::time::{Instant, sleep, timeout};
 

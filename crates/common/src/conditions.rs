@@ -91,7 +91,7 @@ pub fn remove(conditions: &mut Vec<Condition>, type_: &str) {
 }
 
 /// The API keeps whole seconds; a fraction would make a fresh value differ from what is read back.
-pub(crate) fn whole_second(now: Timestamp) -> Timestamp {
+pub fn whole_second(now: Timestamp) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }
 

@@ -15,11 +15,7 @@ pub struct Kind {
 }
 
 /// The kind of these names.
-pub(crate) const fn kind(
-    api_version: &'static str,
-    kind: &'static str,
-    plural: &'static str,
-) -> Kind {
+pub const fn kind(api_version: &'static str, kind: &'static str, plural: &'static str) -> Kind {
     Kind {
         api_version,
         kind,
@@ -28,14 +24,13 @@ pub(crate) const fn kind(
 }
 
 /// Declares constants of kinds.
+#[macro_export]
 macro_rules! kinds {
     ($($name:ident = $api_version:literal $kind:literal $plural:literal;)+) => {$(
         #[doc = concat!($kind, " of `", $api_version, "`.")]
         pub const $name: Kind = Kind { api_version: $api_version, kind: $kind, plural: $plural };
     )+};
 }
-
-pub(crate) use kinds;
 
 kinds! {
     NAMESPACE = "v1" "Namespace" "namespaces";

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::Cause;
+
 /// What a look at another cluster showed. In disaster recovery the difference between `Absent` and
 /// `Unknown` is the product: never act on unknown as if it were absent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,8 +13,8 @@ pub enum Seen<T> {
     Present(T),
     /// The cluster answered: it does not exist.
     Absent,
-    /// The cluster did not answer; the string says why, for a person.
-    Unknown(String),
+    /// It could not be read.
+    Unknown(Cause),
 }
 
 impl<T> Seen<T> {
@@ -30,7 +32,7 @@ impl<T> Seen<T> {
     }
 
     /// Why nothing is known, if nothing is known.
-    pub fn unknown(&self) -> Option<&str> {
+    pub fn unknown(&self) -> Option<&Cause> {
         match self {
             Self::Unknown(why) => Some(why),
             Self::Present(_) | Self::Absent => None,

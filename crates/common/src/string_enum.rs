@@ -1,6 +1,7 @@
 /// Declares an enum that is a string in the API: serde, JSON schema, ordering, `as_str`, `Display`.
 /// Variants carry no doc comments: in a schema those would turn the enum into a `oneOf`, which
 /// structural schemas do not allow.
+#[macro_export]
 macro_rules! string_enum {
     ($(#[$meta:meta])* $vis:vis enum $name:ident { $($variant:ident = $text:literal),+ $(,)? }) => {
         $(#[$meta])*

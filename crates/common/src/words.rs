@@ -6,6 +6,8 @@ use std::fmt;
 
 use jiff::Timestamp;
 
+use crate::{Cause, CauseKind};
+
 /// Something that waits or failed, told in five parts.
 #[derive(Clone, Debug)]
 pub struct Wait<'a> {
@@ -56,7 +58,7 @@ impl Wait<'_> {
 /// A command with what it is for: one that stands alone shows something.
 pub fn advice(command: &str) -> String {
     if command.starts_with(|first: char| first.is_ascii_lowercase()) {
-        format!("Look with: {command}")
+        format!("Run: {command}")
     } else {
         command.into()
     }
@@ -70,48 +72,16 @@ pub fn in_context(text: &str, context: &str) -> String {
         .replace(&format!("{ours}--context "), "kubectl --context ")
 }
 
-/// The command that helps with a cluster of which nothing is known, by why: a cluster that was not
-/// asked at all, for a fault of its kubeconfig, is not to be looked at, but the Secret is. Its content
-/// is not printed by it.
-pub fn look_at_silent(zone: &str, cluster: &str, why: &str) -> String {
-    match secret_at_fault(why) {
-        Some((namespace, name)) => format!("kubectl -n {namespace} describe secret {name}"),
-        None if is_refused(why) => renew_credential(zone, cluster),
-        None => format!("kubectl --context {cluster} get --raw /readyz"),
-    }
-}
-
-/// The way out of a credential that a cluster does not accept.
-pub fn renew_credential(zone: &str, cluster: &str) -> String {
-    format!(
-        "Renew it as an administrator of that cluster with: tsrctl zone-credential rotate --zone {zone} --cluster {cluster} --source-context {cluster}"
-    )
-}
-
-/// Clause that says that nothing is known of a cluster, and why.
-pub fn silent(cluster: &str, why: &str) -> String {
-    if secret_at_fault(why).is_some() {
-        format!("cluster {cluster} is not asked ({why})")
-    } else if is_refused(why) {
-        format!("cluster {cluster} refuses the credential in its kubeconfig ({why})")
-    } else {
-        format!("cluster {cluster} does not answer ({why})")
-    }
-}
-
-/// Whether a cluster answers and does not accept who asks: nothing is known of it, and nothing is wrong there.
-pub fn is_refused(why: &str) -> bool {
-    why.contains("(401 ")
-}
-
-/// Namespace and name of the Secret that the reason names.
-fn secret_at_fault(why: &str) -> Option<(&str, &str)> {
-    let (_, rest) = why.split_once("Secret ")?;
-    let (namespace, rest) = rest.split_once('/')?;
-    let part = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-    let name = &rest[..rest.find(|c| !part(c)).unwrap_or(rest.len())];
-    let plain = !namespace.is_empty() && namespace.chars().all(part) && !name.is_empty();
-    plain.then_some((namespace, name))
+/// Clause for a cluster that could not be read: `cluster east is unreachable (timed out after 10 s)`.
+pub fn unavailable(cluster: &str, cause: &Cause) -> String {
+    let state = match cause.kind {
+        CauseKind::Kubeconfig => "has no usable kubeconfig",
+        CauseKind::Unauthorized => "rejects the credential in its kubeconfig",
+        CauseKind::Forbidden => "denies a request",
+        CauseKind::InvalidCertificate => "has an invalid certificate or rejects ours",
+        CauseKind::Unreachable | CauseKind::Conflict | CauseKind::Other => "is unreachable",
+    };
+    format!("cluster {cluster} {state} ({cause})")
 }
 
 /// A moment in whole seconds, UTC.
@@ -215,10 +185,7 @@ mod tests {
             }
             .to_string()
         };
-        assert_eq!(
-            wait("kubectl get node"),
-            "a: b. c. Look with: kubectl get node"
-        );
+        assert_eq!(wait("kubectl get node"), "a: b. c. Run: kubectl get node");
         assert_eq!(
             wait("Delete it with: kubectl delete node n1"),
             "a: b. c. Delete it with: kubectl delete node n1"
@@ -235,32 +202,6 @@ mod tests {
     }
 
     #[test]
-    fn a_kubeconfig_at_fault_is_looked_at_and_not_the_cluster() {
-        for why in [
-            "Secret dr-m/east does not exist; create it",
-            "Secret dr-m/east has no key kubeconfig for the kubeconfig of cluster east",
-            "Secret dr-m/east: invalid YAML",
-            "cluster east has not confirmed that it is the one that the zone knows, so nothing is sent to it with the kubeconfig in Secret dr-m/east: timed out",
-        ] {
-            let command = look_at_silent("m", "east", why);
-            assert_eq!(command, "kubectl -n dr-m describe secret east", "{why}");
-            assert!(!silent("east", why).contains("does not answer"), "{why}");
-        }
-        for why in ["timed out after 5 s", "Secret", "a Secret is not it"] {
-            let command = look_at_silent("m", "east", why);
-            assert_eq!(command, "kubectl --context east get --raw /readyz", "{why}");
-            assert!(silent("east", why).contains("does not answer"));
-        }
-    }
-
-    #[test]
-    fn a_refused_credential_is_not_called_silence() {
-        let why = "Unauthorized (401 Unauthorized)";
-        assert!(silent("east", why).contains("refuses the credential"));
-        assert!(look_at_silent("m", "east", why).contains("rotate --zone m --cluster east"));
-    }
-
-    #[test]
     fn a_wait_has_five_parts() {
         let wait = Wait {
             what: "VM shop/db01 is not started".into(),
@@ -271,7 +212,7 @@ mod tests {
         };
         assert_eq!(
             wait.to_string(),
-            "VM shop/db01 is not started: Node n1 is NotReady since 1970-01-01T00:00:00Z. It is started when the node is back. Look with: kubectl get node n1"
+            "VM shop/db01 is not started: Node n1 is NotReady since 1970-01-01T00:00:00Z. It is started when the node is back. Run: kubectl get node n1"
         );
     }
 }

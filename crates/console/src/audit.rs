@@ -1,7 +1,7 @@
 //! Who asked for what. Every attempt is a line in the log, under the target `audit`; one that the hub took is also an Event
 //! on the object.
 
-use farshore_core::object::{name, namespace};
+use farshore_common::object::{name, namespace};
 use k8s_openapi::api::core::v1::Event;
 use serde_json::{Value, json};
 

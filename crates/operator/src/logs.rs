@@ -1,6 +1,6 @@
 //! What a process logs.
 
-use farshore_core::text;
+use farshore_common::text;
 use tracing::{Level, Metadata, Subscriber};
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::filter_fn;

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use farshore_core::status_differs;
+use farshore_common::status_differs;
 use futures::future::BoxFuture;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::{Api, Resource, ResourceExt};

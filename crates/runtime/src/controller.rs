@@ -7,6 +7,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use farshore_common::{Cause, CauseKind};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use kube::runtime::controller::{Action, Controller, Error as ControllerError};
@@ -81,59 +82,49 @@ impl From<Option<Duration>> for Requeue {
 }
 
 /// Why a reconcile failed: what it was doing and what went wrong.
-#[derive(Debug, thiserror::Error)]
-#[error("{sentence}")]
-pub struct ReconcileError {
-    sentence: String,
-    /// Whether somebody else changed the object meanwhile: ordinary, tried again.
-    conflict: bool,
-    #[source]
-    source: Option<Box<dyn std::error::Error + Send + Sync>>,
-}
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct ReconcileError(pub Cause);
 
 impl ReconcileError {
-    /// An error of this sentence.
-    pub fn new(sentence: impl Into<String>) -> Self {
-        Self {
-            sentence: sentence.into(),
-            conflict: false,
-            source: None,
-        }
+    /// An error of this cause or text.
+    pub fn new(cause: impl Into<Cause>) -> Self {
+        Self(cause.into())
     }
 
-    /// Says what was being done: `reading ProtectionGroup dr-m/shop`.
+    /// Puts what was being done in front: `reading ProtectionGroup dr-m/shop`.
     #[must_use]
-    pub fn during(mut self, doing: impl std::fmt::Display) -> Self {
-        self.sentence = format!("{doing}: {}", self.sentence);
-        self
+    pub fn during(self, doing: impl std::fmt::Display) -> Self {
+        Self(self.0.during(doing))
     }
 
-    /// Whether somebody else changed an object meanwhile.
+    /// Whether another writer changed the object meanwhile.
     pub fn is_conflict(&self) -> bool {
-        self.conflict
+        self.0.kind == CauseKind::Conflict
     }
 }
 
 impl From<kube::Error> for ReconcileError {
     fn from(error: kube::Error) -> Self {
-        let conflict = matches!(&error, kube::Error::Api(status) if status.code == 409);
-        Self {
-            sentence: in_words(&error),
-            conflict,
-            source: Some(Box::new(error)),
-        }
+        Self(failure::cause_of(&error))
     }
 }
 
-/// What a request failed with, for a person: the API server's own sentence, where it gave one.
-pub fn in_words(error: &kube::Error) -> String {
-    match error {
-        kube::Error::Api(status) if !status.message.is_empty() => {
-            format!("{} ({} {})", status.message, status.code, status.reason)
-        }
-        kube::Error::Service(_) | kube::Error::HyperError(_) => failure::cause(error),
-        error => error.to_string(),
+impl From<Cause> for ReconcileError {
+    fn from(cause: Cause) -> Self {
+        Self(cause)
     }
+}
+
+impl From<ReconcileError> for Cause {
+    fn from(error: ReconcileError) -> Self {
+        error.0
+    }
+}
+
+/// The text of [`failure::cause_of`].
+pub fn in_words(error: &kube::Error) -> String {
+    failure::cause_of(error).into()
 }
 
 /// Adds what was being done to an error: `api.get(name).await.during("reading …")?`.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use farshore_core::Note;
+use farshore_common::Note;
 use futures::future::BoxFuture;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
@@ -57,7 +57,7 @@ impl Recorder {
     pub fn new(client: Client, controller: &str, instance: &str, clock: Clock) -> Self {
         Self {
             client,
-            group: farshore_api::GROUP,
+            group: farshore_site_recovery_api::GROUP,
             controller: controller.into(),
             instance: instance.into(),
             clock,

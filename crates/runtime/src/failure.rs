@@ -2,9 +2,39 @@
 
 use std::error::Error;
 
+use farshore_common::{Cause, CauseKind};
 use rustls::AlertDescription as Alert;
 
 use crate::proxy::ProxyError;
+
+/// Classifies a failed request. The text is the API server's own message, where it sent one.
+pub fn cause_of(error: &kube::Error) -> Cause {
+    match error {
+        kube::Error::Api(status) => {
+            let kind = match status.code {
+                401 => CauseKind::Unauthorized,
+                403 => CauseKind::Forbidden,
+                409 => CauseKind::Conflict,
+                502..=504 => CauseKind::Unreachable,
+                _ => CauseKind::Other,
+            };
+            match status.message.as_str() {
+                "" => Cause::new(kind, error.to_string()),
+                message => Cause::new(kind, format!("{message} ({} {})", status.code, status.reason)),
+            }
+        }
+        kube::Error::Service(_) | kube::Error::HyperError(_) => match is_certificate(error) {
+            true => Cause::new(CauseKind::InvalidCertificate, cause(error)),
+            false => Cause::new(CauseKind::Unreachable, cause(error)),
+        },
+        error => error.to_string().into(),
+    }
+}
+
+/// The cause of a request that got no response in time.
+pub fn timed_out(limit: std::time::Duration) -> Cause {
+    Cause::new(CauseKind::Unreachable, format!("timed out after {} s", limit.as_secs()))
+}
 
 /// The error and its causes, outermost first.
 fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use farshore_core::Seen;
+use farshore_common::Seen;
 use futures::future::BoxFuture;
 use kube::api::{ListParams, ObjectList};
 use kube::core::Request;
 use kube::{Api, Client, Resource};
 use serde::de::{DeserializeOwned, IgnoredAny};
-use tokio::time::{error::Elapsed, timeout};
+use tokio::time::error::Elapsed;
+use tokio::time::timeout;
 
 use crate::remote;
 
@@ -49,7 +50,7 @@ where
 {
     match pages(api, selected, limit, keep).await {
         Ok(listed) => remote::look(std::future::ready(listed.map(Some)), limit).await,
-        Err(_) => Seen::Unknown(format!("no answer within {} s", limit.as_secs())),
+        Err(_) => Seen::Unknown(crate::failure::timed_out(limit)),
     }
 }
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::ProtectionZone;
-use farshore_api::zone::ZoneCluster;
-use farshore_core::Seen;
+use farshore_common::Seen;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::zone::ZoneCluster;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -64,8 +64,8 @@ pub enum RemoteError {
     /// No such Secret.
     #[error(
         "Secret {namespace}/{name} with the kubeconfig of cluster {cluster} does not exist; create it with `kubectl -n {namespace} create secret generic {} --from-file={}=<file> --dry-run=client -o yaml | kubectl apply -f -`",
-        farshore_core::text::shell(.name),
-        farshore_core::text::shell(.key)
+        farshore_common::text::shell(.name),
+        farshore_common::text::shell(.key)
     )]
     SecretNotFound {
         /// Namespace of the Secret.
@@ -188,7 +188,7 @@ impl Clusters {
         let found = match look(namespaces.get_opt("kube-system"), LOOK_LIMIT).await {
             Seen::Present(system) => system.metadata.uid.unwrap_or_default(),
             Seen::Absent => return Identity::Untold("it has no namespace kube-system".into()),
-            Seen::Unknown(why) => return Identity::Untold(why),
+            Seen::Unknown(why) => return Identity::Untold(why.into()),
         };
         if found == expected {
             return Identity::Right;
@@ -342,8 +342,8 @@ pub async fn look<T>(
     match tokio::time::timeout(limit, what).await {
         Ok(Ok(Some(found))) => Seen::Present(found),
         Ok(Ok(None)) => Seen::Absent,
-        Ok(Err(error)) => Seen::Unknown(in_words(&error)),
-        Err(_) => Seen::Unknown(silent(limit)),
+        Ok(Err(error)) => Seen::Unknown(crate::failure::cause_of(&error)),
+        Err(_) => Seen::Unknown(crate::failure::timed_out(limit)),
     }
 }
 
@@ -360,13 +360,9 @@ pub async fn look_list<T: Clone + Resource>(
             }
             Seen::Present(list.items)
         }
-        Ok(Err(error)) => Seen::Unknown(in_words(&error)),
-        Err(_) => Seen::Unknown(silent(limit)),
+        Ok(Err(error)) => Seen::Unknown(crate::failure::cause_of(&error)),
+        Err(_) => Seen::Unknown(crate::failure::timed_out(limit)),
     }
-}
-
-fn silent(limit: Duration) -> String {
-    format!("no answer within {} s", limit.as_secs())
 }
 
 /// Objects of `K` to reconcile whenever an object of a remote cluster changes, also when the

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use farshore_core::text;
+use farshore_common::text;
 use farshore_runtime::Clock;
 use jiff::Timestamp;
 use tracing::{Event, Span};

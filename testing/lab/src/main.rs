@@ -185,7 +185,7 @@ async fn begin() -> ExitCode {
         Err(error) => {
             eprintln!(
                 "error: {}",
-                farshore_core::text::lines(&format!("{error:#}"))
+                farshore_common::text::lines(&format!("{error:#}"))
             );
             ExitCode::FAILURE
         }

@@ -45,7 +45,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "mutations",
-        about: "the simulation detects every fault in tests/mutations",
+        about: "the simulation detects every fault in testing/mutations",
         tools: &[],
         peer: None,
         run: mutations,

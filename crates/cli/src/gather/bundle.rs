@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_core::text;
+use farshore_common::text;
 use farshore_runtime::Clock;
 use jiff::Timestamp;
 use serde_json::Value;

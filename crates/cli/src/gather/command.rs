@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
-use farshore_core::words::{bytes, count};
+use farshore_common::words::{bytes, count};
 use farshore_runtime::{CancellationToken, Clock, Connector};
 use flate2::Compression;
 use flate2::write::GzEncoder;

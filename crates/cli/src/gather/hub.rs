@@ -7,8 +7,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use farshore_api::meta::{MANAGER_LEASE, components, labels};
 use farshore_api::names::zone_namespace;
-use farshore_core::explain::World;
 use farshore_runtime::Connector;
+use farshore_site_recovery_core::explain::World;
 use kube::Client;
 use serde_json::{Value, json};
 
@@ -175,7 +175,7 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
         .flatten()
         .find(|lease| name(lease) == MANAGER_LEASE);
     let lease = lease.and_then(|lease| serde_json::from_value(lease).ok());
-    let silent = lease.and_then(|lease| farshore_core::lease::expired(&lease, hub.bundle.now()));
+    let silent = lease.and_then(|lease| farshore_common::lease::expired(&lease, hub.bundle.now()));
     hub.copy_list(&url(CORE, "events"), &file("events.yaml"))
         .await;
     hub.copy(

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use farshore_api::conditions::request;
-use farshore_core::explain::{Asked, Explanation, explain};
-use farshore_core::words::count;
+use farshore_common::words::count;
+use farshore_site_recovery_core::explain::{Asked, Explanation, explain};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
@@ -208,7 +208,7 @@ pub fn render(bundle: &Bundle, zones: &BTreeMap<String, Zone>, begun: Timestamp)
         page.extend(
             all.iter()
                 .take(SHOWN)
-                .map(|what| format!("- {}\n", farshore_core::text::markdown(what))),
+                .map(|what| format!("- {}\n", farshore_common::text::markdown(what))),
         );
         if all.len() > SHOWN {
             page += &format!("- and {} more\n", all.len() - SHOWN);

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
-use farshore_core::Seen;
-use farshore_core::explain::Site;
+use farshore_common::Seen;
+use farshore_site_recovery_core::explain::Site;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};

@@ -125,7 +125,7 @@ fn warn_if_missing(globals: &Globals) {
     {
         crate::output::note(&format!(
             "warning: the file {0} of --config does not exist, so no named hub is used. Correct the name, or create it with: {1} --config {0} config set-hub NAME",
-            farshore_core::text::shell(&named.to_string_lossy()),
+            farshore_common::text::shell(&named.to_string_lossy()),
             super::program()
         ));
     }

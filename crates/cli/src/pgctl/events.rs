@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_api::{ProtectionGroup, RPOEvent};
-use farshore_core::words;
+use farshore_common::words;
 
 use super::session::Session;
 use crate::cluster::name;

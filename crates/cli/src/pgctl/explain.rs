@@ -1,7 +1,7 @@
 //! `pgctl explain`.
 
-use farshore_core::explain::{Explanation, explain};
 use farshore_runtime::{Clock, Connector};
+use farshore_site_recovery_core::explain::{Explanation, explain};
 use serde_json::json;
 
 use super::session::Session;

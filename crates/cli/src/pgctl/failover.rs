@@ -6,9 +6,9 @@ use farshore_api::conditions::failover::TARGET_RUNNING;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
-use farshore_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
-use farshore_core::zone::access::only_kubeconfigs_fail;
-use farshore_core::{conditions, words};
+use farshore_common::{conditions, words};
+use farshore_site_recovery_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
+use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
 use kube::ResourceExt;
 use serde_json::json;
 

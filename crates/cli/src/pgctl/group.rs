@@ -5,7 +5,7 @@ use std::time::Duration;
 use farshore_api::conditions::group::READY;
 use farshore_api::protection_group::{DesiredState, GroupMember};
 use farshore_api::{ProtectionGroup, ProtectionRequest};
-use farshore_core::conditions;
+use farshore_common::conditions;
 use kube::ResourceExt;
 use serde_json::json;
 

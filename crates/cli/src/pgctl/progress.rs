@@ -3,7 +3,7 @@
 use farshore_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
 use farshore_api::failover_request::{FailoverState, FailoverVmStatus, VmFailoverPhase};
 use farshore_api::{FailoverRequest, ProtectionGroup};
-use farshore_core::{conditions, words};
+use farshore_common::{conditions, words};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde_json::json;

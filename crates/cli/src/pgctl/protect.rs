@@ -6,7 +6,7 @@ use farshore_api::conditions::request::{
 use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef, names};
-use farshore_core::words;
+use farshore_common::words;
 use kube::ResourceExt;
 use serde_json::json;
 

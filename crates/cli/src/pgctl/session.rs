@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
-use farshore_core::{conditions, words};
+use farshore_common::{conditions, words};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
@@ -122,7 +122,10 @@ impl Hub {
             .filter(|(flag, _)| !words.contains(&format!("--{flag} ")));
         let flags: String = flags
             .filter_map(|(flag, value)| {
-                Some(format!(" --{flag} {}", farshore_core::text::shell(&value?)))
+                Some(format!(
+                    " --{flag} {}",
+                    farshore_common::text::shell(&value?)
+                ))
             })
             .collect();
         format!("{}{flags} {words}", super::program())

@@ -10,7 +10,7 @@ use farshore_api::protection_group::CurrentState;
 use farshore_api::protection_request::ProtectionPhase;
 use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
-use farshore_core::{conditions, lease, words};
+use farshore_common::{conditions, lease, words};
 use farshore_runtime::Clock;
 use kube::ResourceExt;
 use serde::Serialize;
@@ -19,7 +19,6 @@ use super::session::{Session, Waiting, met};
 use super::{group, protect, zone};
 use crate::cluster::name;
 use crate::exit::Exit;
-
 use crate::output::{self, Format};
 use crate::table::{cell, table};
 use crate::wait::{self, Progress, Screen};
@@ -332,7 +331,7 @@ impl Status {
                 .problems
                 .iter()
                 .take(shown)
-                .map(|why| farshore_core::text::line(why)),
+                .map(|why| farshore_common::text::line(why)),
         );
         if report.problems.len() > shown {
             parts.push(format!(

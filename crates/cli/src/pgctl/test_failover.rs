@@ -5,7 +5,7 @@ use std::time::Duration;
 use farshore_api::conditions::test::{COMPLETE, FAILED, STARTED, VERIFIED};
 use farshore_api::test_failover::{NetworkIsolation, TestPhase};
 use farshore_api::{ProtectionGroup, TestFailover};
-use farshore_core::{conditions, words};
+use farshore_common::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 

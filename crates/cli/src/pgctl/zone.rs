@@ -3,7 +3,7 @@
 use farshore_api::conditions::zone::{CLUSTERS_VALIDATED, KUBECONFIG_SECRET_NOT_FOUND, READY};
 use farshore_api::zone::ZonePhase;
 use farshore_api::{ProtectionRequest, ProtectionZone, names};
-use farshore_core::{conditions, words};
+use farshore_common::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use farshore_core::words;
+use farshore_common::words;
 use k8s_openapi::api::authentication::v1::TokenRequest;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};

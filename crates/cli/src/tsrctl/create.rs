@@ -1,7 +1,7 @@
 //! `zone-credential create`.
 
 use farshore_api::meta::labels;
-use farshore_core::words;
+use farshore_common::words;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;

@@ -1,6 +1,6 @@
 //! `zone-credential inspect`.
 
-use farshore_core::words;
+use farshore_common::words;
 use serde::Serialize;
 use serde_json::json;
 

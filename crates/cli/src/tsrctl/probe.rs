@@ -1,6 +1,6 @@
 //! Questions to a cluster that change nothing: who it is, who we are, and what we may do.
 
-use farshore_core::zone::permissions::{self, Permission};
+use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview};

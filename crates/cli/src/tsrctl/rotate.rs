@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use farshore_core::zone::access::accepts;
 use farshore_runtime::failure::is_certificate;
+use farshore_site_recovery_core::zone::access::accepts;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;

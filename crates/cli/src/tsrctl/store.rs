@@ -234,7 +234,8 @@ impl Store {
 
     /// Refuses early who could not finish on the hub what they begin on the workload cluster.
     pub async fn may(&self, hub: &Cluster, verb: &str, slot: &Slot) -> anyhow::Result<()> {
-        let right = farshore_core::zone::permissions::Permission::new("", "secrets", verb);
+        let right =
+            farshore_site_recovery_core::zone::permissions::Permission::new("", "secrets", verb);
         if probe::allowed(hub, &right, Some(&self.namespace), Some(&slot.name)).await? {
             return Ok(());
         }

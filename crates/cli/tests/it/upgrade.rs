@@ -1,6 +1,6 @@
 //! The commands, flags, exit codes, JSON output and configuration of each release. See docs/development/releases.md.
 
-#[path = "../../../../tests/releases/recorded.rs"]
+#[path = "../../../../testing/releases/recorded.rs"]
 mod recorded;
 
 use std::collections::BTreeSet;

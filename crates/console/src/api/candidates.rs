@@ -7,8 +7,8 @@
 use farshore_api::ProtectionZone;
 use farshore_api::conditions::zone::CLUSTERS_VALIDATED;
 use farshore_api::meta::{annotations, labels};
-use farshore_core::conditions;
-use farshore_core::object::{annotation, items, label, name, namespace, text};
+use farshore_common::conditions;
+use farshore_common::object::{annotation, items, label, name, namespace, text};
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 
@@ -66,7 +66,7 @@ pub async fn list(call: Call) -> Result<Vec<Candidate>> {
         ];
         !marks[0].is_empty()
             || !marks[2].is_empty()
-            || (!marks[1].is_empty() && farshore_core::vm::is_halted(vm))
+            || (!marks[1].is_empty() && farshore_site_recovery_core::vm::is_halted(vm))
     };
     let candidate = |vm: &Value| Candidate {
         namespace: namespace(vm).into(),

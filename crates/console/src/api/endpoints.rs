@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::{MethodFilter, on};
-use farshore_core::object::{name, path, text};
+use farshore_common::object::{name, path, text};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, StatusCode};

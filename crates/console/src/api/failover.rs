@@ -4,8 +4,10 @@ use farshore_api::failover_request::FailoverType;
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::test_failover::NetworkIsolation;
 use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover, names};
-use farshore_core::failover::plan::{DOWNTIME, ENDS, NO_RISK, RISKS, UNDECIDED, WAITS, WHOLE};
 use farshore_runtime::dry_run;
+use farshore_site_recovery_core::failover::plan::{
+    DOWNTIME, ENDS, NO_RISK, RISKS, UNDECIDED, WAITS, WHOLE,
+};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -97,8 +97,10 @@ pub async fn unprotect(call: Call) -> Result<Written> {
     let request: ProtectionRequest = call.hub().get(&namespace, name).await?;
     let groups: Vec<ProtectionGroup> = call.hub().list(Some(&namespace), "").await?;
     let has_it = |group: &&ProtectionGroup| {
-        let (members, _) =
-            farshore_core::failover::resolve_members(group, std::slice::from_ref(&request));
+        let (members, _) = farshore_site_recovery_core::failover::resolve_members(
+            group,
+            std::slice::from_ref(&request),
+        );
         group.metadata.deletion_timestamp.is_none() && !members.is_empty()
     };
     if let Some(group) = groups.iter().find(has_it) {

@@ -4,9 +4,9 @@ use farshore_api::ramen::conditions::{FENCED, PEER_READY, PROTECTED};
 use farshore_api::ramen::meta::labels;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRCluster, DRPlacementControl, DRPolicy};
-use farshore_core::conditions;
-use farshore_core::ramen::{path, place};
-use farshore_core::words::{list, moment};
+use farshore_common::conditions;
+use farshore_common::words::{list, moment};
+use farshore_ramen_core::{path, place};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Method, StatusCode};
 use schemars::JsonSchema;
@@ -161,7 +161,7 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     plan.steps.push(format!(
         "Ask for {} to {target} in {}.",
         asked.action,
-        farshore_core::words::count(members.len(), "DRPlacementControl")
+        farshore_common::words::count(members.len(), "DRPlacementControl")
     ));
     plan.steps.extend(
         group_of(&drpc).map(|group| {

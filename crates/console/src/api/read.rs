@@ -209,7 +209,7 @@ pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {
         .await?;
     // Records outlive their group, and the oldest are dropped.
     let created = monitor.creation_timestamp();
-    let whole = events.len() < farshore_core::replication::KEPT;
+    let whole = events.len() < farshore_site_recovery_core::replication::KEPT;
     let events: Vec<_> = events
         .into_iter()
         .map(|event| event.spec)

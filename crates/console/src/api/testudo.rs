@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use farshore_api::testudo::instance::FsmState;
 use farshore_api::testudo::operation::{OperationType, StepName};
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
-use farshore_core::testudo::operation::{self, turn};
-use farshore_core::words::moment;
+use farshore_common::words::moment;
+use farshore_testudo_core::operation::{self, turn};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -14,7 +14,6 @@ use serde_json::json;
 use super::Call;
 use super::endpoints::Written;
 use super::plan::{Outlook, Plan, Planned};
-
 use crate::board::world::id_of;
 use crate::problem::{Problem, Result};
 

@@ -2,8 +2,8 @@
 
 use farshore_api::meta::{CONTROLLER_LEASE, MANAGER_LEASE};
 use farshore_api::{ramen, testudo};
-use farshore_core::lease;
-use farshore_core::words::Wait;
+use farshore_common::lease;
+use farshore_common::words::Wait;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;

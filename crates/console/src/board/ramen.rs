@@ -6,10 +6,10 @@ use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED,
 use farshore_api::ramen::drpc::{Phase, Progression};
 use farshore_api::ramen::meta::{UNSCHEDULED, labels};
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
-use farshore_core::ramen::cluster::certificate_fault;
-use farshore_core::ramen::drpc::wish_in_words;
-use farshore_core::ramen::{label, path};
-use farshore_core::{conditions, words};
+use farshore_common::{conditions, words};
+use farshore_ramen_core::cluster::certificate_fault;
+use farshore_ramen_core::drpc::wish_in_words;
+use farshore_ramen_core::{label, path};
 use kube::ResourceExt;
 
 use super::rows::{Application, Camp, Engine, Exposure, GlobalGroup, Pair, Site, Subject};

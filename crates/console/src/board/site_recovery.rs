@@ -8,7 +8,6 @@ use farshore_api::conditions::request::{
     UNREPLICATED_VOLUME,
 };
 use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
-
 use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
 use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_api::replication_group_status::{RpoStatus, VmReplication};
@@ -16,9 +15,9 @@ use farshore_api::zone::ZonePhase;
 use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
-use farshore_core::explain::{missed_since, trouble};
-use farshore_core::words::{self, Wait};
-use farshore_core::zone::access::kubeconfig_fault;
+use farshore_common::words::{self, Wait};
+use farshore_site_recovery_core::explain::{missed_since, trouble};
+use farshore_site_recovery_core::zone::access::kubeconfig_fault;
 use kube::ResourceExt;
 
 use super::operations::{self, Sort};

@@ -4,8 +4,8 @@ use farshore_api::testudo::cluster::ClusterPhase;
 use farshore_api::testudo::config::ConfigPhase;
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
-use farshore_core::text::shell;
-use farshore_core::words;
+use farshore_common::text::shell;
+use farshore_common::words;
 use kube::ResourceExt;
 
 use super::operations::{self, Sort};

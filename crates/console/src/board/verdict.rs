@@ -1,7 +1,7 @@
 //! How something is, in one word and one sentence. The sentence is the operator's own: there is no second wording.
 
-use farshore_core::conditions;
-use farshore_core::explain::trouble::Trouble;
+use farshore_common::conditions;
+use farshore_site_recovery_core::explain::trouble::Trouble;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 

@@ -10,11 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_core::object::items;
+use farshore_common::object::items;
 use farshore_runtime::Clock;
 use farshore_runtime::frame::lock;
 use futures::StreamExt;
 use http::StatusCode;
+use library::Library;
+use stream::Rows;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -23,8 +25,6 @@ use crate::board::rows::Engine;
 use crate::board::{self, Board};
 use crate::hub::Hub;
 use crate::problem::{Problem, Result};
-use library::Library;
-use stream::Rows;
 
 /// Time between two questions to the hub: whether it is there, still takes the token, and which engines it has.
 const PULSE: Duration = Duration::from_secs(4);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use farshore_core::object::text;
+use farshore_common::object::text;
 use farshore_runtime::Clock;
 use flate2::Compression;
 use flate2::write::GzEncoder;

@@ -5,7 +5,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
 use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover};
-use farshore_core::object::{items, path, text};
+use farshore_common::object::{items, path, text};
 use http::StatusCode;
 use serde_json::Value;
 

@@ -2,8 +2,8 @@
 
 use axum::response::{IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_core::text;
-use farshore_core::words::{list, moment};
+use farshore_common::text;
+use farshore_common::words::{list, moment};
 use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use maud::{DOCTYPE, Markup, PreEscaped, html};

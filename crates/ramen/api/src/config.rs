@@ -34,7 +34,7 @@ pub struct S3Profile {
     /// Region that requests are signed for.
     pub s3_region: String,
     /// Secret in the operator's namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
-    pub s3_secret_ref: crate::LocalRef,
+    pub s3_secret_ref: farshore_common::LocalRef,
     /// PEM of the store's certificate authority, in base64.
     pub ca_certificates: Option<String>,
 }

@@ -5,7 +5,7 @@ use kube::CustomResourceExt;
 
 /// Those of the hub.
 pub fn hub() -> Vec<CustomResourceDefinition> {
-    crate::crds::finished(vec![
+    farshore_common::crds::finished(vec![
         super::DRPolicy::crd(),
         super::DRCluster::crd(),
         super::DRPlacementControl::crd(),
@@ -15,7 +15,7 @@ pub fn hub() -> Vec<CustomResourceDefinition> {
 
 /// Those of a workload cluster.
 pub fn cluster() -> Vec<CustomResourceDefinition> {
-    crate::crds::finished(vec![
+    farshore_common::crds::finished(vec![
         super::DRClusterConfig::crd(),
         super::VolumeReplicationGroup::crd(),
         super::ProtectedVolumeReplicationGroupList::crd(),

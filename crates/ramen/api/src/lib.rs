@@ -1,6 +1,14 @@
 //! The kinds of Ramen: regional disaster recovery over a storage system's own replication. `(S4)` is the "Global
 //! VolumeGroupReplication Design Document".
 
+#![allow(
+    clippy::duplicated_attributes,
+    reason = "each printer column is an attribute of its own"
+)]
+
+#[macro_use]
+extern crate farshore_common;
+
 pub mod cluster;
 pub mod conditions;
 pub mod config;

@@ -1,11 +1,10 @@
 //! DRPolicy: two clusters that stand in for each other, and the storage classes by which they can.
 
+use farshore_common::LocalRef;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::LocalRef;
 
 /// Pairs two DRClusters and says how often volumes are replicated between them.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

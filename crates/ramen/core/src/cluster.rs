@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use farshore_api::ramen::cluster::{
+use farshore_common::conditions::{self, CERTIFICATE_INVALID, Truth};
+use farshore_common::{Seen, object, words};
+use farshore_ramen_api::cluster::{
     ClusterMaintenanceMode, DRClusterConfigSpec, DRClusterConfigStatus, DRClusterStatus, Fence,
 };
-use farshore_api::ramen::conditions::{CIDRS_VALIDATED, CLEAN, FENCED, PROCESSED, VALIDATED};
-use farshore_api::ramen::drpc::{Phase, RequiredMode};
-use farshore_api::ramen::meta::{annotations, labels};
-use farshore_api::ramen::{
+use farshore_ramen_api::conditions::{CIDRS_VALIDATED, CLEAN, FENCED, PROCESSED, VALIDATED};
+use farshore_ramen_api::drpc::{Phase, RequiredMode};
+use farshore_ramen_api::meta::{annotations, labels};
+use farshore_ramen_api::{
     DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy, MaintenanceMode,
 };
 use jiff::Timestamp;
@@ -19,8 +21,6 @@ use super::kinds::{self, Kind};
 use super::peer_classes::Classes;
 use super::report::Report;
 use super::{annotation, drpc, place};
-use crate::conditions::{self, CERTIFICATE_INVALID, Truth};
-use crate::{Seen, object, words};
 
 /// Reason of `Validated` while the name leads to another cluster than at first.
 pub const ID_CHANGED: &str = "ClusterIDChanged";
@@ -258,7 +258,7 @@ fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
         (Err(Unidentified::Unreachable(why)), ..) | (_, _, Seen::Unknown(why)) => (
             Truth::Unknown,
             "DrClustersDeployStatusCheckFailed",
-            words::silent(name, why),
+            words::unavailable(name, why),
         ),
         (_, Err((reason, why)), _) => (Truth::False, reason, why.clone()),
         (_, _, config) => {

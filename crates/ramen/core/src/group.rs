@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED};
-use farshore_api::ramen::global_group::{DRGlobalGroupStatus, GroupMember};
+use farshore_common::conditions;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED};
+use farshore_ramen_api::global_group::{DRGlobalGroupStatus, GroupMember};
 
 use super::drpc::wish_in_words;
 use super::place;
-use crate::conditions;
 
 /// Members that are told with what they wait for. An object must stay below etcd's limit.
 const TOLD: usize = 100;

@@ -1,6 +1,7 @@
 //! The kinds that Ramen's operators handle as JSON.
 
-pub use crate::kind::*;
+pub use farshore_common::kind::*;
+use farshore_common::kinds;
 
 kinds! {
     VRG = "ramendr.openshift.io/v1alpha1" "VolumeReplicationGroup" "volumereplicationgroups";

@@ -17,9 +17,8 @@ pub mod stored;
 pub mod vrg;
 mod write;
 
-pub use write::Write;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+pub use write::Write;
 
 /// A label; empty if it is absent.
 pub fn label<'a>(of: &'a ObjectMeta, key: &str) -> &'a str {
@@ -53,7 +52,7 @@ pub fn path(of: &ObjectMeta) -> String {
 
 /// A VRG's epoch; 0 for one that no hub of ours has written.
 pub fn epoch(of: &ObjectMeta) -> i64 {
-    annotation(of, farshore_api::ramen::meta::annotations::EPOCH)
+    annotation(of, farshore_ramen_api::meta::annotations::EPOCH)
         .parse()
         .unwrap_or(0)
 }

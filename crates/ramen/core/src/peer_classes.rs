@@ -1,14 +1,14 @@
 //! Which StorageClasses two clusters have in common, and how their volumes get across.
 
-use farshore_api::ramen::meta::labels::{
+use farshore_common::object::{label, name};
+use farshore_ramen_api::meta::labels::{
     GLOBAL, GROUP_REPLICATION_ID, OFFLOADED, REPLICATION_ID, STORAGE_ID,
 };
-use farshore_api::ramen::policy::PeerClass;
+use farshore_ramen_api::policy::PeerClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
 use super::kinds::{self, Kind};
-use crate::object::{label, name};
 
 /// The classes of one cluster.
 #[derive(Clone, Debug, Default)]

@@ -1,15 +1,15 @@
 //! Whether a DRPolicy can be used, and its peer classes. What a silent cluster had stays as it was: a policy must not
 //! change its nature in the disaster that it is there for.
 
-use farshore_api::ramen::conditions::VALIDATED;
-use farshore_api::ramen::policy::{DRPolicyStatus, DrType, PeerClass, PeerClasses};
-use farshore_api::ramen::{DRCluster, DRPolicy};
+use farshore_common::{Seen, conditions, words};
+use farshore_ramen_api::conditions::VALIDATED;
+use farshore_ramen_api::policy::{DRPolicyStatus, DrType, PeerClass, PeerClasses};
+use farshore_ramen_api::{DRCluster, DRPolicy};
 use jiff::Timestamp;
 
 use super::peer_classes::{self, Classes, Wanted};
 use super::place;
 use super::report::Report;
-use crate::{Seen, conditions, words};
 
 /// One cluster of the policy.
 #[derive(Clone, Debug)]
@@ -126,7 +126,7 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
                 name,
                 classes: Seen::Unknown(why),
                 ..
-            }) => words::silent(name, why),
+            }) => words::unavailable(name, why),
             Some(side) => format!("cluster {} has not named its classes yet", side.name),
             None => format!(
                 "no StorageClass has the label ramendr.openshift.io/storageid on both clusters, and replication classes for schedulingInterval {:?}",

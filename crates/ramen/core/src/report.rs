@@ -1,12 +1,11 @@
 //! The conditions of one decision. A condition's observedGeneration moves only when the decision sets it: one that was
 //! not evaluated keeps its old generation, and whoever reads it takes it for unknown.
 
-use farshore_api::ramen::conditions::UNSUPPORTED;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::Wait;
+use farshore_ramen_api::conditions::UNSUPPORTED;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-
-use crate::conditions::{self, Truth};
-use crate::words::Wait;
 
 pub(super) struct Report {
     pub conditions: Vec<Condition>,

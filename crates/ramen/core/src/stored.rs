@@ -1,13 +1,13 @@
 //! What an object store holds of a VRG, under `<namespace>/<name>/`.
 
-use farshore_api::ramen::VolumeReplicationGroup;
-use farshore_api::ramen::meta::annotations;
+use farshore_common::Seen;
+use farshore_common::object::{name, namespace, text};
+use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::meta::annotations;
 use serde_json::{Map, Value, json};
 
 use super::kinds::Kind;
 use super::{annotation, epoch};
-use crate::Seen;
-use crate::object::{name, namespace, text};
 
 /// Key of the VRG itself. It is written last and deleted last, so it vouches for the others.
 pub const VRG_KEY: &str = "v1alpha1.VolumeReplicationGroup/a";

@@ -1,9 +1,8 @@
 //! One write to an object of the process's own cluster.
 
+use farshore_common::kind::Kind;
+use farshore_common::object::items;
 use serde_json::{Value, json};
-
-use crate::kind::Kind;
-use crate::object::items;
 
 /// One request. `of` is the object as it was observed: the request fails if somebody has written since.
 #[derive(Clone, Debug, PartialEq)]

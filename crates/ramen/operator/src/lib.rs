@@ -1,6 +1,6 @@
 //! Processes `ramen-hub` and `ramen-dr-cluster`: regional disaster recovery over a storage system's own replication (S4).
 //!
-//! They observe and act; what they decide is in `farshore_core::ramen`.
+//! They observe and act; what they decide is in `farshore_ramen_core`.
 
 mod cluster;
 mod hub;
@@ -9,8 +9,7 @@ mod shared;
 mod store;
 
 pub use cluster::run as dr_cluster;
-pub use hub::run as hub;
-
 use farshore_runtime::controller::ReconcileError;
+pub use hub::run as hub;
 
 type Result<T, E = ReconcileError> = std::result::Result<T, E>;

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_api::ramen::meta::labels::GLOBAL_VGR;
-use farshore_core::ramen::place;
+use farshore_ramen_api::meta::labels::GLOBAL_VGR;
+use farshore_ramen_core::place;
 use farshore_runtime::frame::{Frame, Own, lock};
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -82,7 +82,7 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
     pub async fn members(&self, frame: &Frame, name: &str, reader: &K) -> Result<Arc<Vec<M>>> {
         let group = self.group(name);
         let mut listed = group.listed.lock().await;
-        let own = (farshore_core::ramen::label(reader.meta(), GLOBAL_VGR) == name)
+        let own = (farshore_ramen_core::label(reader.meta(), GLOBAL_VGR) == name)
             .then(|| (self.project)(reader));
         let members = match &*listed {
             Some((_, members)) if own.is_none_or(|own| members.contains(&own)) => members.clone(),

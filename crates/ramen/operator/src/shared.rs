@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use farshore_api::ramen::config::{self, RamenConfig};
-use farshore_core::object::{name, namespace, text};
-use farshore_core::ramen::{Write, kinds};
+use farshore_common::object::{name, namespace, text};
+use farshore_ramen_api::config::{self, RamenConfig};
+use farshore_ramen_core::{Write, kinds};
 use farshore_runtime::frame::{Collection, Frame, lock};
 use serde_json::Value;
 

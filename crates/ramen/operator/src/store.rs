@@ -5,12 +5,12 @@ use std::io::{Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_api::ramen::config::RamenConfig;
-use farshore_api::ramen::meta::NO_S3;
-use farshore_core::Seen;
-use farshore_core::ramen::kinds;
-use farshore_core::ramen::stored::{self, Stored, Stores, VRG_KEY};
-use farshore_core::ramen::vrg::Reading;
+use farshore_common::Seen;
+use farshore_ramen_api::config::RamenConfig;
+use farshore_ramen_api::meta::NO_S3;
+use farshore_ramen_core::kinds;
+use farshore_ramen_core::stored::{self, Stored, Stores, VRG_KEY};
+use farshore_ramen_core::vrg::Reading;
 use farshore_runtime::frame::{Frame, lock};
 use farshore_runtime::s3::{Bucket, Location};
 use flate2::Compression;

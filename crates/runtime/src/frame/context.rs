@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::Process;
-use crate::events::Recorder;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use farshore_core::kind::{Kind, SECRET};
-use farshore_core::{Note, status_differs};
+use farshore_common::kind::{Kind, SECRET};
+use farshore_common::{Note, status_differs};
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
@@ -25,6 +23,8 @@ use super::head::Collection;
 use super::objects::Objects;
 use super::readers::{Interest, Reader, Readers, Source};
 use super::requests::Requests;
+use crate::Process;
+use crate::events::Recorder;
 
 /// One of the kinds that are reconciled.
 pub trait Own:

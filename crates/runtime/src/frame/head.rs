@@ -3,7 +3,7 @@
 use std::any::TypeId;
 use std::borrow::Cow;
 
-use farshore_core::kind::Kind;
+use farshore_common::kind::Kind;
 use kube::api::{ApiResource, ObjectMeta};
 use kube::core::{DynamicResourceScope, NamespaceResourceScope};
 use kube::{Api, Client, Resource};

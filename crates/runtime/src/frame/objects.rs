@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-use farshore_core::Seen;
+use farshore_common::Seen;
 use serde::de::DeserializeOwned;
 
 use super::Result;
@@ -64,7 +64,7 @@ impl<T: DeserializeOwned + Send> Objects<T> {
     pub async fn look(&self, name: &str) -> Seen<T> {
         match self.get(name).await {
             Ok(found) => found.map_or(Seen::Absent, Seen::Present),
-            Err(error) => Seen::Unknown(error.to_string()),
+            Err(error) => Seen::Unknown(error.0),
         }
     }
 
@@ -72,6 +72,6 @@ impl<T: DeserializeOwned + Send> Objects<T> {
     pub async fn look_all(&self, selector: &str) -> Seen<Vec<T>> {
         self.list(selector)
             .await
-            .map_or_else(|error| Seen::Unknown(error.to_string()), Seen::Present)
+            .map_or_else(|error| Seen::Unknown(error.0), Seen::Present)
     }
 }

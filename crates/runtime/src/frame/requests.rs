@@ -100,7 +100,7 @@ impl Requests {
             let connection = self
                 .connection
                 .as_ref()
-                .map_err(|why| failed(ReconcileError::new(why)))?;
+                .map_err(|why| failed(ReconcileError::new(why.as_str())))?;
             let request = request.map_err(|why| failed(ReconcileError::new(why.to_string())))?;
             match connection
                 .ask(Box::pin(connection.client.request::<Value>(request)))
@@ -227,7 +227,7 @@ impl Requests {
         let connection = self
             .connection
             .as_ref()
-            .map_err(|why| failed(ReconcileError::new(why)))?;
+            .map_err(|why| failed(ReconcileError::new(why.as_str())))?;
         let of = &self.source.collection;
         let api = of.api(connection.client.clone(), &of.resource());
         let applied = connection

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use farshore_core::admission::{Asked, Verdict};
+use farshore_common::admission::{Asked, Verdict};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::header::CONTENT_LENGTH;
@@ -23,6 +23,7 @@ use http_body::Body;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use kube::core::Status;
 use kube::core::admission::AdmissionResponse;
+pub use listener::{CERT_DIR, serve};
 use prometheus_client::metrics::counter::Counter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -31,8 +32,6 @@ use tower::BoxError;
 
 use crate::listening::{text, whole};
 use crate::metrics::{Figures, labels};
-
-pub use listener::{CERT_DIR, serve};
 
 /// Largest review that is read: two objects of the size that etcd takes, many times over.
 const LARGEST: usize = 8 * 1024 * 1024;
@@ -195,7 +194,7 @@ where
 
 /// No answer, in the form in which an API server passes the sentence on.
 fn unavailable(why: String) -> Response<Full<Bytes>> {
-    let reason = farshore_core::admission::Reason::Unavailable;
+    let reason = farshore_common::admission::Reason::Unavailable;
     let status = Status::failure(&why, reason.as_str()).with_code(reason.code());
     let mut document = serde_json::to_value(&status).unwrap_or_default();
     document["apiVersion"] = "v1".into();

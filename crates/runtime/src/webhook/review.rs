@@ -1,6 +1,6 @@
 //! AdmissionReviews and what they ask: read, and answered.
 
-use farshore_core::admission::{Asked, Change, Reason, Refusal, Requester, Verdict};
+use farshore_common::admission::{Asked, Change, Reason, Refusal, Requester, Verdict};
 use kube::core::admission::{
     AdmissionRequest, AdmissionResponse, AdmissionReview, META_API_VERSION_V1, META_KIND, Operation,
 };

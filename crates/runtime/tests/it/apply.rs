@@ -143,7 +143,7 @@ async fn two_writers_of_one_status_do_not_disturb_each_other() {
     let server = support::server();
     let client = support::client(&server);
     support::install_kinds(&client).await;
-    let api: Api<farshore_api::DRBDResource> = Api::default_namespaced(client);
+    let api: Api<farshore_site_recovery_api::DRBDResource> = Api::default_namespaced(client);
     let resource = serde_json::from_value(json!({
         "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "DRBDResource", "metadata": {"name": "r"},
         "spec": {"vmRef": {"name": "vm"}, "zone": "z", "cluster": "a", "peerCluster": "b", "role": "Primary", "roleEpoch": 1,

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use farshore_core::Note;
+use farshore_common::Note;
 use farshore_runtime::events::Recorder;
 use k8s_openapi::api::core::v1::{ConfigMap, Event};
 use kube::Api;

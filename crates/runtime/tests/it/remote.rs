@@ -1,12 +1,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::ProtectionZone;
-use farshore_api::zone::{Distribution, SecretKeyRef, ZoneCluster};
 use farshore_apiserver::ApiServer;
-use farshore_core::Seen;
+use farshore_common::Seen;
 use farshore_runtime::remote::{self, Clusters, LOOK_LIMIT, RemoteError};
 use farshore_runtime::{Connector, Process};
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::zone::{Distribution, SecretKeyRef, ZoneCluster};
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Secret};
 use kube::api::{ListParams, PostParams};

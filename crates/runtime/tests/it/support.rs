@@ -38,7 +38,7 @@ pub fn process(server: &ApiServer, identity: &str) -> Process {
 /// Installs the product's kinds.
 pub async fn install_kinds(client: &Client) {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
-    for crd in farshore_api::crds::all() {
+    for crd in farshore_site_recovery_api::crds::all() {
         api.create(&PostParams::default(), &crd).await.unwrap();
     }
 }

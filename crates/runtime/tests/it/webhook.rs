@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use farshore_api::ProtectionGroup;
 use farshore_apiserver::{ApiServer, Hooks, Options};
-use farshore_core::admission::{Asked, Change, Reason, Refusal, Verdict};
+use farshore_common::admission::{Asked, Change, Reason, Refusal, Verdict};
 use farshore_runtime::webhook::{self, READY, Webhooks};
 use farshore_runtime::{Door, Process};
+use farshore_site_recovery_api::ProtectionGroup;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
@@ -263,7 +263,8 @@ async fn a_judge_that_fell_leaves_the_server_standing_and_the_failure_policy_in_
 
 /// The certificate that a new connection is shown.
 async fn shown(address: SocketAddr, trusted: &str) -> Result<Vec<u8>, std::io::Error> {
-    use rustls::pki_types::{CertificateDer, pem::PemObject};
+    use rustls::pki_types::CertificateDer;
+    use rustls::pki_types::pem::PemObject;
     let mut roots = rustls::RootCertStore::empty();
     roots
         .add(CertificateDer::from_pem_slice(trusted.as_bytes()).unwrap())

@@ -1,10 +1,10 @@
 //! Carries the agent's steps out.
 
-use farshore_api::DRBDResource;
-use farshore_api::meta::{finalizers, managers};
-use farshore_core::drbd::node::{Applied, Failure, Step};
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::{finalizers, managers};
+use farshore_site_recovery_core::drbd::node::{Applied, Failure, Step};
 use jiff::Timestamp;
 use kube::{Api, Client};
 

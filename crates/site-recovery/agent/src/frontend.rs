@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::drbd_resource::DRBDVolumeSpec;
-use farshore_api::meta::managers;
-use farshore_api::{DRBDResource, names};
-use farshore_core::placement::{HOSTNAME, hostname, inherited_labels};
-use farshore_core::quantity;
+use farshore_common::quantity;
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::placement::{HOSTNAME, hostname, inherited_labels};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::{Value, json};

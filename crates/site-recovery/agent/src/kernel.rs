@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::future::BoxFuture;
 
 /// The DRBD of the node that this process runs on.

@@ -16,17 +16,16 @@ mod watch;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::DRBDResource;
-use farshore_api::meta::{components, labels};
 use farshore_runtime::{Process, ProcessError, controller, triggers};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::{components, labels};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Pod;
+use kernel::SharedKernel;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher;
 use kube::{Api, Resource, ResourceExt};
-
-use kernel::SharedKernel;
 use memory::Memory;
 use reconcile::Agent;
 

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use farshore_api::DRBDResource;
-use farshore_core::drbd::model::ResourceState;
-use farshore_core::drbd::node::{Applied, Claimed, Found, kernel_name, stalled};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_core::drbd::model::ResourceState;
+use farshore_site_recovery_core::drbd::node::{Applied, Claimed, Found, kernel_name, stalled};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;

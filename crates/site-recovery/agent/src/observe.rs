@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use farshore_api::drbd::DiskState;
-use farshore_api::{DRBDResource, names};
-use farshore_core::drbd::model::ResourceState;
-use farshore_core::drbd::node::{
-    Anchor, Left, Observed, VolumeSeen, config, kernel_name, leftovers,
-};
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
+use farshore_site_recovery_api::drbd::DiskState;
+use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::drbd::model::ResourceState;
+use farshore_site_recovery_core::drbd::node::{
+    Anchor, Left, Observed, VolumeSeen, config, kernel_name, leftovers,
+};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::api::ListParams;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::DRBDResource;
-use farshore_api::meta::managers;
-use farshore_core::drbd::node::{self, Decision, Observed, Step};
 use farshore_runtime::controller::{During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{Clock, Process, apply};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_core::drbd::node::{self, Decision, Observed, Step};
 use kube::{Api, Client};
 
 use crate::act::{self, Stopped};

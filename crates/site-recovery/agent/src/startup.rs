@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use farshore_api::meta::{managers, taints};
-use farshore_core::Note;
-use farshore_core::drbd::node::taint::converged;
-use farshore_core::drbd::node::{kernel_name, leftovers};
-use farshore_core::words;
+use farshore_common::{Note, words};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{Process, apply};
+use farshore_site_recovery_api::meta::{managers, taints};
+use farshore_site_recovery_core::drbd::node::taint::converged;
+use farshore_site_recovery_core::drbd::node::{kernel_name, leftovers};
 use k8s_openapi::api::core::v1::{Node, Taint};
 use kube::{Api, ResourceExt};
 use serde_json::json;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::DRBDResource;
-use farshore_core::drbd::model::ResourceState;
 use farshore_runtime::CancellationToken;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_core::drbd::model::ResourceState;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use kube::runtime::reflector::ObjectRef;

@@ -1,8 +1,7 @@
 //! All CustomResourceDefinitions, as the product installs them.
 
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
-};
+use farshore_common::crds::finished;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
@@ -20,61 +19,6 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         crate::DRBDResource::crd(),
         crate::DRBDVolume::crd(),
     ])
-}
-
-/// Derived CRDs, made ready to install.
-pub(crate) fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinition> {
-    for version in all.iter_mut().flat_map(|crd| &mut crd.spec.versions) {
-        let root = version.schema.as_mut();
-        if let Some(schema) = root.and_then(|s| s.open_api_v3_schema.as_mut()) {
-            explain(schema);
-            bound(schema);
-        }
-    }
-    all
-}
-
-/// Limits integers to what their type holds. The API server makes nothing of their format, and one object that the
-/// programs cannot decode would end their watch of all others.
-fn bound(schema: &mut JSONSchemaProps) {
-    if schema.format.as_deref() == Some("int32") {
-        schema.minimum.get_or_insert(i32::MIN.into());
-        schema.maximum.get_or_insert(i32::MAX.into());
-    }
-    below(schema, bound);
-}
-
-/// Calls with each schema that stands directly in this one.
-fn below(schema: &mut JSONSchemaProps, with: fn(&mut JSONSchemaProps)) {
-    for field in schema.properties.iter_mut().flat_map(|p| p.values_mut()) {
-        with(field);
-    }
-    if let Some(JSONSchemaPropsOrArray::Schema(items)) = &mut schema.items {
-        with(items);
-    }
-    if let Some(JSONSchemaPropsOrBool::Schema(values)) = &mut schema.additional_properties {
-        with(values);
-    }
-}
-
-/// Makes `kubectl explain` read well: a kind is described by what its spec says, and the line breaks
-/// of the source's comments are none of the reader's.
-fn explain(root: &mut JSONSchemaProps) {
-    let fields = root.properties.as_ref();
-    let spec = fields.and_then(|fields| fields.get("spec"));
-    if let Some(description) = spec.and_then(|spec| spec.description.clone()) {
-        root.description = Some(description);
-    }
-    unwrap_lines(root);
-}
-
-fn unwrap_lines(schema: &mut JSONSchemaProps) {
-    if let Some(description) = &mut schema.description {
-        let paragraphs = description.split("\n\n");
-        let unwrapped: Vec<String> = paragraphs.map(|p| p.replace('\n', " ")).collect();
-        *description = unwrapped.join("\n\n");
-    }
-    below(schema, unwrap_lines);
 }
 
 /// Schema of a Job template. Its content is opaque to rules, which compare the value of `spec` as a

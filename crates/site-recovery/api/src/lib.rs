@@ -1,9 +1,5 @@
-//! Every custom resource of Farshore as a Rust type, with the constants that name labels,
-//! annotations, finalizers, taints, conditions and reasons.
-//!
-//! Types here carry the schema that the API server enforces; they know no client and no clock.
-//! Sources are cited as `(S1)` (the newer Site Recovery architecture document) and `(S2)` (the
-//! older one, whose contracts hold inside the newer process layout). `(S3)` is Testudo's "Data Sync Internals".
+//! The custom resources of Site Recovery as Rust types, with the names of their labels, annotations, finalizers,
+//! taints, conditions and reasons.
 
 #![allow(
     clippy::duplicated_attributes,
@@ -11,7 +7,7 @@
 )]
 
 #[macro_use]
-mod string_enum;
+extern crate farshore_common;
 
 pub mod conditions;
 pub mod crds;
@@ -23,17 +19,17 @@ pub mod meta;
 pub mod names;
 pub mod protection_group;
 pub mod protection_request;
-pub mod ramen;
 pub mod replication_group_status;
 pub mod replication_policy;
+mod reviewed;
 pub mod rpo_event;
 pub mod test_failover;
-pub mod testudo;
 pub mod zone;
 
 pub use drbd_resource::DRBDResource;
 pub use drbd_volume::DRBDVolume;
 pub use failover_request::FailoverRequest;
+pub use farshore_common::LocalRef;
 pub use protection_group::ProtectionGroup;
 pub use protection_request::ProtectionRequest;
 pub use replication_group_status::ReplicationGroupStatus;
@@ -50,25 +46,6 @@ pub const GROUP: &str = "siterecovery.trilio.io";
 pub const STORAGE_GROUP: &str = "drbd.io";
 /// The one served version.
 pub const VERSION: &str = "v1alpha1";
-
-/// A reference to an object of the same namespace by name.
-#[derive(
-    Clone,
-    Debug,
-    Default,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Serialize,
-    Deserialize,
-    schemars::JsonSchema,
-)]
-pub struct LocalRef {
-    /// Name of the object.
-    #[schemars(length(min = 1))]
-    pub name: String,
-}
 
 /// A virtual machine by namespace and name.
 #[derive(

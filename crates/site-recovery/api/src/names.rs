@@ -4,9 +4,7 @@ use sha2::{Digest, Sha256};
 
 use crate::VmRef;
 
-/// Most characters of a label's value (Kubernetes, "Labels and Selectors"). The names of
-/// ProtectionRequests, ProtectionGroups and TestFailovers are label values, so they have no more.
-pub const LABEL_LIMIT: usize = 63;
+pub use farshore_common::LABEL_LIMIT;
 /// Most characters of an object's name (Kubernetes, DNS-1123 subdomain).
 const NAME_LIMIT: usize = 253;
 const FRONTEND_SUFFIX: &str = "-drbd";

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::kind::{Kind, kind};
 use serde::Serialize;
 use serde_json::Value;
-
-use crate::kind::{Kind, kind};
 
 const SECRET: Kind = kind("v1", "Secret", "secrets");
 const CONFIG_MAP: Kind = kind("v1", "ConfigMap", "configmaps");

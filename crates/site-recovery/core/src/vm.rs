@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::meta::annotations;
+use farshore_site_recovery_api::meta::annotations;
 use serde_json::{Map, Value, json};
 
 /// One volume of a VM.

@@ -6,13 +6,13 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::ProtectionZone;
-use farshore_api::zone::ZoneCluster;
-use farshore_core::Seen;
+use farshore_common::Seen;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::remote::{Clusters, LOOK_LIMIT};
 use farshore_runtime::{Process, ProcessError, list};
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::zone::ZoneCluster;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::ListParams;

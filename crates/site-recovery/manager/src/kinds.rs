@@ -1,6 +1,6 @@
 //! Kinds that are handled as JSON.
 
-use farshore_core::kind::Kind;
+use farshore_common::kind::Kind;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client};
 

@@ -18,10 +18,9 @@ pub mod policy;
 pub mod protection;
 mod test_failover;
 
-use farshore_api::meta::MANAGER_LEASE;
 use farshore_runtime::{Process, ProcessError, beside, leader, webhook};
+use farshore_site_recovery_api::meta::MANAGER_LEASE;
 use futures::future::BoxFuture;
-
 use hub::Hub;
 
 /// Runs the process until it is shut down or loses its Lease. It needs ZONE_NAME, and runs in the

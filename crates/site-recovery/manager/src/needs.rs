@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::annotations;
-use farshore_core::Seen;
-use farshore_core::needs::Need;
-use farshore_core::protection::Found;
+use farshore_common::Seen;
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::remote::{LOOK_LIMIT, look};
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_core::needs::Need;
+use farshore_site_recovery_core::protection::Found;
 use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! Whether nodes of the workload clusters still report.
 
-use farshore_core::Seen;
+use farshore_common::Seen;
 use farshore_runtime::remote::{LOOK_LIMIT, look};
 use k8s_openapi::api::core::v1::{Node, NodeCondition};
 use kube::{Api, Client};

@@ -36,7 +36,7 @@ impl Config {
         let cluster = process.required("CLUSTER_NAME")?.to_string();
         let default = format!(
             "{}:{}",
-            farshore_api::meta::images::ANCHOR,
+            farshore_site_recovery_api::meta::images::ANCHOR,
             env!("CARGO_PKG_VERSION")
         );
         let anchor_image = process

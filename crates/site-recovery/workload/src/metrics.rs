@@ -1,13 +1,13 @@
 //! What a workload cluster tells Prometheus: the replication of each VM as seen from here, and the nodes.
 
-use farshore_api::DRBDResource;
-use farshore_api::drbd::{ConnectionState, DiskState};
-use farshore_api::drbd_resource::DRBDVolumeStatusEntry;
-use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels as keys, taints};
-use farshore_core::pod::is_ready;
+use farshore_common::pod::is_ready;
 use farshore_runtime::Process;
 use farshore_runtime::metrics::{Figures, Labels, Metrics, all, labels};
 use farshore_runtime::webhook::Webhooks;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels as keys, taints};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::{Api, ResourceExt};
 

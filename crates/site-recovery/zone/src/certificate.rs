@@ -1,5 +1,5 @@
 //! The certificate of a stack's webhooks: read from its Secret, made, and written. What is to be done with
-//! it, and in which order, is decided in `farshore_core::zone::certificate`.
+//! it, and in which order, is decided in `farshore_site_recovery_core::zone::certificate`.
 //!
 //! Keys are P-256 of the operating system's randomness. Ed25519 would do for every API server but those
 //! whose Go runs in FIPS mode: those refuse it. In virtual time keys and signatures have to repeat
@@ -10,24 +10,23 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use farshore_api::meta::labels;
-use farshore_core::Seen;
-use farshore_core::zone::Site;
-use farshore_core::zone::certificate::{
+use farshore_common::Seen;
+use farshore_runtime::{Clock, secret};
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_core::zone::Site;
+use farshore_site_recovery_core::zone::certificate::{
     self, AUTHORITY_LIFE, Authority, BACKDATED, Certificate, Decision, Done, Held, LIFE, Leaf,
     Observed, SECRET, Service,
 };
-use farshore_runtime::{Clock, secret};
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{DeleteParams, ObjectMeta, Patch, PatchParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
-use rcgen::PublicKeyData as _;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose,
+    KeyUsagePurpose, PublicKeyData as _,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_core::zone::{self, Claim};
 use farshore_runtime::apply;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
+use farshore_site_recovery_core::zone::{self, Claim};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::crds;
-use farshore_core::zone::conclude::Crds;
 use farshore_runtime::Process;
+use farshore_site_recovery_api::crds;
+use farshore_site_recovery_core::zone::conclude::Crds;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ListParams, ObjectMeta, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};

@@ -1,5 +1,5 @@
 //! The process `protectionzone`: provisions ProtectionZones on the hub and on their two workload
-//! clusters (S1). What is to be done is decided in `farshore_core::zone`; here it is looked at and
+//! clusters (S1). What is to be done is decided in `farshore_site_recovery_core::zone`; here it is looked at and
 //! carried out.
 
 mod certificate;
@@ -20,16 +20,16 @@ mod watches;
 
 use std::collections::BTreeSet;
 
-use farshore_api::meta::managers;
 use farshore_chart::ChartError;
-use farshore_core::zone::permissions::{self, Permission};
 use farshore_runtime::{Process, ProcessError, beside, controller, leader};
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use futures::future::BoxFuture;
 use kube::Api;
 use kube::runtime::watcher;
 
 /// Reporting component of this process's events, and its Lease.
-const CONTROLLER: &str = farshore_api::meta::CONTROLLER_LEASE;
+const CONTROLLER: &str = farshore_site_recovery_api::meta::CONTROLLER_LEASE;
 /// Field manager of all that this process writes (S1).
 const MANAGER: &str = managers::ZONE;
 /// Zones that are reconciled at the same time: one with a dead cluster must not hold up the others.

@@ -1,7 +1,7 @@
 //! The objects of manifests on a cluster: where they are, what they are called, how they are deleted.
 
-use farshore_api::meta::labels;
 use farshore_runtime::apply;
+use farshore_site_recovery_api::meta::labels;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client, ResourceExt};

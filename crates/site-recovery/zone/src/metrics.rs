@@ -1,9 +1,9 @@
 //! What the zone controller tells Prometheus.
 
-use farshore_api::ProtectionZone;
-use farshore_api::conditions::zone::{CLUSTERS_VALIDATED, READY};
 use farshore_runtime::Process;
 use farshore_runtime::metrics::{Figures, Metrics, all, labels};
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::conditions::zone::{CLUSTERS_VALIDATED, READY};
 use kube::{Api, ResourceExt};
 
 /// The metrics of all zones.

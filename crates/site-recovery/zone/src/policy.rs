@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::labels;
-use farshore_api::replication_policy::{DRBDReplicationPolicy, DRBDReplicationPolicySpec};
-use farshore_api::{ProtectionZone, names};
-use farshore_core::zone::conclude::Policy;
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::replication_policy::{
+    DRBDReplicationPolicy, DRBDReplicationPolicySpec,
+};
+use farshore_site_recovery_api::{ProtectionZone, names};
+use farshore_site_recovery_core::zone::conclude::Policy;
 use kube::api::PostParams;
 use kube::{Api, Client, Resource, ResourceExt};
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_api::meta::WORKLOAD_NAMESPACE;
-use farshore_api::zone::ZoneCluster;
-use farshore_core::zone::permissions::Permission;
-use farshore_core::zone::probe::{Answer, Apis, Credential, Looked, Scc, judge};
-use farshore_core::zone::{self, Claim, Cluster, Fault};
 use farshore_runtime::controller::in_words;
 use farshore_runtime::failure;
 use farshore_runtime::remote::{Clusters, LOOK_LIMIT, RemoteError};
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::zone::ZoneCluster;
+use farshore_site_recovery_core::zone::permissions::Permission;
+use farshore_site_recovery_core::zone::probe::{Answer, Apis, Credential, Looked, Scc, judge};
+use farshore_site_recovery_core::zone::{self, Claim, Cluster, Fault};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, ResourceRule, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,

@@ -1,19 +1,20 @@
 //! Taking a zone away again.
 
-use farshore_api::meta::finalizers;
-use farshore_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
-};
-use farshore_core::zone::Site;
-use farshore_core::zone::removal::{self, Cluster, Leaving, Step};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError, Requeue};
+use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
+};
+use farshore_site_recovery_core::zone::Site;
+use farshore_site_recovery_core::zone::removal::{self, Cluster, Leaving, Step};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::ListParams;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use crate::claim::{self, Owner};
 use crate::reconcile::Zones;

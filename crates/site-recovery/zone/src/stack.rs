@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use farshore_chart::ChartError;
-use farshore_core::zone::conclude::Stack;
-use farshore_core::zone::rollout;
 use farshore_runtime::apply;
+use farshore_site_recovery_core::zone::conclude::Stack;
+use farshore_site_recovery_core::zone::rollout;
 use jiff::Timestamp;
 use kube::Client;
 use serde_json::Value;

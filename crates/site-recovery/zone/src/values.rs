@@ -1,8 +1,8 @@
 //! What the controller's own chart passes on to the charts that the controller installs.
 
-use farshore_api::meta::images;
 use farshore_chart::merged;
 use farshore_runtime::{Process, ProcessError};
+use farshore_site_recovery_api::meta::images;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

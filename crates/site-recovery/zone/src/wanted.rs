@@ -1,8 +1,8 @@
 //! What is to be installed: the manager on the hub and the workload control plane on each cluster,
 //! rendered from the charts inside this program.
 
-use farshore_api::meta::WORKLOAD_NAMESPACE;
 use farshore_chart::{Chart, ChartError, MANAGER_CONTROL_PLANE, Release, WORKLOAD_CONTROL_PLANE};
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use serde_json::{Value, json};
 
 use crate::values::StackValues;

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use farshore_api::meta::WORKLOAD_NAMESPACE;
-use farshore_api::{ProtectionRequest, ProtectionZone};
-use farshore_core::zone::{certificate, protected_vms};
 use farshore_runtime::remote::{self, Clusters};
 use farshore_runtime::{CancellationToken, Process, triggers};
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_core::zone::{certificate, protected_vms};
 use futures::StreamExt;
 use futures::channel::mpsc;
 use futures::stream::{BoxStream, select_all};

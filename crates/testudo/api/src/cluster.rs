@@ -1,11 +1,10 @@
 //! Cluster: a workload cluster that the operator may use.
 
+use farshore_common::LocalRef;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::LocalRef;
 
 /// Registers a workload cluster on which Velero is installed.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use kube::CustomResourceExt;
 
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    crate::crds::finished(vec![
+    farshore_common::crds::finished(vec![
         super::Cluster::crd(),
         super::StorageRepository::crd(),
         super::DisasterConfig::crd(),

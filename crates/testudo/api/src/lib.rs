@@ -1,5 +1,13 @@
 //! The kinds of Testudo: pilot-light disaster recovery over Velero (S3).
 
+#![allow(
+    clippy::duplicated_attributes,
+    reason = "each printer column is an attribute of its own"
+)]
+
+#[macro_use]
+extern crate farshore_common;
+
 pub mod app_backup;
 pub mod app_restore;
 pub mod cluster;

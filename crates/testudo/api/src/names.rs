@@ -1,11 +1,10 @@
 //! Names of what the operator creates: pure functions of their owners' names. What Velero or the operator puts into a
 //! label has at most 63 characters.
 
+use farshore_common::LABEL_LIMIT;
 use jiff::Timestamp;
-use md5::Md5;
+use md5::{Digest as _, Md5};
 use sha2::{Digest, Sha256};
-
-use crate::names::LABEL_LIMIT;
 
 /// Secret in Velero's namespace with one key for each StorageRepository.
 pub const CREDENTIALS_SECRET: &str = "disaster-s3-credentials";

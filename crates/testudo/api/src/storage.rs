@@ -1,11 +1,10 @@
 //! StorageRepository: the bucket through which backups travel.
 
+use farshore_common::LocalRef;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::LocalRef;
 
 /// A bucket of an S3-compatible object store. Each cluster writes below its own name.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -3,17 +3,15 @@
 //! A Deployment or StatefulSet is held at zero replicas, where its HorizontalPodAutoscaler rests too. A CronJob or Job is
 //! suspended. A DaemonSet asks for a label that no node has. A standby's skeleton arrives in the same state.
 
-use farshore_api::testudo::meta::{
-    annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED},
-    labels,
-};
+use farshore_common::object::{has_finished, is_deleted, items, matches, path, text};
+use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
+use farshore_testudo_api::meta::labels;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
 use super::app_restore::skeleton;
 use super::kinds::{self, Kind};
-use crate::object::{has_finished, is_deleted, items, matches, path, text};
 
 /// The node label that a held DaemonSet asks for.
 const STANDBY: &str = "testudo.softcdata.com/standby";

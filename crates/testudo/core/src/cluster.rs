@@ -1,13 +1,13 @@
 //! Whether a registered cluster and its Velero can take backups and restore them.
 
-use farshore_api::testudo::cluster::{Cluster, ClusterPhase, ClusterStatus};
+use farshore_common::{Note, words};
+use farshore_testudo_api::cluster::{Cluster, ClusterPhase, ClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::readiness::{Fault, Report, deletion_blocked};
 use super::{kinds, location};
-use crate::{Note, words};
 
 /// The Velero releases whose behavior the operator is written for. Older ones pin restored PVCs to the source's nodes.
 const KNOWN: std::ops::Range<[u32; 3]> = [1, 17, 0]..[1, 19, 0];

@@ -1,12 +1,12 @@
 //! Whether syncs can run between the two clusters of a DisasterConfig.
 
-use farshore_api::testudo::config::{ConfigPhase, DisasterConfig, DisasterConfigStatus};
-use farshore_api::testudo::{Cluster, StorageRepository};
+use farshore_common::Note;
+use farshore_common::text::shell;
+use farshore_testudo_api::config::{ConfigPhase, DisasterConfig, DisasterConfigStatus};
+use farshore_testudo_api::{Cluster, StorageRepository};
 use jiff::Timestamp;
 
 use super::readiness::{Fault, Report, deletion_blocked};
-use crate::Note;
-use crate::text::shell;
 
 /// Why a config is not Ready.
 pub type Unready = (ConfigPhase, Fault);

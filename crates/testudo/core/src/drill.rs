@@ -7,13 +7,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::testudo::drill::{
+use farshore_common::text::shell;
+use farshore_common::{Note, Seen};
+use farshore_testudo_api::drill::{
     DisasterDrill, DisasterDrillStatus, DrillState, RestoreMode, ValidationResults, reason,
 };
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::meta::annotations::{FORCE_DELETE, RESTART_TIMESTAMP};
-use farshore_api::testudo::names;
-use farshore_api::testudo::operation::{
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::meta::annotations::{FORCE_DELETE, RESTART_TIMESTAMP};
+use farshore_testudo_api::names;
+use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, DrillConfig, OperationState, OperationType,
 };
 use jiff::Timestamp;
@@ -21,8 +23,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::instance::Syncs;
 use super::operation::{name, namespace, rehearsal, time};
-use crate::text::shell;
-use crate::{Note, Seen};
 
 /// How long a new drill asks a cluster again before it fails.
 const SILENCE: Duration = Duration::from_secs(30);

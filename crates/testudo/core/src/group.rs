@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::testudo::group::{DisasterGroup, DisasterGroupStatus, condition, reason};
-use farshore_api::testudo::instance::{DisasterInstance, FsmState};
+use farshore_common::{conditions, words};
+use farshore_testudo_api::group::{DisasterGroup, DisasterGroupStatus, condition, reason};
+use farshore_testudo_api::instance::{DisasterInstance, FsmState};
 use jiff::Timestamp;
 
 use super::operation::{name, namespace};
-use crate::{conditions, words};
 
 /// Why its levels cannot be gone through.
 pub fn flaw(group: &DisasterGroup) -> Option<String> {

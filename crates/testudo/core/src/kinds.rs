@@ -1,6 +1,7 @@
 //! The kinds of Kubernetes and Velero that the operator reads or writes.
 
-pub use crate::kind::*;
+pub use farshore_common::kind::*;
+use farshore_common::kinds;
 
 kinds! {
     BACKUP = "velero.io/v1" "Backup" "backups";

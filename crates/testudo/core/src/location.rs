@@ -1,8 +1,8 @@
 //! The BackupStorageLocation through which one cluster's Velero sees the backups of one cluster (S3).
 
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::storage::AddressingStyle;
-use farshore_api::testudo::{Cluster, StorageRepository, names, velero};
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::storage::AddressingStyle;
+use farshore_testudo_api::{Cluster, StorageRepository, names, velero};
 use serde_json::{Value, json};
 
 /// The first Velero that restores files through a read-only location on a cluster that has never seen the repository.

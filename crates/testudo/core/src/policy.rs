@@ -1,6 +1,6 @@
 //! The status of a DisasterPolicy. The syncs and Velero keep the schedule themselves.
 
-use farshore_api::testudo::policy::{
+use farshore_testudo_api::policy::{
     DisasterPolicy, DisasterPolicyStatus, PolicyPhase, PolicyState,
 };
 use jiff::Timestamp;

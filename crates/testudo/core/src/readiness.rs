@@ -1,10 +1,9 @@
 //! How Clusters, StorageRepositories and DisasterConfigs say whether they can be used.
 
-use farshore_api::testudo::meta::annotations::FORCE_DELETE;
+use farshore_common::{Note, conditions};
+use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
-
-use crate::{Note, conditions};
 
 /// Why something cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +26,7 @@ impl Fault {
 
 /// Why an object that is being deleted stays, given who uses it as `Kind name`. It works as before meanwhile.
 pub(super) fn deletion_blocked(users: &[String]) -> Option<String> {
-    let named = crate::words::list(users);
+    let named = farshore_common::words::list(users);
     (!users.is_empty()).then(|| format!("It is deleted once it is no longer used by {named}. To delete it at once, annotate it with {FORCE_DELETE}=true."))
 }
 

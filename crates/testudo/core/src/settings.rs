@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::runtime_config::{OperatorRuntimeConfig, OperatorRuntimeConfigStatus};
+use farshore_testudo_api::runtime_config::{OperatorRuntimeConfig, OperatorRuntimeConfigStatus};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 

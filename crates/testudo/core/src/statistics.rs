@@ -1,8 +1,8 @@
 //! Counts of runs, taken from a history that keeps only the latest.
 
-use farshore_api::testudo::app_backup::{AppBackupStatus, BackupState};
-use farshore_api::testudo::statistics::BackupRestoreStatisticsStatus;
-use farshore_api::testudo::sync::{Run, SyncStatus};
+use farshore_testudo_api::app_backup::{AppBackupStatus, BackupState};
+use farshore_testudo_api::statistics::BackupRestoreStatisticsStatus;
+use farshore_testudo_api::sync::{Run, SyncStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

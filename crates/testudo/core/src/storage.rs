@@ -1,11 +1,11 @@
 //! Whether a StorageRepository can be read.
 
-use farshore_api::testudo::storage::{StoragePhase, StorageRepository, StorageRepositoryStatus};
+use farshore_common::{Note, words};
+use farshore_testudo_api::storage::{StoragePhase, StorageRepository, StorageRepositoryStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::readiness::{Fault, Report, deletion_blocked};
-use crate::{Note, words};
 
 /// What a bucket holds.
 #[derive(Clone, Copy, Debug, Default)]

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::app_backup::AppBackupPhase;
-use farshore_api::testudo::meta::annotations::FORCE_DELETE;
-use farshore_api::testudo::meta::finalizers;
-use farshore_api::testudo::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
-use farshore_core::testudo::app_backup::{self, Backup, Observed, Step, manifests};
-use farshore_core::testudo::kinds;
-use farshore_core::text::shell;
-use farshore_core::{Note, Seen, words};
+use farshore_common::text::shell;
+use farshore_common::{Note, Seen, words};
+use farshore_testudo_api::app_backup::AppBackupPhase;
+use farshore_testudo_api::meta::annotations::FORCE_DELETE;
+use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
+use farshore_testudo_core::app_backup::{self, Backup, Observed, Step, manifests};
+use farshore_testudo_core::kinds;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, json};

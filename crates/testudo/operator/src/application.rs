@@ -1,10 +1,10 @@
 //! Reads an application from a workload cluster.
 
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_core::Seen;
-use farshore_core::testudo::application::{Application, WorkloadKind};
-use farshore_core::testudo::instance::overlap::Contents;
-use farshore_core::testudo::kinds;
+use farshore_common::Seen;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_core::application::{Application, WorkloadKind};
+use farshore_testudo_core::instance::overlap::Contents;
+use farshore_testudo_core::kinds;
 use futures::future::BoxFuture;
 use kube::api::ObjectMeta;
 use serde::Deserialize;

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use farshore_api::testudo::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
-use farshore_api::testudo::meta::finalizers;
-use farshore_api::testudo::{Cluster, StorageRepository, velero};
-use farshore_core::conditions::CERTIFICATE_INVALID;
-use farshore_core::testudo::cluster::{Answers, Observed, decide};
-use farshore_core::testudo::kinds;
-use farshore_core::testudo::readiness::Fault;
+use farshore_common::conditions::CERTIFICATE_INVALID;
 use farshore_runtime::failure;
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
+use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
+use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::{Cluster, StorageRepository, velero};
+use farshore_testudo_core::cluster::{Answers, Observed, decide};
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::readiness::Fault;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::de::IgnoredAny;

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::meta::finalizers;
-use farshore_api::testudo::{Cluster, DisasterConfig, StorageRepository};
-use farshore_core::testudo::config::{Unready, check, decide, without_location};
+use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::{Cluster, DisasterConfig, StorageRepository};
+use farshore_testudo_core::config::{Unready, check, decide, without_location};
 
 use crate::{Context, Requeue, Result, in_use, probe};
 

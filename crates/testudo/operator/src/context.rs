@@ -4,12 +4,12 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use farshore_api::testudo::meta::MANAGER;
-use farshore_api::testudo::{API_VERSION, Cluster, GROUP, velero};
-use farshore_core::kind::Kind;
-use farshore_core::testudo::settings::Settings;
+use farshore_common::kind::Kind;
 use farshore_runtime::Process;
 use farshore_runtime::frame::{Engine, Frame, Objects, Own, Remote, Watches, kubeconfig, lock};
+use farshore_testudo_api::meta::MANAGER;
+use farshore_testudo_api::{API_VERSION, Cluster, GROUP, velero};
+use farshore_testudo_core::settings::Settings;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 

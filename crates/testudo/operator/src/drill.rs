@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::drill::DisasterDrill;
-use farshore_api::testudo::group::DisasterGroup;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::meta::finalizers;
-use farshore_api::testudo::operation::DisasterOperation;
-use farshore_core::testudo::drill::{Action, Observed, decide, target, validates};
-use farshore_core::testudo::group::flaw;
-use farshore_core::testudo::instance::Syncs;
+use farshore_testudo_api::drill::DisasterDrill;
+use farshore_testudo_api::group::DisasterGroup;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::operation::DisasterOperation;
+use farshore_testudo_core::drill::{Action, Observed, decide, target, validates};
+use farshore_testudo_core::group::flaw;
+use farshore_testudo_core::instance::Syncs;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 

@@ -1,8 +1,8 @@
 //! Reconciles DisasterGroups.
 
-use farshore_api::testudo::group::DisasterGroup;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_core::testudo::group;
+use farshore_testudo_api::group::DisasterGroup;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_core::group;
 
 use crate::{Context, Requeue, Result};
 

@@ -1,14 +1,14 @@
 //! Keeps a Cluster, StorageRepository, DisasterConfig or DisasterPolicy until nothing names it. Without it no failover
 //! could run, and nothing could clean up after itself.
 
-use farshore_api::testudo::meta::annotations::FORCE_DELETE;
-use farshore_api::testudo::{AppBackup, AppRestore, DisasterConfig, DisasterInstance};
+use farshore_runtime::frame::Own;
+use farshore_testudo_api::meta::annotations::FORCE_DELETE;
+use farshore_testudo_api::{AppBackup, AppRestore, DisasterConfig, DisasterInstance};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::Value;
 
 use crate::{Context, Result};
-use farshore_runtime::frame::Own;
 
 /// Whether a person has said that its deletion waits for nothing.
 pub(crate) fn is_forced(object: &ObjectMeta) -> bool {

@@ -1,17 +1,17 @@
 //! Reconciles DisasterInstances.
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::config::DisasterConfig;
-use farshore_api::testudo::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
-use farshore_api::testudo::meta::{annotations, finalizers, labels};
-use farshore_api::testudo::operation::{DisasterOperation, OperationState};
-use farshore_api::testudo::sync::{DataSync, ResourceSync};
-use farshore_api::testudo::{API_VERSION, names};
-use farshore_core::testudo::instance::overlap::{self, Rivals};
-use farshore_core::testudo::instance::{Action, Observed, Syncs, decide, policy_name};
-use farshore_core::testudo::operation::turn;
-use farshore_core::{Seen, conditions};
+use farshore_common::{Seen, conditions};
 use farshore_runtime::metrics::{self, Figures};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
+use farshore_testudo_api::meta::{annotations, finalizers, labels};
+use farshore_testudo_api::operation::{DisasterOperation, OperationState};
+use farshore_testudo_api::sync::{DataSync, ResourceSync};
+use farshore_testudo_api::{API_VERSION, names};
+use farshore_testudo_core::instance::overlap::{self, Rivals};
+use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, policy_name};
+use farshore_testudo_core::operation::turn;
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};

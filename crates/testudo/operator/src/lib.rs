@@ -23,17 +23,16 @@ mod storage;
 mod store;
 mod sync;
 
-use farshore_api::testudo::{DataSync, ResourceSync};
+use context::{Context, Velero};
 use farshore_runtime::controller::{ReconcileError, Requeue};
 use farshore_runtime::frame::{self, Controller, Remote};
 use farshore_runtime::metrics::{self, Figures, Metrics};
 use farshore_runtime::{Process, ProcessError, beside, leader};
+use farshore_testudo_api::{DataSync, ResourceSync};
 use futures::future::BoxFuture;
 
-use context::{Context, Velero};
-
 /// Lease of the process in its own namespace.
-const LEASE: &str = farshore_api::testudo::meta::LEASE;
+const LEASE: &str = farshore_testudo_api::meta::LEASE;
 
 type Result<T, E = ReconcileError> = std::result::Result<T, E>;
 

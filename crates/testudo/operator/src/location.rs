@@ -1,8 +1,8 @@
 //! Gives a cluster's Velero access to a StorageRepository.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::testudo::{Cluster, StorageRepository, names};
-use farshore_core::testudo::{kinds, location};
+use farshore_testudo_api::{Cluster, StorageRepository, names};
+use farshore_testudo_core::{kinds, location};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::DisasterPolicy;
-use farshore_api::testudo::meta::finalizers;
-use farshore_core::testudo::{policy, schedule};
+use farshore_testudo_api::DisasterPolicy;
+use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_core::{policy, schedule};
 
 use crate::{Context, Requeue, Result, in_use};
 

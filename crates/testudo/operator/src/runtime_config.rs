@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::meta::finalizers;
-use farshore_api::testudo::{OperatorRuntimeConfig, names};
-use farshore_core::testudo::settings::{Settings, decide};
+use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::{OperatorRuntimeConfig, names};
+use farshore_testudo_core::settings::{Settings, decide};
 
 use crate::{Context, Requeue, Result};
 

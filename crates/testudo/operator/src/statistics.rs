@@ -1,8 +1,8 @@
 //! The reconciler of BackupRestoreStatistics.
 
-use farshore_api::testudo::{AppBackup, BackupRestoreStatistics, DataSync, ResourceSync};
-use farshore_core::testudo::statistics::{decide, of_backups, of_sync};
 use farshore_runtime::metrics::{Counter, Figures, labels};
+use farshore_testudo_api::{AppBackup, BackupRestoreStatistics, DataSync, ResourceSync};
+use farshore_testudo_core::statistics::{decide, of_backups, of_sync};
 use kube::ResourceExt;
 
 use crate::{Context, Requeue, Result};

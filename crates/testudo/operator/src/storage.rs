@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::meta::{self, finalizers};
-use farshore_api::testudo::{Cluster, StorageRepository, names};
-use farshore_core::Note;
-use farshore_core::testudo::kinds;
-use farshore_core::testudo::storage::{Observed, decide, may_create};
+use farshore_common::Note;
 use farshore_runtime::metrics::{Figures, labels};
+use farshore_testudo_api::meta::{self, finalizers};
+use farshore_testudo_api::{Cluster, StorageRepository, names};
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::storage::{Observed, decide, may_create};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};

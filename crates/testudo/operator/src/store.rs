@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use farshore_api::testudo::StorageRepository;
-use farshore_api::testudo::storage::{AddressingStyle, StorageRepositorySpec};
-use farshore_core::Seen;
-use farshore_core::testudo::storage::Usage;
+use farshore_common::Seen;
 use farshore_runtime::s3::{Bucket, Location};
+use farshore_testudo_api::StorageRepository;
+use farshore_testudo_api::storage::{AddressingStyle, StorageRepositorySpec};
+use farshore_testudo_core::storage::Usage;
 use futures::future::BoxFuture;
 use kube::ResourceExt;
 use tokio::time::Instant;

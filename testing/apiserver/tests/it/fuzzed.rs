@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-#[path = "../../../../fuzz/src/lib.rs"]
+#[path = "../../../fuzz/src/lib.rs"]
 mod requests;
 
 /// Sends every input that is kept for a target; the codes of the answers.
 fn kept(folder: &str, target: &str) -> Vec<u16> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../fuzz")
+        .join("../fuzz")
         .join(folder)
         .join(target);
     let Ok(entries) = std::fs::read_dir(path) else {
@@ -41,7 +41,7 @@ fn every_input_that_was_kept_is_answered_soundly() {
 fn every_kept_input_belongs_to_a_target() {
     for folder in ["seeds", "found"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../../fuzz")
+            .join("../fuzz")
             .join(folder);
         for entry in std::fs::read_dir(path).into_iter().flatten() {
             let name = entry.unwrap().file_name();
@@ -108,7 +108,7 @@ fn no_depth_of_a_body_ends_the_server() {
 
 #[test]
 fn no_depth_of_an_expression_ends_the_server() {
-    let seed = include_str!("../../../../fuzz/seeds/definition/rules");
+    let seed = include_str!("../../../fuzz/seeds/definition/rules");
     let rule = r#""self.l.exists(x, x.k == self.s) ? self.num in [1, 2] : size(self.s) > 0 && oldSelf.num != self.num""#;
     let pattern = r#""^a(b|c)*[d-f]{2,3}$""#;
     let path = r#"'.spec.l[?(@.k=="a")].v[0:2].*'"#;

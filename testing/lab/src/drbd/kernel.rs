@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use farshore_agent::kernel::{Kernel, KernelError};
-use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::future::BoxFuture;
 use serde_json::json;
 use tokio::sync::watch;

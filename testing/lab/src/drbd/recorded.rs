@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use farshore_core::drbd::model::ResourceConfig;
+use farshore_site_recovery_core::drbd::model::ResourceConfig;
 use serde_json::{Value, json};
 
 use super::bitmap::Bitmap;

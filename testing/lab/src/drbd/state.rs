@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_agent::kernel::KernelError;
 use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_core::drbd::model::{ResourceConfig, ResourceState};
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

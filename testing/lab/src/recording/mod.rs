@@ -1,6 +1,6 @@
 //! The stored state of a whole lab at one instant, as JSON. [`Lab::resume`] starts a lab from it.
 //!
-//! The recordings in `tests/releases` are never rewritten, so every later lab must be able to read this format.
+//! The recordings in `testing/releases` are never rewritten, so every later lab must be able to read this format.
 //!
 //! | key | value |
 //! | --- | --- |

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_core::quantity;
+use farshore_common::quantity;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{
@@ -145,7 +145,7 @@ async fn snapshot(
         let kept = Patch::Merge(json!({ "metadata": { "finalizers": [FINALIZER] } }));
         absent_is_fine(api.patch(&name, &params, &kept).await)?;
     }
-    let now = farshore_core::words::moment(sim.clock.now());
+    let now = farshore_common::words::moment(sim.clock.now());
     let (content, size) = if let Some(claim) = source["persistentVolumeClaimName"].as_str() {
         let Some(volume) = bound_volume(&sim, &namespace, claim).await? else {
             let waits = json!({ "status": { "error": { "message": format!("claim {namespace}/{claim} is not bound") } } });

@@ -7,8 +7,8 @@ use std::future::Future;
 use std::time::Duration;
 
 use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_core::drbd::model::ResourceState;
 use farshore_lab::drbd::Device;
+use farshore_site_recovery_core::drbd::model::ResourceState;
 use proptest::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use farshore_agent::kernel::SharedKernel;
 use farshore_api::drbd::{ConnectionState, Protocol, ReplicationState};
-use farshore_core::drbd::model::{Host, ResourceConfig, ResourceState};
 use farshore_lab::drbd::{Device, Options, World};
 use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
+use farshore_site_recovery_core::drbd::model::{Host, ResourceConfig, ResourceState};
 use tokio_util::sync::CancellationToken;
 
 pub const RESOURCE: &str = "drbd-shop-db01-1a2b3c4d";

@@ -1,7 +1,7 @@
 //! Both sides of a VM have written: who makes that so, what is told of it, and whose data is kept.
 
 use farshore_api::meta::annotations;
-use farshore_core::words;
+use farshore_common::words;
 use serde_json::Value;
 
 use super::Inner;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use farshore_api::testudo::operation::OperationType::{
     self, Failover, Reprotect, SyncData, SyncOnce, Undo,
 };
-use farshore_core::testudo::operation::plan;
 use farshore_lab::draw::Draw;
 use farshore_lab::fence::Moment;
+use farshore_testudo_core::operation::plan;
 
 use super::SYNC_STATES;
 use super::schedule::Action::{self, Drill, Force, Operate, Protect, Recover, StartStandby};

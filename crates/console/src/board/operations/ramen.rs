@@ -3,9 +3,9 @@
 use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
 use farshore_api::ramen::drpc::{Phase, Progression, Stage};
 use farshore_api::ramen::{Action, DRPlacementControl};
-use farshore_core::conditions;
-use farshore_core::ramen::{annotation, path};
-use farshore_core::words::moment;
+use farshore_common::conditions;
+use farshore_common::words::moment;
+use farshore_ramen_core::{annotation, path};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

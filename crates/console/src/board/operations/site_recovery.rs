@@ -7,8 +7,8 @@ use farshore_api::failover_request::{
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::test_failover::TestPhase;
 use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover};
-use farshore_core::conditions;
-use farshore_core::words::{list, moment};
+use farshore_common::conditions;
+use farshore_common::words::{list, moment};
 use kube::ResourceExt;
 
 use super::{

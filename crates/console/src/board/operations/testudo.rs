@@ -3,7 +3,7 @@
 use farshore_api::testudo::drill::DrillState;
 use farshore_api::testudo::operation::{self, OperationState, OperationType, StepName, StepStatus};
 use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
-use farshore_core::words::{list, moment};
+use farshore_common::words::{list, moment};
 
 use super::{Details, Operation, Recorded, Sort, Step, StepState, Workload, facts, seconds};
 use crate::board::Health;

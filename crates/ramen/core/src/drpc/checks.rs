@@ -1,11 +1,11 @@
 //! What must be right before anything is decided, and the marks on the DRPC and its placement.
 
-use farshore_api::ramen::meta::{annotations, finalizers, labels};
+use farshore_common::object::{self, has_finalizer, is_deleted};
+use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
 use super::{Observed, Outcome, Pass, Placement, Site, Step, placement, refused, wait};
-use crate::object::{self, has_finalizer, is_deleted};
-use crate::ramen::{Write, annotation, label, path, place, write};
+use crate::{Write, annotation, label, path, place, write};
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;

@@ -1,16 +1,16 @@
 //! Ends an application's protection. The application and its PVCs stay where they are.
 
-use farshore_api::ramen::conditions::{DATA_READY, GLOBAL_ACTION, GLOBAL_DELETION, PEER_READY};
-use farshore_api::ramen::drpc::{Phase, Progression};
-use farshore_api::ramen::meta::{annotations, finalizers};
+use farshore_common::object::has_finalizer;
+use farshore_common::words::Wait;
+use farshore_common::{Seen, conditions};
+use farshore_ramen_api::conditions::{DATA_READY, GLOBAL_ACTION, GLOBAL_DELETION, PEER_READY};
+use farshore_ramen_api::drpc::{Phase, Progression};
+use farshore_ramen_api::meta::{annotations, finalizers};
 use serde_json::json;
 
 use super::placement::Entry;
 use super::{Observed, Outcome, Pass, Site, Step, at, checks, wait, wish};
-use crate::object::has_finalizer;
-use crate::ramen::{Write, annotation, write};
-use crate::words::Wait;
-use crate::{Seen, conditions};
+use crate::{Write, annotation, write};
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;

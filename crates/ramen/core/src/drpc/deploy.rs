@@ -1,16 +1,16 @@
 //! The first deployment, and joining a global group.
 
-use farshore_api::ramen::conditions::VALIDATED;
-use farshore_api::ramen::meta::{annotations, global_vgr, labels};
-use farshore_api::ramen::vrg::State;
-use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_common::conditions;
+use farshore_common::text::shell;
+use farshore_common::words::{list, list_by};
+use farshore_ramen_api::conditions::VALIDATED;
+use farshore_ramen_api::meta::{annotations, global_vgr, labels};
+use farshore_ramen_api::vrg::State;
+use farshore_ramen_api::{Action, DRPlacementControl};
 use serde_json::json;
 
 use super::{Observed, Outcome, Pass, Site, Step, delete, refused, wait};
-use crate::conditions;
-use crate::ramen::{annotation, label, path, place};
-use crate::text::shell;
-use crate::words::{list, list_by};
+use crate::{annotation, label, path, place};
 
 /// The group that a VRG has found its PVCs to be in.
 fn reported(o: &Observed) -> Option<(&Site, &str)> {

@@ -1,14 +1,14 @@
 //! A failover promotes the target without waiting for the source, which may be gone. `settle` cleans that up when it is back.
 
-use farshore_api::ramen::Action;
-use farshore_api::ramen::conditions::{DATA_PROTECTED, FAILOVER_ACTIVATED};
-use farshore_api::ramen::drpc::{Phase, Progression};
-use farshore_api::ramen::meta::annotations;
-use farshore_api::ramen::vrg::{Role, State};
+use farshore_common::words::list_by;
+use farshore_common::{Seen, conditions};
+use farshore_ramen_api::Action;
+use farshore_ramen_api::conditions::{DATA_PROTECTED, FAILOVER_ACTIVATED};
+use farshore_ramen_api::drpc::{Phase, Progression};
+use farshore_ramen_api::meta::annotations;
+use farshore_ramen_api::vrg::{Role, State};
 
 use super::{Observed, Outcome, Pass, Site, at, gate, refused, wait, wish};
-use crate::words::list_by;
-use crate::{Seen, conditions};
 
 /// The target of the action, and the other cluster.
 pub(super) fn sites<'a>(o: &'a Observed, field: &str) -> Outcome<(&'a Site, &'a Site)> {

@@ -3,14 +3,14 @@
 //! All must ask for the same, and then all must be able to: one that went ahead alone would be stopped until the last one
 //! follows. A DRPC that is being deleted has no vote, since it stays until the whole group is deleted.
 
-use farshore_api::ramen::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
-use farshore_api::ramen::drpc::{Phase, Progression, Stage};
-use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_common::words::list_by;
+use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
+use farshore_ramen_api::drpc::{Phase, Progression, Stage};
+use farshore_ramen_api::{Action, DRPlacementControl};
 
 use super::{Blocked, Outcome, Pass, wait, wish_in_words};
-use crate::ramen::path;
-use crate::ramen::report::{current, holds};
-use crate::words::list_by;
+use crate::path;
+use crate::report::{current, holds};
 
 /// What one DRPC of a group needs to know of another.
 #[derive(Clone, Debug, PartialEq, Eq)]

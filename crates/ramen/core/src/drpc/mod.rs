@@ -31,25 +31,24 @@ mod wish;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED};
-use farshore_api::ramen::config::RamenConfig;
-use farshore_api::ramen::drpc::{DRPlacementControlStatus, Phase, Primary, Progression, Stage};
-use farshore_api::ramen::meta::{annotations, labels};
-use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::words::Wait;
+use farshore_common::{Note, status_differs};
+use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED};
+use farshore_ramen_api::config::RamenConfig;
+use farshore_ramen_api::drpc::{DRPlacementControlStatus, Phase, Primary, Progression, Stage};
+use farshore_ramen_api::meta::{annotations, labels};
+use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
+pub use gate::Peer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use serde_json::Value;
-
-pub use gate::Peer;
 pub use placement::Placement;
+use serde_json::Value;
 pub use site::Site;
 
 use super::report::Report;
 use super::stored::Stores;
 use super::{Write, annotation, label, place};
-use crate::conditions::{self, Truth, whole_second};
-use crate::words::Wait;
-use crate::{Note, status_differs};
 
 /// After so long an action is called stalled. It is not given up: half a move is worse than a slow one.
 const DEADLINE: SignedDuration = SignedDuration::from_mins(10);

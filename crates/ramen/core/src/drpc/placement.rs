@@ -1,11 +1,11 @@
 //! Where GitOps is told to deploy the application.
 
-use farshore_api::ramen::meta::{annotations, labels};
+use farshore_common::object::{annotation, items, name, namespace, text};
+use farshore_ramen_api::meta::{annotations, labels};
 use serde_json::{Value, json};
 
-use crate::object::{annotation, items, name, namespace, text};
-use crate::ramen::Write;
-use crate::ramen::kinds::{Kind, PLACEMENT, PLACEMENT_DECISION, PLACEMENT_RULE};
+use crate::Write;
+use crate::kinds::{Kind, PLACEMENT, PLACEMENT_DECISION, PLACEMENT_RULE};
 
 /// Reason of a decision that keeps the application on a cluster that was failed over from. Were it removed before that
 /// cluster's VRG is secondary, its PVCs would be deleted from under a primary.

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::ramen::VolumeReplicationGroup;
-use farshore_api::ramen::conditions::{
+use farshore_common::conditions::Truth;
+use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     NO_CLUSTER_DATA_CONFLICT, PROTECTED,
 };
-use farshore_api::ramen::drpc::{Phase, Primary, RequiredMode, ResourceConditions, Stage};
-use farshore_api::ramen::meta::UNSCHEDULED;
-use farshore_api::ramen::vrg::{Role, State};
+use farshore_ramen_api::drpc::{Phase, Primary, RequiredMode, ResourceConditions, Stage};
+use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_ramen_api::vrg::{Role, State};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Pass, Site, settle};
-use crate::conditions::Truth;
-use crate::ramen::report::current;
-use crate::ramen::{path, place};
+use crate::report::current;
+use crate::{path, place};
 
 /// The conditions of a primary that must hold, and what each is about.
 const NEEDED: [(&str, &str); 5] = [

@@ -3,17 +3,17 @@
 //! The spec may be as old as the backup. So the hub goes on by itself only where spec and clusters tell the same story, and
 //! otherwise changes nothing until a person has set the action anew.
 
-use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY, READY_TO_MOVE};
-use farshore_api::ramen::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
-use farshore_api::ramen::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
-use farshore_api::ramen::vrg::{Role, State};
-use farshore_api::ramen::{Action, VolumeReplicationGroup};
+use farshore_common::{Seen, conditions};
+use farshore_ramen_api::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY, READY_TO_MOVE};
+use farshore_ramen_api::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
+use farshore_ramen_api::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
+use farshore_ramen_api::vrg::{Role, State};
+use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::{
     Blocked, Observed, Outcome, Pass, Site, protected, refused, wait, wish, wish_in_words,
 };
-use crate::ramen::{annotation, epoch, stored};
-use crate::{Seen, conditions};
+use crate::{annotation, epoch, stored};
 
 /// Every VRG that a cluster or a store shows, with the cluster that it is of.
 fn vrgs(o: &Observed) -> impl Iterator<Item = (&str, &VolumeReplicationGroup)> {

@@ -1,10 +1,10 @@
 //! A relocation loses nothing: the application is removed, both clusters become secondary, and only then is the target
 //! promoted (S4 6.3).
 
-use farshore_api::ramen::Action;
-use farshore_api::ramen::conditions::{CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_READY};
-use farshore_api::ramen::drpc::{Phase, Primary, Progression, Stage};
-use farshore_api::ramen::vrg::{Role, State};
+use farshore_ramen_api::Action;
+use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_READY};
+use farshore_ramen_api::drpc::{Phase, Primary, Progression, Stage};
+use farshore_ramen_api::vrg::{Role, State};
 
 use super::wish::{self, Want};
 use super::{Outcome, Pass, Site, Step, at, failover, gate, refused, settle, wait};

@@ -1,20 +1,20 @@
 //! Makes both VRGs and the placement follow `status.primary`, in the one safe order: the primary's volumes, then the
 //! application, then the other cluster's demotion, and last the application's removal from there.
 
-use farshore_api::ramen::Action;
-use farshore_api::ramen::conditions::{AVAILABLE, CLUSTER_DATA_READY, DATA_PROTECTED, PEER_READY};
-use farshore_api::ramen::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
-use farshore_api::ramen::meta::annotations;
-use farshore_api::ramen::vrg::{Role, State};
+use farshore_common::conditions::Truth;
+use farshore_common::words::list;
+use farshore_ramen_api::Action;
+use farshore_ramen_api::conditions::{AVAILABLE, CLUSTER_DATA_READY, DATA_PROTECTED, PEER_READY};
+use farshore_ramen_api::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
+use farshore_ramen_api::meta::annotations;
+use farshore_ramen_api::vrg::{Role, State};
 use serde_json::json;
 
 use super::placement::Entry;
 use super::wish::{self, Want};
 use super::{Observed, Outcome, Pass, Placement, Site, Step, at, refused, wait};
-use crate::conditions::Truth;
-use crate::ramen::annotation;
-use crate::ramen::report::holds;
-use crate::words::list;
+use crate::annotation;
+use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;

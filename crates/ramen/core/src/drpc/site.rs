@@ -1,18 +1,18 @@
 //! One cluster, as the hub knows it. Nothing here tells how the hub reaches it.
 
-use farshore_api::ramen::conditions::{
+use farshore_common::text::shell;
+use farshore_common::{Seen, conditions, words};
+use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FENCED, VALIDATED,
 };
-use farshore_api::ramen::meta::annotations::DESTINATION;
-use farshore_api::ramen::vrg::{Role, VolumeReplicationGroupStatus};
-use farshore_api::ramen::{DRCluster, VolumeReplicationGroup};
+use farshore_ramen_api::meta::annotations::DESTINATION;
+use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
+use farshore_ramen_api::{DRCluster, VolumeReplicationGroup};
 
 use super::wish::Want;
-use crate::ramen::cluster::ID_CHANGED;
-use crate::ramen::report::{current, holds};
-use crate::ramen::{annotation, epoch, path, place};
-use crate::text::shell;
-use crate::{Seen, conditions, words};
+use crate::cluster::ID_CHANGED;
+use crate::report::{current, holds};
+use crate::{annotation, epoch, path, place};
 
 /// A cluster and the application's VRG there.
 #[derive(Clone, Debug)]
@@ -103,7 +103,7 @@ impl Site {
 
     /// What its DRCluster reports, if a certificate error keeps the hub from reading it.
     pub(super) fn certificate_fault(&self) -> Option<&str> {
-        Some(&crate::ramen::cluster::certificate_fault(self.cluster.as_ref()?)?.message)
+        Some(&crate::cluster::certificate_fault(self.cluster.as_ref()?)?.message)
     }
 
     /// A clause that says why the view does not show these conditions, in the VRG's own words.
@@ -112,7 +112,7 @@ impl Site {
         let vrg = match &self.view {
             Seen::Unknown(why) => {
                 let certificate = self.certificate_fault().map(Into::into);
-                return certificate.unwrap_or_else(|| words::silent(name, why));
+                return certificate.unwrap_or_else(|| words::unavailable(name, why));
             }
             Seen::Absent => return format!("cluster {name} has no VRG yet"),
             Seen::Present(vrg) => vrg,

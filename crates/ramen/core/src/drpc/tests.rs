@@ -1,11 +1,10 @@
+use farshore_common::Seen;
+use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
+use farshore_ramen_api::vrg::Role;
 use serde_json::json;
 
-use farshore_api::ramen::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
-use farshore_api::ramen::vrg::Role;
-
 use super::*;
-use crate::Seen;
-use crate::ramen::kinds;
+use crate::kinds;
 
 /// A hub whose clusters do at once what they are asked, unless they are deaf.
 struct World {
@@ -132,7 +131,7 @@ impl World {
                 "NoClusterDataConflict",
             ];
             vrg.status = Some(of(json!({
-                "state": spec.role().unwrap().achieved(), "observedGeneration": 1, "observedEpoch": crate::ramen::epoch(&vrg.metadata),
+                "state": spec.role().unwrap().achieved(), "observedGeneration": 1, "observedEpoch": crate::epoch(&vrg.metadata),
                 "conditions": all.map(|type_| condition(type_, 1)), "protectedPVCs": claims,
                 "prepareForFinalSyncComplete": spec.prepare_for_final_sync, "finalSyncComplete": spec.run_final_sync,
             })));

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::drpc::{Primary, Stage};
-use farshore_api::ramen::meta::{annotations, labels};
-use farshore_api::ramen::policy::{DrType, PeerClass, PeerClasses};
-use farshore_api::ramen::vrg::{AsyncSpec, Role, VolumeReplicationGroupSpec};
-use farshore_api::ramen::{Action, Opaque, VolumeReplicationGroup};
+use farshore_common::Seen;
+use farshore_ramen_api::drpc::{Primary, Stage};
+use farshore_ramen_api::meta::{annotations, labels};
+use farshore_ramen_api::policy::{DrType, PeerClass, PeerClasses};
+use farshore_ramen_api::vrg::{AsyncSpec, Role, VolumeReplicationGroupSpec};
+use farshore_ramen_api::{Action, Opaque, VolumeReplicationGroup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Observed, Pass, Site, Step};
-use crate::Seen;
-use crate::ramen::{annotation, label, place};
+use crate::{annotation, label, place};
 
 /// What differs from one wish to the next.
 #[derive(Clone, Debug)]

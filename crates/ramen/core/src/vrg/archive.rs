@@ -2,22 +2,21 @@
 
 use std::time::Duration;
 
-use farshore_api::ramen::VolumeReplicationGroup;
-use farshore_api::ramen::conditions::CLUSTER_DATA_PROTECTED;
-use farshore_api::ramen::meta::annotations;
-use farshore_api::ramen::vrg::VolumeReplicationGroupStatus;
+use farshore_common::object::{find, items, text};
+use farshore_common::words::{Wait, list};
+use farshore_common::{Seen, quantity};
+use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::conditions::CLUSTER_DATA_PROTECTED;
+use farshore_ramen_api::meta::annotations;
+use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::replication::Unit;
 use super::{Observed, POLL, Pass, Reading, Step};
-use crate::object::{find, items, text};
-use crate::ramen::epoch;
-use crate::ramen::kinds;
-use crate::ramen::stored::{self, Stored, portable};
-use crate::words::{Wait, list};
-use crate::{Seen, quantity};
+use crate::stored::{self, Stored, portable};
+use crate::{epoch, kinds};
 
 /// The epoch of a store that a later primary has written. What this one has to say is then out of date, and would
 /// overwrite or delete what a failover needs.

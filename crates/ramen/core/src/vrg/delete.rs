@@ -1,8 +1,11 @@
 //! A VRG that is being deleted. Its PVCs stay; the replication ends, and what was stored of them goes.
 
-use farshore_api::ramen::conditions::{DATA_READY, GLOBAL_DELETION};
-use farshore_api::ramen::meta::annotations::LEAVE_GLOBAL_GROUP;
-use farshore_api::ramen::vrg::Role;
+use farshore_common::Note;
+use farshore_common::object::is_deleted;
+use farshore_common::words::{Wait, list, list_by};
+use farshore_ramen_api::conditions::{DATA_READY, GLOBAL_DELETION};
+use farshore_ramen_api::meta::annotations::LEAVE_GLOBAL_GROUP;
+use farshore_ramen_api::vrg::Role;
 use jiff::SignedDuration;
 use serde_json::Value;
 
@@ -10,10 +13,7 @@ use super::marks::{self, Volume};
 use super::replication::{self, Unit, Verdict, wants};
 use super::summary::{self, Line};
 use super::{POLL, Pass, Step, archive, global};
-use crate::Note;
-use crate::object::is_deleted;
-use crate::ramen::{Write, annotation, path, place, stored};
-use crate::words::{Wait, list, list_by};
+use crate::{Write, annotation, path, place, stored};
 
 /// How long a storage system in the middle of a transition, or a store that does not answer, holds up the deletion.
 const PATIENCE: SignedDuration = SignedDuration::from_mins(2);

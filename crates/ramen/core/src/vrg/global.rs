@@ -3,16 +3,16 @@
 //!
 //! A VRG that is being deleted stays until the others are, so it has no vote: it would block their failover for ever.
 
-use farshore_api::ramen::conditions::{GLOBAL_SECONDARY, GLOBAL_STATE};
-use farshore_api::ramen::vrg::Role;
-use farshore_api::ramen::{Action, VolumeReplicationGroup};
+use farshore_common::object::{self, name, namespace, text, volumes_of};
+use farshore_common::words::{list, list_by};
+use farshore_ramen_api::conditions::{GLOBAL_SECONDARY, GLOBAL_STATE};
+use farshore_ramen_api::vrg::Role;
+use farshore_ramen_api::{Action, VolumeReplicationGroup};
 use serde_json::Value;
 
 use super::{Observed, Pass, marks};
-use crate::object::{self, name, namespace, text, volumes_of};
-use crate::ramen::path;
-use crate::ramen::report::current;
-use crate::words::{list, list_by};
+use crate::path;
+use crate::report::current;
 
 /// What one VRG of a group needs to know of another.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,13 +1,13 @@
 //! What a VRG leaves on a PVC and its PV. The PVC's finalizer comes first and goes last, so whatever dies in between, the
 //! PV is found again.
 
-use farshore_api::ramen::meta::{annotations, finalizers, labels};
+use farshore_common::object::{annotation, items, label, text};
+use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
 use super::Observed;
-use crate::object::{annotation, items, label, text};
-use crate::ramen::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
-use crate::ramen::{Write, place, write};
+use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
+use crate::{Write, place, write};
 
 pub(super) fn volume_name(claim: &Value) -> &str {
     text(&claim["spec"]["volumeName"])

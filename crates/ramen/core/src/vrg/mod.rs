@@ -23,28 +23,27 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::ramen::conditions::{
+use farshore_common::conditions::{Truth, whole_second};
+use farshore_common::text::shell;
+use farshore_common::words::Wait;
+use farshore_common::{Note, object, status_differs};
+use farshore_ramen_api::conditions::{
     AUTO_CLEANUP, CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     HOOKS_READY, KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT,
 };
-use farshore_api::ramen::config::RamenConfig;
-use farshore_api::ramen::meta::{annotations, finalizers, labels};
-use farshore_api::ramen::vrg::{Role, State, VolumeReplicationGroupStatus};
-use farshore_api::ramen::{Action, VolumeReplicationGroup};
+use farshore_ramen_api::config::RamenConfig;
+use farshore_ramen_api::meta::{annotations, finalizers, labels};
+use farshore_ramen_api::vrg::{Role, State, VolumeReplicationGroupStatus};
+use farshore_ramen_api::{Action, VolumeReplicationGroup};
+pub use global::{Sibling, users};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
-
-pub use global::{Sibling, users};
 
 use super::peer_classes::Classes;
 use super::report::{Report, holds};
 use super::stored::{Stored, Stores};
 use super::{Write, annotation, epoch, label, place};
-use crate::conditions::{Truth, whole_second};
-use crate::text::shell;
-use crate::words::Wait;
-use crate::{Note, object, status_differs};
 
 /// Time between two looks at a VRG that waits for nothing: a store may have lost what it held.
 const AT_REST: Duration = Duration::from_mins(10);

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::conditions::{
+use farshore_common::object::{has_finalizer, is_deleted, label, name, path, phase};
+use farshore_common::words::{Wait, list_by};
+use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY, KUBE_OBJECTS_READY,
     NO_CLUSTER_DATA_CONFLICT,
 };
-use farshore_api::ramen::meta::{finalizers, labels};
-use farshore_api::ramen::vrg::{PvcGroup, Role};
+use farshore_ramen_api::meta::{finalizers, labels};
+use farshore_ramen_api::vrg::{PvcGroup, Role};
 use serde_json::Value;
 
 use super::marks::{self, Volume};
@@ -15,10 +17,8 @@ use super::replication::{self, Unit, Verdict};
 use super::sort::{self, Sorted};
 use super::summary::{self, Line};
 use super::{Pass, Step, archive, global, restore};
-use crate::object::{has_finalizer, is_deleted, label, name, path, phase};
-use crate::ramen::kinds::{VGR, VR};
-use crate::ramen::report::holds;
-use crate::words::{Wait, list_by};
+use crate::kinds::{VGR, VR};
+use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;

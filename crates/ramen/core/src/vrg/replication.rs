@@ -1,15 +1,15 @@
 //! A VolumeReplication or VolumeGroupReplication: which one a PVC has, what it is made of, and what its status means.
 
-use farshore_api::ramen::API_VERSION;
-use farshore_api::ramen::meta::{UNSCHEDULED, labels, own_vgr};
-use farshore_api::ramen::vrg::Role;
+use farshore_common::object::{is_deleted, items, label, name, namespace, text};
+use farshore_ramen_api::API_VERSION;
+use farshore_ramen_api::meta::{UNSCHEDULED, labels, own_vgr};
+use farshore_ramen_api::vrg::Role;
 use serde_json::{Value, json};
 
 use super::sort::Sorted;
 use super::{Observed, marks};
-use crate::object::{is_deleted, items, label, name, namespace, text};
-use crate::ramen::kinds::{Kind, VGR, VR};
-use crate::ramen::{Write, place};
+use crate::kinds::{Kind, VGR, VR};
+use crate::{Write, place};
 
 /// The name of a replication.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,22 +1,21 @@
 //! Makes PVs and PVCs from the store before a cluster becomes primary, so that the application finds its volumes and is
 //! not given empty ones.
 
-use farshore_api::ramen::conditions::CLUSTER_DATA_READY;
-use farshore_api::ramen::meta::{annotations, finalizers};
-use farshore_api::ramen::vrg::State;
+use farshore_common::conditions::{self, whole_second};
+use farshore_common::object::{find, is_deleted, name, namespace, path, text};
+use farshore_common::words::{Wait, list};
+use farshore_ramen_api::conditions::CLUSTER_DATA_READY;
+use farshore_ramen_api::meta::{annotations, finalizers};
+use farshore_ramen_api::vrg::State;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-use super::marks;
 use super::replication::Unit;
-use super::{Observed, POLL, Pass};
-use crate::conditions::{self, whole_second};
-use crate::object::{find, is_deleted, name, namespace, path, text};
-use crate::ramen::Write;
-use crate::ramen::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
-use crate::ramen::stored::{self, Stored};
-use crate::words::{Wait, list};
+use super::{Observed, POLL, Pass, marks};
+use crate::Write;
+use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
+use crate::stored::{self, Stored};
 
 /// A PVC that is deleted within this time after a move is restored again: GitOps may be late in removing an application
 /// whose relocation was called off.

@@ -3,22 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::Action;
-use farshore_api::ramen::conditions::{
+use farshore_common::conditions;
+use farshore_common::object::{is_deleted, items, name, namespace, path};
+use farshore_common::words::{Wait, list_by};
+use farshore_ramen_api::Action;
+use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY,
     KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT,
 };
-use farshore_api::ramen::vrg::Role;
+use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
 
 use super::marks::{self, Volume};
 use super::replication::{Unit, Verdict, wants};
 use super::summary::{self, Line};
 use super::{Observed, Pass, Step, global};
-use crate::conditions;
-use crate::object::{is_deleted, items, name, namespace, path};
-use crate::ramen::Write;
-use crate::words::{Wait, list_by};
+use crate::Write;
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;

@@ -1,15 +1,15 @@
 //! How each PVC is replicated, by its StorageClass and the VRG's peer classes.
 
-use farshore_api::ramen::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
-use farshore_api::ramen::meta::{annotations, global_vgr};
-use farshore_api::ramen::policy::PeerClass;
-use farshore_api::ramen::vrg::AsyncSpec;
+use farshore_common::object::{annotation, find, label, name, path, text};
+use farshore_ramen_api::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
+use farshore_ramen_api::meta::{annotations, global_vgr};
+use farshore_ramen_api::policy::PeerClass;
+use farshore_ramen_api::vrg::AsyncSpec;
 use serde_json::Value;
 
 use super::Observed;
-use crate::object::{annotation, find, label, name, path, text};
-use crate::ramen::kinds::{Kind, VGR_CLASS, VR_CLASS};
-use crate::ramen::peer_classes::{Wanted, is_offloaded, same_storage};
+use crate::kinds::{Kind, VGR_CLASS, VR_CLASS};
+use crate::peer_classes::{Wanted, is_offloaded, same_storage};
 
 /// A PVC and its classes.
 pub(super) struct Sorted<'a> {

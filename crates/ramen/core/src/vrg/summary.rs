@@ -1,19 +1,19 @@
 //! The status of each PVC, and of all of them together.
 
-use farshore_api::ramen::conditions::{DATA_PROTECTED, DATA_READY};
-use farshore_api::ramen::meta::labels::{
+use farshore_common::object::{items, label, name, namespace, text};
+use farshore_common::words::{Wait, list};
+use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY};
+use farshore_ramen_api::meta::labels::{
     GROUP_REPLICATION_ID, MAINTENANCE_MODES, REPLICATION_ID, STORAGE_ID,
 };
-use farshore_api::ramen::vrg::{Identifier, ProtectedPvc};
+use farshore_ramen_api::vrg::{Identifier, ProtectedPvc};
 use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::Pass;
 use super::replication::Verdict;
 use super::sort::Sorted;
-use crate::object::{items, label, name, namespace, text};
-use crate::ramen::report::Report;
-use crate::words::{Wait, list};
+use crate::report::Report;
 
 // The texts of [S4 4.6].
 const READY: &str = "PVC in the VolumeReplicationGroup is ready for use";

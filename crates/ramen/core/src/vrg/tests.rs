@@ -1,11 +1,11 @@
-use farshore_api::ramen::conditions::GLOBAL_DELETION;
+use farshore_common::{Seen, conditions};
+use farshore_ramen_api::conditions::GLOBAL_DELETION;
 use serde_json::json;
 
 use super::replication::{Unit, Verdict};
 use super::*;
-use crate::ramen::kinds::{self, Kind};
-use crate::ramen::stored::portable;
-use crate::{Seen, conditions};
+use crate::kinds::{self, Kind};
+use crate::stored::portable;
 
 const GROUP: &str = "global-g";
 

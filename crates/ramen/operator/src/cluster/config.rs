@@ -1,9 +1,8 @@
 //! The reconciler of the DRClusterConfig: names the classes that are labelled for disaster recovery.
 
-use farshore_api::ramen::DRClusterConfig;
-use farshore_core::ramen::cluster;
-use farshore_core::ramen::kinds;
-use farshore_core::ramen::peer_classes::Classes;
+use farshore_ramen_api::DRClusterConfig;
+use farshore_ramen_core::peer_classes::Classes;
+use farshore_ramen_core::{cluster, kinds};
 use farshore_runtime::controller::Requeue;
 use farshore_runtime::frame::Frame;
 

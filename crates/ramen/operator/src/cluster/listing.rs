@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use farshore_api::ramen::ProtectedVolumeReplicationGroupList;
-use farshore_api::ramen::vrg::ProtectedVolumeReplicationGroupListStatus as Status;
+use farshore_ramen_api::ProtectedVolumeReplicationGroupList;
+use farshore_ramen_api::vrg::ProtectedVolumeReplicationGroupListStatus as Status;
 use farshore_runtime::controller::Requeue;
 
 use super::Context;

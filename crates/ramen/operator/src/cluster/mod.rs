@@ -7,9 +7,9 @@ mod vrg;
 
 use std::sync::Arc;
 
-use farshore_api::ramen::config::{CLUSTER, RamenConfig};
-use farshore_api::ramen::{GROUP, VolumeReplicationGroup};
-use farshore_core::ramen::vrg::Sibling;
+use farshore_ramen_api::config::{CLUSTER, RamenConfig};
+use farshore_ramen_api::{GROUP, VolumeReplicationGroup};
+use farshore_ramen_core::vrg::Sibling;
 use farshore_runtime::frame::{self, Controller, Engine, Frame};
 use farshore_runtime::{Process, ProcessError, leader};
 use futures::future::BoxFuture;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use farshore_api::ramen::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
-use farshore_api::ramen::{DRClusterConfig, VolumeReplicationGroup};
-use farshore_core::object::{items, name, text};
-use farshore_core::ramen::vrg::{self, Observed, Reading};
-use farshore_core::ramen::{kinds, path};
+use farshore_common::object::{items, name, text};
+use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
+use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
+use farshore_ramen_core::vrg::{self, Observed, Reading};
+use farshore_ramen_core::{kinds, path};
 use farshore_runtime::frame::Frame;
 use serde_json::{Value, json};
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use farshore_api::ramen::VolumeReplicationGroup;
-use farshore_api::ramen::meta::{finalizers, labels};
-use farshore_core::ramen::stored::Stored;
-use farshore_core::ramen::vrg::{Decision, Observed, Step, decide};
-use farshore_core::ramen::{path, place};
+use farshore_ramen_api::VolumeReplicationGroup;
+use farshore_ramen_api::meta::{finalizers, labels};
+use farshore_ramen_core::stored::Stored;
+use farshore_ramen_core::vrg::{Decision, Observed, Step, decide};
+use farshore_ramen_core::{path, place};
 use farshore_runtime::controller::Requeue;
 use serde_json::json;
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_api::ramen::cluster::{MaintenanceModeSpec, Mode};
-use farshore_api::ramen::meta::{NO_S3, finalizers, labels};
-use farshore_api::ramen::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
-use farshore_core::ramen::cluster::{self, Observed, decide};
-use farshore_core::ramen::{kinds, label};
+use farshore_ramen_api::cluster::{MaintenanceModeSpec, Mode};
+use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
+use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
+use farshore_ramen_core::cluster::{self, Observed, decide};
+use farshore_ramen_core::{kinds, label};
 use farshore_runtime::controller::Requeue;
 use farshore_runtime::frame::{Frame, Own};
 use kube::ResourceExt;

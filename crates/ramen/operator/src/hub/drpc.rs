@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::ramen::meta::finalizers;
-use farshore_core::ramen::drpc::{Observed, Step, decide};
-use farshore_core::ramen::{path, place};
+use farshore_ramen_api::DRPlacementControl;
+use farshore_ramen_api::meta::finalizers;
+use farshore_ramen_core::drpc::{Observed, Step, decide};
+use farshore_ramen_core::{path, place};
 use farshore_runtime::controller::Requeue;
 use serde_json::json;
 

@@ -1,13 +1,13 @@
 //! What the hub tells Prometheus. A series exists for as long as what it is read from.
 
-use farshore_api::ramen::conditions::{GLOBAL_ACTION, PROTECTED, STALLED};
-use farshore_api::ramen::drpc::{DRPlacementControlStatus, Progression};
-use farshore_api::ramen::meta::{UNSCHEDULED, annotations};
-use farshore_api::ramen::policy::DrType;
-use farshore_api::ramen::{DRPlacementControl, DRPolicy};
-use farshore_core::conditions::{get, is_true};
-use farshore_core::ramen::policy::interval_seconds;
-use farshore_core::ramen::{annotation, place};
+use farshore_common::conditions::{get, is_true};
+use farshore_ramen_api::conditions::{GLOBAL_ACTION, PROTECTED, STALLED};
+use farshore_ramen_api::drpc::{DRPlacementControlStatus, Progression};
+use farshore_ramen_api::meta::{UNSCHEDULED, annotations};
+use farshore_ramen_api::policy::DrType;
+use farshore_ramen_api::{DRPlacementControl, DRPolicy};
+use farshore_ramen_core::policy::interval_seconds;
+use farshore_ramen_core::{annotation, place};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::metrics::{Figures, Labels, labels};
 use jiff::SignedDuration;

@@ -1,8 +1,8 @@
 //! Keeps a DRGlobalGroup for each global group.
 
-use farshore_api::ramen::global_group::DRGlobalGroupSpec;
-use farshore_api::ramen::{DRGlobalGroup, DRPlacementControl};
-use farshore_core::ramen::{group, place};
+use farshore_ramen_api::global_group::DRGlobalGroupSpec;
+use farshore_ramen_api::{DRGlobalGroup, DRPlacementControl};
+use farshore_ramen_core::{group, place};
 use farshore_runtime::controller::Requeue;
 use farshore_runtime::frame::Frame;
 

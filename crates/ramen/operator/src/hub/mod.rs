@@ -11,22 +11,22 @@ mod transport;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::ramen::config::{HUB, RamenConfig};
-use farshore_api::ramen::{DRPlacementControl, GROUP};
-use farshore_core::ramen::drpc::Peer;
+use farshore_ramen_api::config::{HUB, RamenConfig};
+use farshore_ramen_api::{DRPlacementControl, GROUP};
+use farshore_ramen_core::drpc::Peer;
 use farshore_runtime::frame::{self, Controller, Engine, Frame};
 use farshore_runtime::metrics::{self, Metrics};
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
+use transport::Transport;
 
 use crate::Result;
 use crate::roster::Roster;
 use crate::shared::{self, Troubles};
 use crate::store::{Buckets, Store};
-use transport::Transport;
 
 /// Field manager of the process, and its Lease.
-const NAME: &str = farshore_api::ramen::meta::HUB_LEASE;
+const NAME: &str = farshore_ramen_api::meta::HUB_LEASE;
 /// Shortest time between two looks at a DRCluster, each of which reads all DRPCs.
 const CLUSTER_PACE: Duration = Duration::from_secs(2);
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use farshore_api::ramen::meta::{finalizers, labels};
-use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
-use farshore_core::ramen::drpc::{Observed, Placement, Site};
-use farshore_core::ramen::vrg::Reading;
-use farshore_core::ramen::{kinds, path, place};
+use farshore_ramen_api::meta::{finalizers, labels};
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
+use farshore_ramen_core::drpc::{Observed, Placement, Site};
+use farshore_ramen_core::vrg::Reading;
+use farshore_ramen_core::{kinds, path, place};
 use kube::ResourceExt;
 use serde_json::Value;
 

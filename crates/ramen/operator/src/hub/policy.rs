@@ -1,11 +1,11 @@
 //! The reconciler of DRPolicies.
 
-use farshore_api::ramen::meta::finalizers;
-use farshore_api::ramen::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
-use farshore_core::Seen;
-use farshore_core::ramen::peer_classes::Classes;
-use farshore_core::ramen::policy::{Observed, Side, decide};
-use farshore_core::ramen::{cluster, path};
+use farshore_common::Seen;
+use farshore_ramen_api::meta::finalizers;
+use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
+use farshore_ramen_core::peer_classes::Classes;
+use farshore_ramen_core::policy::{Observed, Side, decide};
+use farshore_ramen_core::{cluster, path};
 use farshore_runtime::controller::Requeue;
 use kube::ResourceExt;
 

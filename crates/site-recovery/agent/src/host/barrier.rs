@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use farshore_api::drbd::ReplicationState;
-use farshore_core::drbd::model::ResourceState;
+use farshore_site_recovery_api::drbd::ReplicationState;
+use farshore_site_recovery_core::drbd::model::ResourceState;
 use futures::future::join_all;
 use tokio::time::Instant;
 

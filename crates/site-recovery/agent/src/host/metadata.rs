@@ -4,8 +4,8 @@
 //! is stamped with its owner, in the device UUID that DRBD keeps and does not use. The stamp is written last: metadata
 //! whose making was interrupted has none.
 
-use farshore_core::drbd::history::History;
-use farshore_core::drbd::model::{ResourceConfig, Series};
+use farshore_site_recovery_core::drbd::history::History;
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, Series};
 use sha2::{Digest, Sha256};
 
 use super::Drbd;

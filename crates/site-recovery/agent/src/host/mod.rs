@@ -20,17 +20,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use farshore_api::drbd::ReplicationState;
-use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use command::Runner;
+use farshore_site_recovery_api::drbd::ReplicationState;
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use module::Module;
+use store::Store;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 use crate::kernel::{Kernel, KernelError};
-use command::Runner;
-use module::Module;
-use store::Store;
 
 /// Events come in bursts, and each look starts a process.
 const BURST: Duration = Duration::from_millis(100);

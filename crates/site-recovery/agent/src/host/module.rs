@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use farshore_core::drbd::model::Series;
+use farshore_site_recovery_core::drbd::model::Series;
 use tokio::sync::Mutex;
 
 use super::command::Runner;

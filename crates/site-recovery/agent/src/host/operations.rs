@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_core::drbd::model::{ResourceConfig, ResourceState, Series};
-use farshore_core::drbd::res_file;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use farshore_site_recovery_core::drbd::res_file;
 
 use super::Drbd;
 use super::store::{Draft, Record};

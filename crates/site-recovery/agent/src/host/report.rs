@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_core::drbd::model::Series;
+use farshore_site_recovery_core::drbd::model::Series;
 
 use super::command::masked;
 use super::{Drbd, status};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_core::drbd::model::{ResourceState, Series};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_core::drbd::model::{ResourceState, Series};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error, StrDeserializer};

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use farshore_core::drbd::history::History;
-use farshore_core::drbd::model::{Host, ResourceConfig};
+use farshore_site_recovery_core::drbd::history::History;
+use farshore_site_recovery_core::drbd::model::{Host, ResourceConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::kernel::KernelError;

@@ -4,9 +4,9 @@ use std::os::unix::fs::PermissionsExt;
 
 use farshore_agent::host::Host;
 use farshore_agent::kernel::Kernel;
-use farshore_api::drbd::DiskState;
-use farshore_core::drbd::model::{ResourceState, Series};
 use farshore_needs::needs;
+use farshore_site_recovery_api::drbd::DiskState;
+use farshore_site_recovery_core::drbd::model::{ResourceState, Series};
 use serde_json::Value;
 
 use crate::node::{Node, RES_FILE, assert_says};

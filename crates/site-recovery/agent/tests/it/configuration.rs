@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use farshore_core::drbd::model::{ResourceConfig, Series};
-use farshore_core::drbd::node::{self, Observed};
-use farshore_core::drbd::res_file::render;
 use farshore_needs::needs;
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, Series};
+use farshore_site_recovery_core::drbd::node::{self, Observed};
+use farshore_site_recovery_core::drbd::res_file::render;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

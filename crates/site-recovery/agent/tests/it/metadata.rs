@@ -1,8 +1,8 @@
 //! Metadata, made and read by the real drbdmeta.
 
 use farshore_agent::kernel::Kernel;
-use farshore_core::drbd::model::Series;
 use farshore_needs::needs;
+use farshore_site_recovery_core::drbd::model::Series;
 
 use crate::node::{Node, assert_says};
 

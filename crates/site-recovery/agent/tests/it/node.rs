@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use farshore_agent::host::{Host, Options};
 use farshore_agent::kernel::Kernel;
-use farshore_core::drbd::model::{ResourceConfig, Series};
+use farshore_site_recovery_core::drbd::model::{ResourceConfig, Series};
 use serde_json::json;
 
 use crate::{configuration, recorded};

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 
 use farshore_agent::host::events::Event;
 use farshore_agent::host::status::parse;
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_core::drbd::history::History;
-use farshore_core::drbd::model::ResourceState;
-use farshore_core::drbd::model::Series::{self, V9, V84};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_core::drbd::history::History;
+use farshore_site_recovery_core::drbd::model::ResourceState;
+use farshore_site_recovery_core::drbd::model::Series::{self, V9, V84};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 

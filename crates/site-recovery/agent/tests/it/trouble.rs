@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use farshore_agent::host::{Host, Options};
 use farshore_agent::kernel::{Kernel, KernelError};
-use farshore_core::drbd::model::Series;
 use farshore_needs::needs;
+use farshore_site_recovery_core::drbd::model::Series;
 
 use crate::node::{HELPER, Node, RES_FILE, SECRET, assert_says};
 

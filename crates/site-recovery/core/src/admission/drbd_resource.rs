@@ -17,11 +17,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::DRBDResource;
-use farshore_api::drbd::Role;
+use farshore_common::Seen;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd::Role;
 
 use super::{Asked, Change, Ours, Stop, Verdict, fixed, known_all, name, namespace};
-use crate::Seen;
 
 /// Annotation with the value `true`: a person makes or deletes this DRBDResource by hand. Proposed.
 pub const BREAK_GLASS: &str = "siterecovery.trilio.io/break-glass";
@@ -44,7 +44,7 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
     match &asked.change {
         Change::Create { new } => {
             let rules = made_by(new, ours).and_then(|()| ports(new, facts));
-            Verdict::of(rules, Vec::new())
+            super::verdict(rules, Vec::new())
         }
         Change::Update { old, new } => {
             let mut warnings = Vec::new();
@@ -54,7 +54,7 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
             let roles =
                 (old.spec.role, old.spec.role_epoch) == (new.spec.role, new.spec.role_epoch);
             let rules = if roles { Ok(()) } else { made_by(new, ours) };
-            Verdict::of(rules.and_then(|()| update(old, new, facts)), warnings)
+            super::verdict(rules.and_then(|()| update(old, new, facts)), warnings)
         }
         Change::Delete { old } => {
             let mut warnings = Vec::new();
@@ -69,7 +69,7 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
                     old.spec.vm_ref.name
                 ));
             }
-            Verdict::of(made_by(old, ours), warnings)
+            super::verdict(made_by(old, ours), warnings)
         }
     }
 }

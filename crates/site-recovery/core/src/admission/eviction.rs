@@ -4,15 +4,15 @@
 //!
 //! What could not be read refuses nothing: an outage of the product never keeps a node from being emptied.
 
-use farshore_api::drbd::Role;
-use farshore_api::meta::labels;
-use farshore_api::{DRBDResource, names};
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::{DRBDResource, names};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
 use super::virtual_machine::title;
 use super::{Asked, Change, Reviewed, Stop, Verdict};
-use crate::Seen;
 
 /// On KubeVirt's launcher pods: name of the VirtualMachine.
 const VM_NAME: &str = "vm.kubevirt.io/name";
@@ -39,10 +39,10 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
                 title(new)
             )
         });
-        return Verdict::of(Ok(()), warning.into_iter().collect());
+        return super::verdict(Ok(()), warning.into_iter().collect());
     };
     let held = all.iter().find(|r| !r.is_leaving() && is_held(r, pod));
-    Verdict::of(held.map_or(Ok(()), |r| Err(refusal(r))), Vec::new())
+    super::verdict(held.map_or(Ok(()), |r| Err(refusal(r))), Vec::new())
 }
 
 /// Whether the pod keeps the disks attached, or runs the VM.

@@ -15,13 +15,15 @@
 //! webhook for the first, and API servers before Kubernetes 1.25 do not know the second. Deletion needs no
 //! rule: the finalizer brings the failover to an end.
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone};
+use farshore_common::Seen;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
+};
 
 use super::{Asked, Change, Stop, Verdict, any_zone, clusters, known, known_all, name, namespace};
-use crate::Seen;
 use crate::failover::resolve_members;
 
 /// What the answers depend on. Creation: zone and group; the failover and the requests where the group is
@@ -44,8 +46,8 @@ pub fn judge(asked: &Asked<FailoverRequest>, facts: &Facts) -> Verdict {
         return Verdict::default();
     }
     match &asked.change {
-        Change::Create { new } => Verdict::of(create(new, facts), creation_warnings(new, facts)),
-        Change::Update { old, new } => Verdict::of(update(old, new), abort_warnings(old, new)),
+        Change::Create { new } => super::verdict(create(new, facts), creation_warnings(new, facts)),
+        Change::Update { old, new } => super::verdict(update(old, new), abort_warnings(old, new)),
         Change::Delete { .. } => Verdict::default(),
     }
 }

@@ -5,12 +5,12 @@
 //! Unlike a change of a VM, a migration whose VM could not be looked at is refused: it is asked for again
 //! by whoever needs it, and one that has begun breaks the replication.
 
-use farshore_api::DRBDResource;
+use farshore_common::Seen;
+use farshore_site_recovery_api::DRBDResource;
 use serde_json::Value;
 
 use super::virtual_machine::{Protection, title};
 use super::{Asked, Change, Stop, Verdict, known};
-use crate::Seen;
 
 /// What a creation depends on; nothing else is asked about.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
     let Change::Create { new } = &asked.change else {
         return Verdict::default();
     };
-    Verdict::of(create(new, facts), Vec::new())
+    super::verdict(create(new, facts), Vec::new())
 }
 
 fn create(new: &Value, facts: &Facts) -> Result<(), Stop> {

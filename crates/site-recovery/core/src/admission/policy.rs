@@ -10,14 +10,14 @@
 //! The zone controller may make its default beside another: it makes it once, and it is the one that
 //! governs. Where metadata lies has one value, so the schema keeps it.
 
-use farshore_api::drbd::Protocol;
-use farshore_api::replication_policy::{OnNoQuorum, SplitBrainPolicy};
-use farshore_api::{DRBDReplicationPolicy, ProtectionZone, names};
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Protocol;
+use farshore_site_recovery_api::replication_policy::{OnNoQuorum, SplitBrainPolicy};
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 
 use super::{
     Asked, Change, Ours, Reviewed, Stop, Verdict, fixed, known, known_all, name, namespace,
 };
-use crate::Seen;
 use crate::protection::policy::default_of;
 
 /// What the answers depend on. A policy that becomes the default: policies. One that ceases to be it:
@@ -45,14 +45,14 @@ pub fn judge(asked: &Asked<DRBDReplicationPolicy>, facts: &Facts) -> Verdict {
             } else {
                 only_default(new, facts)
             };
-            Verdict::of(rules, warnings(None, new))
+            super::verdict(rules, warnings(None, new))
         }
         Change::Update { old, new } => {
             let rules = update(old, new, ours, facts);
-            Verdict::of(rules, warnings(Some(old), new))
+            super::verdict(rules, warnings(Some(old), new))
         }
         Change::Delete { .. } if ours => Verdict::default(),
-        Change::Delete { old } => Verdict::of(not_of_zone(old, "", facts), Vec::new()),
+        Change::Delete { old } => super::verdict(not_of_zone(old, "", facts), Vec::new()),
     }
 }
 

@@ -13,12 +13,13 @@
 //! rules are about. Deletion needs no rule, since the finalizer waits for a failover. Ranges and that a
 //! member is named in one of two ways are the schema's.
 
-use farshore_api::protection_group::GroupMember;
-use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
+use farshore_common::Seen;
+use farshore_site_recovery_api::protection_group::GroupMember;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 
 use super::{Asked, Change, Reviewed, Stop, Verdict, known, known_all, name, namespace, open_zone};
 use crate::failover::resolve_members;
-use crate::{Seen, group};
+use crate::group;
 
 /// What the answers depend on. Creation: zone, requests, groups. Changed members: failover, requests,
 /// groups. Changed SLA: failover.
@@ -40,7 +41,7 @@ pub fn judge(asked: &Asked<ProtectionGroup>, facts: &Facts) -> Verdict {
         return Verdict::default();
     }
     match &asked.change {
-        Change::Create { new } => Verdict::of(create(new, facts), budget_warnings(new, facts)),
+        Change::Create { new } => super::verdict(create(new, facts), budget_warnings(new, facts)),
         Change::Update { old, new } => {
             let mut warnings = budget_warnings(new, facts);
             if let Seen::Present(failover) = &facts.failover
@@ -50,7 +51,7 @@ pub fn judge(asked: &Asked<ProtectionGroup>, facts: &Facts) -> Verdict {
                     "spec.desiredState takes effect when FailoverRequest {failover} has ended"
                 ));
             }
-            Verdict::of(update(old, new, facts), warnings)
+            super::verdict(update(old, new, facts), warnings)
         }
         Change::Delete { .. } => Verdict::default(),
     }

@@ -17,13 +17,12 @@
 //! and `rpo` below 0 are the schema's alone. Whether the VM exists is told in phase Validating (S1) (S2);
 //! here it is a warning.
 
-use farshore_api::drbd::Protocol;
-use farshore_api::{
-    ProtectionRequest, VmRef,
-    protection_request::{ProtectionPhase, ProtectionRequestStatus},
-};
+use farshore_site_recovery_api::drbd::Protocol;
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use jiff::Timestamp;
 
+pub use super::request_facts::Facts;
 use super::source_cluster::in_zone;
 use super::{
     Asked, Change, Stop, Verdict, fixed, known, known_all, name, namespace, open_zone,
@@ -31,8 +30,6 @@ use super::{
 };
 use crate::protection::{disks, policy};
 use crate::vm::Source;
-
-pub use super::request_facts::Facts;
 
 /// Most replicated disks of a VM (S1).
 const MOST_DISKS: usize = 15;
@@ -43,7 +40,7 @@ pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
         return Verdict::default();
     }
     match &asked.change {
-        Change::Create { new } => Verdict::of(create(new, facts), creation_warnings(new, facts)),
+        Change::Create { new } => super::verdict(create(new, facts), creation_warnings(new, facts)),
         Change::Update { old, new } => {
             let rules = chosen(old, new).and_then(|()| {
                 let changed = old.spec.source_cluster != new.spec.source_cluster;
@@ -54,9 +51,9 @@ pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
                 }
             });
             let by_hand = !facts.ours.manager.has(&asked.by);
-            Verdict::of(rules, source_cluster::warnings(old, new, by_hand))
+            super::verdict(rules, source_cluster::warnings(old, new, by_hand))
         }
-        Change::Delete { old } => Verdict::of(delete(old, facts), Vec::new()),
+        Change::Delete { old } => super::verdict(delete(old, facts), Vec::new()),
     }
 }
 

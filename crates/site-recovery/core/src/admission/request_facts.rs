@@ -1,10 +1,12 @@
 //! What is read before a change of a ProtectionRequest is answered.
 
-use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, ProtectionZone};
+use farshore_common::Seen;
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, ProtectionZone,
+};
 use serde_json::Value;
 
 use super::Ours;
-use crate::Seen;
 
 /// What the answers depend on. Creation: zone, requests, VM, and policies for a warning. A changed
 /// `sourceCluster`: zone, failover, and for the members of a group in need also requests and groups.

@@ -4,7 +4,7 @@
 //! the only voice. Anybody may delete an event whom RBAC lets; the replication monitor does, for those
 //! past their time.
 
-use farshore_api::RPOEvent;
+use farshore_site_recovery_api::RPOEvent;
 
 use super::{Asked, Change, Verdict, fixed};
 
@@ -14,5 +14,5 @@ pub fn judge(asked: &Asked<RPOEvent>) -> Verdict {
         Change::Update { old, new } => fixed(&old.spec, &new.spec, "spec", "RPOEvent is immutable"),
         Change::Create { .. } | Change::Delete { .. } => Ok(()),
     };
-    Verdict::of(rules, Vec::new())
+    super::verdict(rules, Vec::new())
 }

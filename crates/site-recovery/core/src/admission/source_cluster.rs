@@ -23,13 +23,14 @@
 //! Each of these passes with a warning. Proposed as a whole; the sources only say that a failover makes
 //! the change.
 
-use farshore_api::conditions::request as condition;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{ProtectionRequest, ProtectionZone};
+use farshore_common::conditions;
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 
 use super::request_facts::Facts;
 use super::{Requester, Reviewed, Stop, any_zone, clusters, known, known_all, name, namespace};
-use crate::{conditions, group};
+use crate::group;
 
 const REFUSAL: &str = "spec.sourceCluster can only be changed by a FailoverRequest";
 

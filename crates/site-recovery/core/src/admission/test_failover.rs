@@ -9,13 +9,13 @@
 //! The last one is about the subresource `status`, so that one must be asked about as well; a status that
 //! leaves the field alone passes. Nothing keeps a test from being deleted.
 
-use farshore_api::test_failover::TestPhase;
-use farshore_api::{ProtectionGroup, TestFailover};
+use farshore_common::Seen;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
 
 use super::failover_request::{already_active, existing_group};
 use super::protection_group::locked;
 use super::{Asked, Change, Ours, Reviewed, Stop, Verdict, known, known_all, name, namespace};
-use crate::Seen;
 
 /// What the answers depend on. Creation: all of them. The rest: none.
 #[derive(Clone, Debug)]
@@ -33,14 +33,14 @@ pub struct Facts {
 /// Answers.
 pub fn judge(asked: &Asked<TestFailover>, facts: &Facts) -> Verdict {
     match &asked.change {
-        Change::Create { new } => Verdict::of(create(new, facts), without_effect(new)),
+        Change::Create { new } => super::verdict(create(new, facts), without_effect(new)),
         Change::Update { old, new } => {
             let rules = if facts.ours.manager.has(&asked.by) {
                 Ok(())
             } else {
                 namespace_kept(old, new)
             };
-            Verdict::of(rules, Vec::new())
+            super::verdict(rules, Vec::new())
         }
         Change::Delete { .. } => Verdict::default(),
     }

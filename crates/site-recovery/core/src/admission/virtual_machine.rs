@@ -19,13 +19,13 @@
 //! off by hand; that is the way out when the ProtectionRequest is lost, and the refusal of a deletion says
 //! so.
 
-use farshore_api::drbd::Role;
-use farshore_api::meta::annotations;
-use farshore_api::{DRBDResource, names};
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
 
 use super::{Asked, Change, Ours, Reviewed, Stop, Verdict, known};
-use crate::Seen;
 use crate::protection::disks;
 use crate::vm::{self, Source};
 
@@ -80,9 +80,9 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
 /// The rules for a VM if it is protected.
 fn guarded(vm: &Value, facts: &Facts, rules: impl FnOnce() -> Result<(), Stop>) -> Verdict {
     match Protection::of(Some(vm), &facts.resource) {
-        Protection::Yes => Verdict::of(rules(), Vec::new()),
+        Protection::Yes => super::verdict(rules(), Vec::new()),
         Protection::No => Verdict::default(),
-        Protection::Unknown(why) => Verdict::of(
+        Protection::Unknown(why) => super::verdict(
             Ok(()),
             vec![format!(
                 "whether VirtualMachine {} is protected by Site Recovery could not be read ({why}): nothing was checked",

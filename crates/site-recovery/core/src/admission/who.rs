@@ -2,18 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, components};
+use farshore_common::admission::Requester;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components};
 use serde::{Deserialize, Serialize};
-
-/// Who asks, as authentication found out.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Requester {
-    /// `userInfo.username`.
-    pub username: String,
-    /// `userInfo.groups`.
-    #[serde(default)]
-    pub groups: Vec<String>,
-}
 
 /// Users and groups that stand for one part of the product.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,13 +27,6 @@ pub struct Ours {
     /// The processes of this very cluster: the zone controller on the hub; on a workload cluster its
     /// control plane and the agents.
     pub local: Subjects,
-}
-
-impl Requester {
-    /// Whether this is a part of Kubernetes that finishes what was begun elsewhere.
-    pub fn is_kubernetes(&self) -> bool {
-        KUBERNETES.contains(&self.username.as_str())
-    }
 }
 
 impl Ours {
@@ -90,11 +74,3 @@ impl Subjects {
         self.users.contains(&who.username) || who.groups.iter().any(|g| self.groups.contains(g))
     }
 }
-
-/// Parts of Kubernetes that delete what is to go with something else. The last is the name of all of
-/// them where they have no ServiceAccounts of their own.
-const KUBERNETES: [&str; 3] = [
-    "system:serviceaccount:kube-system:namespace-controller",
-    "system:serviceaccount:kube-system:generic-garbage-collector",
-    "system:kube-controller-manager",
-];

@@ -11,11 +11,11 @@
 //!
 //! Exactly two clusters (S1) is the schema's alone. The finalizer waits for the same as the last rule does.
 
-use farshore_api::ProtectionZone;
-use farshore_api::zone::{Distribution, ZoneCluster};
+use farshore_common::{Seen, words};
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::zone::{Distribution, ZoneCluster};
 
 use super::{Asked, Change, Stop, Verdict, fixed, known, name, namespace};
-use crate::{Seen, words};
 
 /// Gates that the product asks for.
 const GATES: [&str; 2] = ["CustomReplicationPolicy", "ReplicationProtocolA"];
@@ -33,7 +33,7 @@ pub fn judge(asked: &Asked<ProtectionZone>, facts: &Facts) -> Verdict {
         return Verdict::default();
     }
     match &asked.change {
-        Change::Create { new } => Verdict::of(create(new), warnings(&[], new)),
+        Change::Create { new } => super::verdict(create(new), warnings(&[], new)),
         Change::Update { old, new } => {
             let mut warnings = warnings(&old.spec.clusters, new);
             if old.spec.default_policy != new.spec.default_policy {
@@ -41,9 +41,9 @@ pub fn judge(asked: &Asked<ProtectionZone>, facts: &Facts) -> Verdict {
                     "spec.defaultPolicy has no effect once the default DRBDReplicationPolicy exists: change that one".into(),
                 );
             }
-            Verdict::of(update(old, new, facts), warnings)
+            super::verdict(update(old, new, facts), warnings)
         }
-        Change::Delete { old } => Verdict::of(delete(old, facts), Vec::new()),
+        Change::Delete { old } => super::verdict(delete(old, facts), Vec::new()),
     }
 }
 

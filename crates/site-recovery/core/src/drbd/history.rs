@@ -6,7 +6,7 @@
 //!
 //! A split brain is told once, by an event. After that it looks like any disconnect.
 
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use serde::{Deserialize, Serialize};
 
 use super::model::ResourceState;

@@ -2,8 +2,10 @@
 //! Each replicated volume is a resource of its own with one volume 0, since each has a port of its
 //! own (S1).
 
-use farshore_api::drbd::{ConnectionState, DiskState, Protocol, ReplicationState, Role};
-use farshore_api::replication_policy::{NetOptions, ResyncRate};
+use farshore_site_recovery_api::drbd::{
+    ConnectionState, DiskState, Protocol, ReplicationState, Role,
+};
+use farshore_site_recovery_api::replication_policy::{NetOptions, ResyncRate};
 use serde::{Deserialize, Serialize};
 
 /// The release series of a DRBD kernel module. They differ in configuration syntax, metadata and commands.

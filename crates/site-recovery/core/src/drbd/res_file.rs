@@ -113,9 +113,10 @@ fn quoted(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use farshore_site_recovery_api::drbd::Protocol;
+
     use super::*;
     use crate::drbd::model::Secret;
-    use farshore_api::drbd::Protocol;
 
     fn config() -> ResourceConfig {
         let host = |cluster: &str, node: &str, node_id, address: &str| Host {

@@ -12,11 +12,10 @@ mod tests;
 
 use std::fmt;
 
+use farshore_common::words::{self, moment};
 use jiff::Timestamp;
-use serde::Serialize;
-
-use crate::words::{self, moment};
 use part::Part;
+use serde::Serialize;
 pub use world::{Site, World, missed_since};
 
 /// What can be asked about.
@@ -59,7 +58,7 @@ impl fmt::Display for Link {
         if let Some(since) = self.since {
             write!(f, ", since {}", moment(since))?;
         }
-        write!(f, ": {}", crate::text::line(&self.trouble))
+        write!(f, ": {}", farshore_common::text::line(&self.trouble))
     }
 }
 

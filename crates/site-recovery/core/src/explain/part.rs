@@ -1,7 +1,10 @@
 //! What can be a cause or an effect, and what each leans on.
 
-use farshore_api::conditions::{failover, group, replication, request, resource, test};
-use farshore_api::{
+use farshore_common::{conditions, words};
+use farshore_site_recovery_api::conditions::{
+    failover, group, replication, request, resource, test,
+};
+use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
     ReplicationGroupStatus, TestFailover,
 };
@@ -10,7 +13,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::trouble::{self, Trouble};
 use super::{Link, World};
-use crate::{conditions, words};
 
 /// Reasons that speak of the members of a group, or of the two sides of a VM.
 const OF_PARTS: [&str; 14] = [

@@ -2,13 +2,13 @@
 
 mod world;
 
-use farshore_api::TestFailover;
-use farshore_api::drbd::ConnectionState;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::TestFailover;
+use farshore_site_recovery_api::drbd::ConnectionState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
+use world::{THEN, condition, degrade, failed, failover, hide, lose, part, read, say, site, world};
 
 use super::{Asked, Explanation, World, explain};
-use world::{THEN, condition, degrade, failed, failover, hide, lose, part, read, say, site, world};
 
 /// The objects of each chain.
 fn chains(world: &World, kind: Asked, name: &str) -> Vec<Vec<String>> {
@@ -312,7 +312,8 @@ fn those_that_wait_are_explained_by_the_one_that_goes_first() {
     assert_eq!(causes(&world, Asked::ProtectionGroup, "shop"), [first]);
     // Whoever has the lock goes on, however late it was made.
     let runs = world.failovers[7].status.as_mut().unwrap();
-    runs.state = Some(farshore_api::failover_request::FailoverState::StoppingOnSource);
+    runs.state =
+        Some(farshore_site_recovery_api::failover_request::FailoverState::StoppingOnSource);
     let told = causes(&world, Asked::FailoverRequest, "f199");
     assert_eq!(told, ["FailoverRequest dr-m/f007"]);
 }

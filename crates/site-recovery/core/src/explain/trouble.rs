@@ -1,19 +1,20 @@
 //! What is wrong with an object, as it says itself.
 
-use farshore_api::conditions::{failover, group, replication, request, resource, test, zone};
-use farshore_api::drbd::ConnectionState;
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::test_failover::TestPhase;
-use farshore_api::{
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::conditions::{
+    failover, group, replication, request, resource, test, zone,
+};
+use farshore_site_recovery_api::drbd::ConnectionState;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
     ReplicationGroupStatus, TestFailover,
 };
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
-
-use crate::{Seen, conditions};
 
 /// Reason of an object of which nobody has said anything.
 pub(super) const UNTOUCHED: &str = "Untouched";
@@ -250,7 +251,7 @@ pub(super) fn connection(one: &DRBDResource, other: &DRBDResource) -> Trouble {
         } else {
             format!(
                 "DRBD is up on both nodes and they do not reach each other on TCP port {}",
-                crate::words::list(&ports)
+                farshore_common::words::list(&ports)
             )
         },
         since: apart_since(one).min(apart_since(other)),

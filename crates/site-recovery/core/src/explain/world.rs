@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::replication::REACHABLE;
-use farshore_api::failover_request::FailoverState;
-use farshore_api::{
+use farshore_common::{Seen, conditions, words};
+use farshore_site_recovery_api::conditions::replication::REACHABLE;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
     ReplicationGroupStatus, TestFailover, names,
 };
@@ -16,7 +17,6 @@ use super::Asked;
 use super::part::Part;
 use crate::failover::resolve_members;
 use crate::zone::access;
-use crate::{Seen, conditions, words};
 
 /// A zone: the objects of its namespace on the hub, and its workload clusters.
 #[derive(Clone, Debug, Default)]
@@ -117,8 +117,8 @@ impl World {
         match self.zones.first() {
             Some(zone) => access::describe(zone, cluster, why),
             None => (
-                words::silent(cluster, why),
-                words::look_at_silent("ZONE", cluster, why),
+                words::unavailable(cluster, why),
+                crate::remedy::for_cluster("ZONE", cluster, why),
             ),
         }
     }

@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::conditions::request;
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
+use farshore_common::{Seen, conditions, words};
+use farshore_site_recovery_api::conditions::request;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
 
 use super::observed::{Observed, Side};
 use super::scene::{Member, Scene};
 use crate::protection::health::volume_lost;
-use crate::{Seen, conditions, words};
 
 /// Whether the source's mirror was told to stop and reports that all its VMs have stopped. Err says
 /// what was seen instead; unknown is not stopped.

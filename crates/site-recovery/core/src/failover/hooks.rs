@@ -1,16 +1,16 @@
 //! Hooks around a failover: Jobs on the target cluster, one after the other (S1).
 
-use farshore_api::meta::{annotations, labels};
-use farshore_api::names;
-use farshore_api::protection_group::{Hook, Hooks, OnFailure};
+use farshore_common::Seen;
+use farshore_common::words::moment;
+use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::protection_group::{Hook, Hooks, OnFailure};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use serde_json::{Value, json};
 
 use super::observed::Observed;
 use super::step::Step;
-use crate::Seen;
-use crate::words::moment;
 
 /// Before the source is stopped, or after the target runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
-use farshore_api::conditions::failover as reason;
-use farshore_api::failover_request::{
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::words::moment;
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::failover_request::{
     FailoverRequestStatus, FailoverState, FailoverStep, SafetyCheckStatus, StepState,
 };
 use jiff::{SignedDuration, Timestamp};
@@ -13,9 +16,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::observed::Observed;
 use super::step::{Decision, Step};
 use super::{lock, terms};
-use crate::Note;
-use crate::conditions::{self, Truth, whole_second};
-use crate::words::moment;
 
 /// Why a failover ends or turns back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -325,7 +325,7 @@ impl Journal {
 
     /// Whether a safety check of this request has passed already.
     pub fn has_passed_safety(&self) -> bool {
-        crate::conditions::is_true(&self.status.conditions, reason::SAFETY_CHECK_PASSED)
+        farshore_common::conditions::is_true(&self.status.conditions, reason::SAFETY_CHECK_PASSED)
     }
 
     /// Records the result of a safety check. The same result keeps the moment of the first.

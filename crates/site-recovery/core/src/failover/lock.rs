@@ -5,14 +5,14 @@
 //! resourceVersion it read. It belongs to the group and is collected with it; until then it keeps the
 //! record of who held it. All times are the manager's.
 
-use farshore_api::failover_request::LockStatus;
+use farshore_common::words::{self, moment};
+use farshore_site_recovery_api::failover_request::LockStatus;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, OwnerReference};
 
 use super::observed::Observed;
 use super::step::{LockPurpose, Step};
-use crate::words::{self, moment};
 
 /// Seconds between renewals while a failover is active.
 pub const RENEW_SECONDS: i64 = 60;
@@ -152,7 +152,11 @@ fn owners(seen: &Observed) -> Vec<OwnerReference> {
     let group = seen.group.as_ref();
     let owned = group.and_then(|group| {
         Some(OwnerReference {
-            api_version: format!("{}/{}", farshore_api::GROUP, farshore_api::VERSION),
+            api_version: format!(
+                "{}/{}",
+                farshore_site_recovery_api::GROUP,
+                farshore_site_recovery_api::VERSION
+            ),
             kind: "ProtectionGroup".into(),
             name: group.metadata.name.clone()?,
             uid: group.metadata.uid.clone()?,

@@ -67,20 +67,17 @@ pub mod vms;
 
 use std::time::Duration;
 
-use farshore_api::conditions::failover as reason;
-use farshore_api::failover_request::FailoverState;
+use farshore_common::conditions::Truth;
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::failover_request::FailoverState;
 use jiff::Timestamp;
-
 use journal::{Cause, Journal};
 use lock::Standing;
-use scene::Scene;
-use stages::{Next, Stage};
-
-use crate::conditions::Truth;
-
 pub use observed::{
     Neighbour, Observed, Side, arriving, first_ahead, first_queued, last_move, resolve_members,
 };
+use scene::Scene;
+use stages::{Next, Stage};
 pub use step::{Decision, LockPurpose, Step};
 
 /// Time for a rollback to be observed, after which the request fails and says so.

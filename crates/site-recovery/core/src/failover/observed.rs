@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::failover_request::{FailoverRequest, FailoverState};
-use farshore_api::meta::finalizers;
-use farshore_api::protection_group::CurrentState;
-use farshore_api::{
+use farshore_common::Seen;
+use farshore_site_recovery_api::failover_request::{FailoverRequest, FailoverState};
+use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::protection_group::CurrentState;
+use farshore_site_recovery_api::{
     DRBDResource, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
 };
 use jiff::{SignedDuration, Timestamp};
@@ -13,7 +14,6 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 
-use crate::Seen;
 use crate::placement::{self, Constraints, Placed};
 
 /// The world as one fresh look showed it. What stands on the hub was read or the look failed as a

@@ -3,14 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::conditions::group as group_condition;
-use farshore_api::conditions::{failover as reason, request as condition};
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::drbd_resource::DRBDVolumeStatusEntry;
-use farshore_api::meta::{components, labels, taints};
-use farshore_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{ProtectionRequest, VmRef};
+use farshore_common::{Seen, conditions, words};
+use farshore_site_recovery_api::conditions::{
+    failover as reason, group as group_condition, request as condition,
+};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::meta::{components, labels, taints};
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use k8s_openapi::api::core::v1::Node;
 
 use super::evidence::{is_primary, mirror_gap, out_of_sync, reports};
@@ -18,7 +20,7 @@ use super::journal::Cause;
 use super::observed::Side;
 use super::scene::{Member, Scene};
 use super::{scheduling, unplanned};
-use crate::{Seen, conditions, placement, words};
+use crate::placement;
 
 /// Something that may heal by itself or by a person: the failover waits for it within its budget.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,11 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::conditions::failover as reason;
-use farshore_api::failover_request::SafetyCheckStatus;
-use farshore_api::meta::taints;
-use farshore_api::protection_group::CurrentState;
-use farshore_api::zone::SafetyCheckScope;
+use farshore_common::conditions::Truth;
+use farshore_common::{Seen, words};
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::failover_request::SafetyCheckStatus;
+use farshore_site_recovery_api::meta::taints;
+use farshore_site_recovery_api::protection_group::CurrentState;
+use farshore_site_recovery_api::zone::SafetyCheckScope;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Taint};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -19,8 +21,6 @@ use super::observed::Neighbour;
 use super::scene::{Member, Scene};
 use super::step::Step;
 use super::unplanned;
-use crate::conditions::Truth;
-use crate::{Seen, words};
 
 /// Result of the check.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use farshore_api::failover_request::{FailoverState, FailoverVmStatus};
-use farshore_api::{ProtectionRequest, VmRef};
+use farshore_site_recovery_api::failover_request::{FailoverState, FailoverVmStatus};
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 
 use super::observed::Observed;
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::VmRef;
-use farshore_api::drbd::Role;
+use farshore_common::{Seen, words};
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::drbd::Role;
 
 use super::observed::{Observed, Side};
 use super::scene::{Member, Scene};
 use crate::placement::{self, Constraints, Node, Placed};
-use crate::{Seen, words};
 
 /// The protected VMs outside the group that are Primary on the target and must be kept apart from a member.
 pub fn related_vms(

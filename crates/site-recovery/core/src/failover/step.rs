@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use farshore_api::failover_request::FailoverRequestStatus;
-use farshore_api::protection_group::DesiredState;
+use farshore_common::Note;
+use farshore_site_recovery_api::failover_request::FailoverRequestStatus;
+use farshore_site_recovery_api::protection_group::DesiredState;
 use k8s_openapi::api::coordination::v1::LeaseSpec;
 use k8s_openapi::api::core::v1::Taint;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Serialize;
-
-use crate::Note;
 
 /// One write. Each is idempotent and carries what it needs; where it rests on something that was
 /// read, it carries the resourceVersion of that, and is refused if the object changed since.

@@ -2,7 +2,9 @@
 //! rules in CEL (1.25 and later); elsewhere anybody can turn it while roles change hands, and a target that
 //! turns in the middle would leave half of a group on either side.
 
-use farshore_api::failover_request::{FailoverRequest, FailoverRequestSpec, FailoverTerms};
+use farshore_site_recovery_api::failover_request::{
+    FailoverRequest, FailoverRequestSpec, FailoverTerms,
+};
 
 /// The request as it was when it was first seen, with `abort` as it is now, and the fields that were
 /// changed since.

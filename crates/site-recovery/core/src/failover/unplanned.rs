@@ -14,21 +14,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_api::conditions::{failover as reason, request as condition};
-use farshore_api::drbd::Protocol;
-use farshore_api::failover_request::FailoverType;
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_api::{ProtectionRequest, VmRef};
+use farshore_common::Note;
+use farshore_common::conditions::Truth;
+use farshore_common::words::{self, moment};
+use farshore_site_recovery_api::conditions::{failover as reason, request as condition};
+use farshore_site_recovery_api::drbd::Protocol;
+use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use jiff::SignedDuration;
 
 use super::evidence::{data_at_risk, hears_peer, source_stopped, uncopied};
 use super::journal::Journal;
 use super::observed::{Observed, Side};
 use super::scene::Scene;
-use crate::Note;
-use crate::conditions::Truth;
 use crate::protection::roles;
-use crate::words::{self, moment};
 
 /// How long a source must have been silent before the failover goes on without it.
 pub const SILENCE: SignedDuration = SignedDuration::from_secs(10);

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::VmRef;
-use farshore_api::failover_request::{
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::failover_request::{
     FailoverState as State, FailoverVmStatus, VmFailoverPhase as Phase,
 };
-use farshore_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

@@ -4,21 +4,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::conditions::group as condition;
-use farshore_api::drbd::{ConnectionState, Role};
-use farshore_api::protection_group::{
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::text::shell;
+use farshore_common::words::{Wait, count, list, moment};
+use farshore_site_recovery_api::conditions::group as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, Role};
+use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupVmStatus, ProtectionGroupStatus,
 };
-use farshore_api::{DRBDResource, ProtectionGroup, VmRef};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::Note;
-use crate::conditions::{self, Truth};
-use crate::text::shell;
 use crate::vm;
-use crate::words::{Wait, count, list, moment};
 
 /// How long until a group on the way is looked at again; changes of its VMs trigger it before.
 const WAITING: Duration = Duration::from_secs(15);

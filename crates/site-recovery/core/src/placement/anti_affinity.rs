@@ -1,6 +1,6 @@
 //! Required pod anti-affinity between protected VMs. A standby has no pod, so the scheduler cannot keep standbys apart.
 
-use farshore_api::DRBDResource;
+use farshore_site_recovery_api::DRBDResource;
 use k8s_openapi::api::core::v1::{NodeSelectorRequirement, PodAffinityTerm};
 use serde::{Deserialize, Serialize};
 

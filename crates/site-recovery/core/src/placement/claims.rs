@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::resource as condition;
-use farshore_api::drbd::Role;
-use farshore_api::drbd_resource::DRBDVolumeSpec;
-use farshore_api::names as name_of;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::bytes;
+use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::names as name_of;
 
 use super::{
     Claim, Decision, NewClaim, Observed, Step, Verdict, VolumeClaims, namespace, path, reasons,
     resource_name,
 };
-use crate::conditions::{self, Truth};
 use crate::drbd::node;
-use crate::words::bytes;
 
 const MIB: i64 = 1024 * 1024;
 

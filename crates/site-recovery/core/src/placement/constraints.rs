@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::DRBDResource;
-use farshore_api::meta::annotations;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::annotations;
 use k8s_openapi::api::core::v1::{
     NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
     PersistentVolumeClaim, PodAffinityTerm, Toleration,

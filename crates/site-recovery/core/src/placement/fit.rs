@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use farshore_api::meta::{components, taints};
+use farshore_common::{pod, quantity};
+use farshore_site_recovery_api::meta::{components, taints};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     self as core, NodeSelectorRequirement, NodeSelectorTerm, Pod, Taint, Toleration,
@@ -11,7 +12,6 @@ use k8s_openapi::api::core::v1::{
 use serde::{Deserialize, Serialize};
 
 use super::constraints::{Constraints, HOSTNAME, Topology};
-use crate::{pod, quantity};
 
 /// KubeVirt adds this label, with the value `true`, to the selector of every launcher pod.
 const SCHEDULABLE: &str = "kubevirt.io/schedulable";

@@ -10,23 +10,21 @@ mod node;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_api::conditions::resource as condition;
-use farshore_api::drbd_resource::DRBDVolumeSpec;
-use farshore_api::meta::{finalizers, labels};
-use farshore_api::{DRBDResource, names};
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use serde::{Deserialize, Serialize};
-
-use crate::Note;
-use crate::conditions::{self, Truth};
-use crate::words::{Wait, in_context, list};
-
 pub use anti_affinity::Placed;
 pub(crate) use anti_affinity::{conflict, covers, repels};
 pub use claims::metadata_bytes;
 pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::{Wait, in_context, list};
+use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::meta::{finalizers, labels};
+use farshore_site_recovery_api::{DRBDResource, names};
 pub use fit::{Misfit, Node, explain};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use serde::{Deserialize, Serialize};
 
 /// How long until an unfinished placement is looked at again; most changes trigger it before.
 const WAITING: Duration = Duration::from_secs(10);

@@ -2,16 +2,16 @@
 
 use std::cmp::Reverse;
 
-use farshore_api::conditions::resource as condition;
-use farshore_api::meta::annotations;
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::{Wait, moment};
+use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::meta::annotations;
 
 use super::{
     Constraints, Decision, Node, Observed, Step, Verdict, conflict, explain, hostname, namespace,
     reasons, vm,
 };
-use crate::Note;
-use crate::conditions::{self, Truth};
-use crate::words::{Wait, moment};
 
 /// The node, bound before or now, and the verdict on it.
 pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>, Verdict) {

@@ -93,7 +93,7 @@ prop_compose! {
     fn any_node()(n in 0..5_usize, ready: bool, cordoned: bool, tainted: bool, startup: bool, bound in 0..3_usize, address: bool) -> Node {
         let mut taints = Vec::new();
         if tainted { taints.push(taint("example.com/special")); }
-        if startup { taints.push(taint(farshore_api::meta::taints::NOT_READY)); }
+        if startup { taints.push(taint(farshore_site_recovery_api::meta::taints::NOT_READY)); }
         Node { address: address.then(|| "10.0.0.1".to_string()), ready, cordoned, taints, bound, ..eligible(&format!("n{n}")) }
     }
 }
@@ -118,10 +118,11 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
             Step::RemoveFinalizer => after.resource.metadata.finalizers = None,
             Step::Bind { node, address, .. } => {
                 after.resource.spec.node_name = Some(node.clone());
-                after.resource.spec.local = Some(farshore_api::drbd_resource::Endpoint {
-                    node_name: node.clone(),
-                    address: address.clone(),
-                });
+                after.resource.spec.local =
+                    Some(farshore_site_recovery_api::drbd_resource::Endpoint {
+                        node_name: node.clone(),
+                        address: address.clone(),
+                    });
             }
             Step::CreateClaim(new) if new.owned => after.volumes[0].metadata = Some(claim(new)),
             Step::CreateClaim(new) => after.volumes[0].backing = Some(claim(new)),
@@ -186,7 +187,7 @@ proptest! {
     }
 
     #[test]
-    fn nothing_is_taken_back_while_the_agent_holds_the_resource(role in prop::sample::select(vec![farshore_api::drbd::Role::Primary, farshore_api::drbd::Role::Secondary])) {
+    fn nothing_is_taken_back_while_the_agent_holds_the_resource(role in prop::sample::select(vec![farshore_site_recovery_api::drbd::Role::Primary, farshore_site_recovery_api::drbd::Role::Secondary])) {
         let node = eligible("n1");
         let mut world = seen(vec![node], None, None);
         let placed = decide(&world, now());

@@ -7,20 +7,21 @@
 //! Primary; it then runs on the replicated disks while they sync. In both the backing disks are never
 //! written beside DRBD once DRBD holds them.
 
-use farshore_api::conditions::request as condition;
-use farshore_api::drbd::{ConnectionState, Role};
-use farshore_api::meta::annotations;
-use farshore_api::names;
-use farshore_api::protection_request::{ProtectionPhase, SyncMode};
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::Wait;
+use farshore_common::{Note, Seen};
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, Role};
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use serde_json::Value;
 
 use super::health::{self, Health};
 use super::resource::Which;
 use super::scene::Scene;
 use super::{Decision, MOVING, Step, disks, resource, roles};
-use crate::conditions::{self, Truth};
-use crate::words::Wait;
-use crate::{Note, Seen, vm};
+use crate::vm;
 
 /// Reason of waits without a better one.
 const WORKING: &str = "InProgress";

@@ -1,15 +1,15 @@
 //! What the VM refers to beside its disks: without it the standby would not start on the night when it has to.
 
-use farshore_api::conditions::request as condition;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::text::shell;
+use farshore_common::words::{self, Wait};
+use farshore_common::{Note, Seen};
+use farshore_site_recovery_api::conditions::request as condition;
 use serde::{Deserialize, Serialize};
 
 use super::scene::Scene;
 use super::{Decision, MOVING, Step, WAITING};
-use crate::conditions::{self, Truth};
 use crate::needs::{self, Need};
-use crate::text::shell;
-use crate::words::{self, Wait};
-use crate::{Note, Seen};
 
 /// An object that the VM refers to, as a cluster has it. Its content is never observed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

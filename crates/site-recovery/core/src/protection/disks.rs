@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{annotations, labels};
-use farshore_api::names;
-use farshore_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};

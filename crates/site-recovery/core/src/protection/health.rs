@@ -1,18 +1,17 @@
 //! How well a pair replicates, read from the DRBDResources of both sides.
 
-use farshore_api::DRBDResource;
-use farshore_api::conditions::request as condition;
-use farshore_api::conditions::resource as resource_condition;
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::drbd_resource::DRBDVolumeStatusEntry;
-use farshore_api::protection_request::{DiskStates, ProtectedVolume};
-
+use farshore_common::words::{self, moment};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::conditions::{
+    request as condition, resource as resource_condition,
+};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::protection_request::{DiskStates, ProtectedVolume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::Side;
-use super::roles;
+use super::{Side, roles};
 use crate::placement::reasons;
-use crate::words::{self, moment};
 
 /// Health of a pair.
 #[derive(Clone, Debug, PartialEq)]
@@ -188,7 +187,7 @@ fn trouble(
         (target, t, source, parted(s)),
     ] {
         if let Some(why) = side.resource.unknown() {
-            let when = match words::is_refused(why) {
+            let when = match (why.kind == farshore_common::CauseKind::Unauthorized) {
                 true => "when the credential is renewed",
                 false => "when the cluster answers",
             };
@@ -199,14 +198,14 @@ fn trouble(
                 ),
                 false => format!("Replication goes on, and is seen again {when}"),
             };
-            if cluster == source && !words::is_refused(why) {
+            if cluster == source && !(why.kind == farshore_common::CauseKind::Unauthorized) {
                 next += &format!(
                     ". If the site of cluster {source} is lost, so is the VM there: a FailoverRequest to cluster {target} with failoverType unplanned starts the group on its copy"
                 );
             }
             return Some(Trouble {
                 reason: condition::CLUSTER_UNREACHABLE,
-                by: words::silent(cluster, why),
+                by: words::unavailable(cluster, why),
                 next: Some(next),
                 look_at: None,
             });
@@ -383,7 +382,7 @@ pub(crate) fn volume_lost(resource: &DRBDResource) -> Option<&Condition> {
         resource_condition::METADATA_READY,
     ]
     .into_iter()
-    .filter_map(|type_| crate::conditions::get(&status.conditions, type_));
+    .filter_map(|type_| farshore_common::conditions::get(&status.conditions, type_));
     volumes.find(|c| c.status == "False" && c.reason == reasons::VOLUME_LOST)
 }
 
@@ -393,9 +392,9 @@ pub fn frontend_ready(side: &Side) -> bool {
         .present()
         .and_then(|r| r.status.as_ref())
         .is_some_and(|s| {
-            crate::conditions::is_true(
+            farshore_common::conditions::is_true(
                 &s.conditions,
-                farshore_api::conditions::resource::FRONTEND_READY,
+                farshore_site_recovery_api::conditions::resource::FRONTEND_READY,
             )
         })
 }

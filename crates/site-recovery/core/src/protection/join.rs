@@ -10,16 +10,16 @@
 //! Until then it counts as a disk that nothing copies. A failover leaves it where it is, with what was written to it:
 //! half a copy must never take its place.
 
-use farshore_api::drbd::ConnectionState;
-use farshore_api::drbd_resource::DRBDResourceSpec;
-use farshore_api::names;
-use farshore_api::protection_request::ProtectedVolume;
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::ConnectionState;
+use farshore_site_recovery_api::drbd_resource::DRBDResourceSpec;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
 
 use super::health::{self, Health};
 use super::scene::Scene;
 use super::{Decision, Side, Step, disks, resource, validate};
-use crate::Seen;
 use crate::vm::{self, Source};
 
 /// Takes the next step. Says, as a clause, how far the disk is or why it cannot join.

@@ -3,16 +3,16 @@
 //! `replace-node` names the node, so that the next one is never meant by it. A lost source is left by a failover first,
 //! and is the standby then.
 
-use farshore_api::conditions::request as condition;
-use farshore_api::drbd::Role;
-use farshore_api::meta::annotations;
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::Wait;
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::annotations;
 
 use super::health::{self, Health};
 use super::scene::Scene;
 use super::{Decision, Step, roles};
-use crate::Note;
-use crate::conditions::{self, Truth};
-use crate::words::Wait;
 
 /// Tells of lost nodes, and gives the standby up whose node a person has given up.
 pub(crate) fn decide(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64) {

@@ -29,25 +29,25 @@ mod validate;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::conditions::{request as condition, zone as zone_condition};
-use farshore_api::drbd_volume::DRBDVolumeStatus;
-use farshore_api::meta::finalizers;
-use farshore_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
-use farshore_api::{
+pub use dependencies::Found;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Note, Seen};
+use farshore_site_recovery_api::conditions::{request as condition, zone as zone_condition};
+use farshore_site_recovery_api::drbd_volume::DRBDVolumeStatus;
+use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
+use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionRequest, ProtectionZone,
 };
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+pub use nodes::Site;
+use scene::Scene;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::conditions::{self, Truth};
 use crate::needs::Need;
-use crate::{Note, Seen};
-pub use dependencies::Found;
-pub use nodes::Site;
-use scene::Scene;
 
 /// Pause while something moves; changes on either cluster are also watched.
 pub const MOVING: Duration = Duration::from_secs(5);
@@ -75,7 +75,7 @@ pub struct Observed {
     pub taken_ports: Vec<i32>,
     /// The VMs of other requests that are in the phase `CreatingDRBD`; read with `others`.
     #[serde(default)]
-    pub starting: Vec<farshore_api::VmRef>,
+    pub starting: Vec<farshore_site_recovery_api::VmRef>,
     /// The DRBDVolumes of this request.
     pub drbd_volumes: Vec<DRBDVolume>,
     /// FailoverRequest that holds the lock of a group of this request.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::VmRef;
+use farshore_common::Seen;
+use farshore_site_recovery_api::VmRef;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::resource::{self, Which};
 use super::scene::Scene;
-use crate::Seen;
 use crate::placement::{self, Constraints, Misfit, Node, Placed, Topology};
 
 /// The nodes of a cluster, and where its storage is.

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::{policy as condition, request as told};
-use farshore_api::protection_request::ProtectionRequestStatus;
-use farshore_api::replication_policy::DRBDReplicationPolicyStatus;
-use farshore_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, names};
+use farshore_common::conditions::{self, Truth};
+use farshore_site_recovery_api::conditions::{policy as condition, request as told};
+use farshore_site_recovery_api::protection_request::ProtectionRequestStatus;
+use farshore_site_recovery_api::replication_policy::DRBDReplicationPolicyStatus;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, names};
 use jiff::Timestamp;
-
-use crate::conditions::{self, Truth};
 
 /// Feature gate: a request's own policy governs it.
 const CUSTOM_POLICY: &str = "CustomReplicationPolicy";

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::zone::PortRange;
+use farshore_site_recovery_api::zone::PortRange;
 
 /// Not enough ports are free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,21 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::drbd::Role;
-use farshore_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec, VolumeMode};
-use farshore_api::drbd_volume::{DRBDVolumePhase, DRBDVolumeSpec as VolumeView};
-use farshore_api::meta::{annotations, labels};
-use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
-use farshore_api::{DRBDResource, DRBDVolume, LocalRef, ProtectionRequest, names};
+use farshore_common::conditions::{self, Truth};
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec, VolumeMode};
+use farshore_site_recovery_api::drbd_volume::{DRBDVolumePhase, DRBDVolumeSpec as VolumeView};
+use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
+use farshore_site_recovery_api::{DRBDResource, DRBDVolume, LocalRef, ProtectionRequest, names};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
 use super::health::{self, Health};
-use super::roles;
 use super::scene::Scene;
-use super::{Side, Step, join, nodes, policy};
-use crate::conditions::{self, Truth};
+use super::{Side, Step, join, nodes, policy, roles};
 
 /// The storage class of a PVC.
 pub(crate) fn class_of(side: &Side, pvc: &str) -> Option<String> {
@@ -349,7 +348,11 @@ fn drbd_volume(scene: &Scene, index: usize, volume: &ProtectedVolume) -> DRBDVol
 
 fn owner_of(request: &ProtectionRequest) -> OwnerReference {
     OwnerReference {
-        api_version: format!("{}/{}", farshore_api::GROUP, farshore_api::VERSION),
+        api_version: format!(
+            "{}/{}",
+            farshore_site_recovery_api::GROUP,
+            farshore_site_recovery_api::VERSION
+        ),
         kind: "ProtectionRequest".into(),
         name: request.metadata.name.clone().unwrap_or_default(),
         uid: request.metadata.uid.clone().unwrap_or_default(),
@@ -419,7 +422,7 @@ pub(crate) fn reports(scene: &Scene, health: &Health) -> Vec<Step> {
             live.metadata.generation,
             scene.now,
         );
-        if crate::status_differs(&old, &new) {
+        if farshore_common::status_differs(&old, &new) {
             steps.push(Step::ReportDrbdVolume { name, status: new });
         }
     }

@@ -10,12 +10,12 @@
 //! A side whose DRBDResource was seen gone, and whose VM was seen not to run, has given way too: the
 //! agent lets go of the object only after it has taken DRBD down. Nobody would ever confirm for it.
 
-use farshore_api::drbd::Role;
-use farshore_api::meta::annotations;
-use farshore_api::{DRBDResource, ProtectionRequest};
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 
 use super::Side;
-use crate::Seen;
 
 /// The roles that the two sides shall be asked for now. `None` leaves a side's role as it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

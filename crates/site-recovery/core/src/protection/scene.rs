@@ -1,16 +1,18 @@
 //! What every phase needs to know of the observed world, found once.
 
-use farshore_api::conditions::request as condition;
-use farshore_api::drbd::ConnectionState;
-use farshore_api::drbd_resource::DRBDVolumeStatusEntry;
-use farshore_api::meta::{annotations, labels};
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{DRBDReplicationPolicy, DRBDResource, ProtectionZone, VmRef, names};
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::Wait;
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::ConnectionState;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, DRBDResource, ProtectionZone, VmRef, names,
+};
 use jiff::Timestamp;
 
 use super::{Decision, Observed, SETTLED, Side, WAITING, policy, since, zone_refusal};
-use crate::conditions::{self, Truth};
-use crate::words::Wait;
 
 /// The observed world, seen from its source cluster.
 pub(crate) struct Scene<'a> {

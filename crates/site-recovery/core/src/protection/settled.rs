@@ -3,10 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::request as condition;
-use farshore_api::drbd::{ConnectionState, DiskState, Protocol, Role};
-use farshore_api::meta::annotations;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::words::{self, Wait};
+use farshore_common::{Note, Seen, quantity};
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol, Role};
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -18,10 +21,8 @@ use super::{
     Decision, MOVING, SETTLED, Side, Step, WAITING, dependencies, disks, join, lost_node, resource,
     roles, standby, unprotect, validate,
 };
-use crate::conditions::{self, Truth, whole_second};
-use crate::words::{self, Wait};
 use crate::zone::access;
-use crate::{Note, Seen, quantity, replication, vm};
+use crate::{replication, vm};
 
 /// How long a flip may take before its wait is told step by step. A flip that goes on as it should
 /// is over before, and costs two writes of the status: one before any role is touched, one after.
@@ -699,7 +700,7 @@ fn phase(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64, jo
         since: None,
         next,
         command: if let Some((cluster, why)) = silent {
-            words::look_at_silent(scene.zone_name, cluster, why)
+            crate::remedy::for_cluster(scene.zone_name, cluster, why)
         } else if trouble.reason == condition::SPLIT_BRAIN_DETECTED {
             scene.choose_data()
         } else if scene.s.resource.is_absent() && scene.t.resource.is_absent() {
@@ -753,7 +754,10 @@ fn tell_flip(scene: &Scene, decision: &mut Decision, epoch: i64) {
         .skip(usize::from(declared))
         .find_map(|(cluster, side)| Some((cluster, side.resource.unknown()?)));
     let (reason, by) = match silent {
-        Some((cluster, why)) => (condition::CLUSTER_UNREACHABLE, words::silent(cluster, why)),
+        Some((cluster, why)) => (
+            condition::CLUSTER_UNREACHABLE,
+            words::unavailable(cluster, why),
+        ),
         None if brisk && !declared => (
             "FailingOver",
             format!("{target} gives way at role epoch {epoch}, then {source} becomes Primary"),

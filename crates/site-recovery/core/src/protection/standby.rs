@@ -1,13 +1,13 @@
 //! The VM of the standby side follows its source, so that a failover starts the same machine.
 
-use farshore_api::conditions::request as condition;
-use farshore_api::drbd::Role;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words;
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::Role;
 
 use super::scene::Scene;
 use super::{Decision, Step, disks, health, roles};
-use crate::conditions::{self, Truth};
 use crate::vm;
-use crate::words;
 
 /// Keeps the VM of the standby side in step with the source's. It is written only while it cannot
 /// run: roles are settled and it is halted without an instance.

@@ -2,17 +2,18 @@
 //! Nothing is taken for gone on a cluster that does not answer: while a peer is unreachable the
 //! deletion waits, since an orphaned standby could be started by hand.
 
-use farshore_api::conditions::request as condition;
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::meta::annotations;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::Seen;
+use farshore_common::conditions::Truth;
+use farshore_common::words::Wait;
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::Value;
 
 use super::scene::Scene;
 use super::{Decision, MOVING, Side, Step, disks, health, resource, roles, settled, standby};
-use crate::conditions::Truth;
-use crate::words::Wait;
-use crate::{Seen, vm};
+use crate::vm;
 
 pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
     decision.requeue = Some(MOVING);

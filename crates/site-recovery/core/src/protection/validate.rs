@@ -3,20 +3,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::conditions::request as condition;
-use farshore_api::drbd::Protocol;
-use farshore_api::meta::annotations;
-use farshore_api::names;
-use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
+use farshore_common::conditions::Truth;
+use farshore_common::words::{self, Wait};
+use farshore_common::{Note, Seen, quantity};
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::Protocol;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use serde_json::Value;
 
 use super::nodes::{self, Eligible, Ineligible};
 use super::scene::{Scene, not_protected};
 use super::{Decision, MOVING, SETTLED, disks, ports, resource, roles};
-use crate::conditions::Truth;
+use crate::vm;
 use crate::vm::{Source, Volume};
-use crate::words::{self, Wait};
-use crate::{Note, Seen, quantity, vm};
 
 /// Most disks of a VM (S1).
 const MOST_DISKS: usize = 15;
@@ -279,7 +280,7 @@ fn machine<'a>(scene: &Scene<'a>) -> Result<&'a Value, Verdict> {
 
 /// The request that holds this VM: one that has ports for it, or is older.
 fn protected_by_another(scene: &Scene, vm: &Value) -> Option<String> {
-    let age = |r: &farshore_api::ProtectionRequest| {
+    let age = |r: &farshore_site_recovery_api::ProtectionRequest| {
         let created = r.metadata.creation_timestamp.as_ref().map(|t| t.0);
         (created, r.metadata.name.clone())
     };
@@ -448,7 +449,7 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                     "kubectl --context {} -n {} get pvc {}",
                     scene.source,
                     scene.vm.namespace,
-                    crate::text::shell(pvc)
+                    farshore_common::text::shell(pvc)
                 ),
             );
         };
@@ -464,7 +465,7 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                     "kubectl --context {} -n {} get datavolume {}",
                     scene.source,
                     scene.vm.namespace,
-                    crate::text::shell(pvc)
+                    farshore_common::text::shell(pvc)
                 ),
             );
         }
@@ -531,7 +532,7 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                         "kubectl --context {} -n {} get pvc {}",
                         scene.source,
                         scene.vm.namespace,
-                        crate::text::shell(pvc)
+                        farshore_common::text::shell(pvc)
                     ),
                 );
             }

@@ -6,17 +6,19 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::labels;
-use farshore_api::replication_group_status::{ReplicationGroupStatusStatus as Status, RpoStatus};
-use farshore_api::rpo_event::{RPOEventSpec, RpoEventType};
-use farshore_api::{RPOEvent, ReplicationGroupStatus};
+use farshore_common::conditions::whole_second;
+use farshore_common::{Note, words};
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::replication_group_status::{
+    ReplicationGroupStatusStatus as Status, RpoStatus,
+};
+use farshore_site_recovery_api::rpo_event::{RPOEventSpec, RpoEventType};
+use farshore_site_recovery_api::{RPOEvent, ReplicationGroupStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use sha2::{Digest, Sha256};
 
 use super::{Observed, vm};
-use crate::conditions::whole_second;
-use crate::{Note, words};
 
 /// Records kept for each group.
 pub const KEPT: usize = 500;

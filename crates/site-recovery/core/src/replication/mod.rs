@@ -16,21 +16,21 @@ mod vm;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::conditions::replication as condition;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::replication_group_status::{
+pub use event::{KEPT, is_event_of, surplus};
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::{Note, Seen, words};
+use farshore_site_recovery_api::conditions::replication as condition;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::replication_group_status::{
     ReplicationGroupStatusStatus as Status, RpoStatus, VmReplication,
 };
-use farshore_api::{DRBDResource, ProtectionRequest, RPOEvent, ReplicationGroupStatus, VmRef};
+use farshore_site_recovery_api::{
+    DRBDResource, ProtectionRequest, RPOEvent, ReplicationGroupStatus, VmRef,
+};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-
-pub use event::{KEPT, is_event_of, surplus};
 pub(crate) use vm::loss;
 pub use vm::{brief_request, brief_resource};
-
-use crate::conditions::{self, Truth, whole_second};
-use crate::{Note, Seen, words};
 
 /// Polls without any answer after which nothing is known any more.
 pub const MISSED_LIMIT: i32 = 3;

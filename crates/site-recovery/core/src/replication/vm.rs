@@ -1,15 +1,15 @@
 //! Replication of one VM, from what both clusters say.
 
-use farshore_api::conditions::{request as request_condition, resource as condition};
-use farshore_api::drbd::{ConnectionState, DiskState, Protocol, ReplicationState};
-use farshore_api::drbd_resource::DRBDVolumeStatusEntry;
-use farshore_api::replication_group_status::VmReplication;
-use farshore_api::{DRBDResource, ProtectionRequest};
+use farshore_common::conditions::{self, whole_second};
+use farshore_site_recovery_api::conditions::{request as request_condition, resource as condition};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol, ReplicationState};
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::replication_group_status::VmReplication;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::Observed;
-use crate::conditions::{self, whole_second};
 
 /// What protocol A may keep back while all is well: a write is acknowledged when it is in the buffer of the connection.
 /// Nobody can tell how much that is; no smaller number than this can be said.

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use farshore_api::conditions::test as condition;
-use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
-use farshore_api::test_failover::TestPhase;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::{self, Wait};
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX;
+use farshore_site_recovery_api::test_failover::TestPhase;
 use serde_json::Value;
 
 use super::made::{CONTENT, NAMESPACE, SNAPSHOT, text};
 use super::{Decision, MOVING, STANDING, Scene, Step, set, snapshots};
-use crate::conditions::{self, Truth};
-use crate::words::{self, Wait};
 
 /// Most objects that status names.
 const NAMED: usize = 10;
@@ -26,8 +26,8 @@ pub(super) fn decide(scene: &Scene, decision: &mut Decision) {
         return waits(
             scene,
             decision,
-            words::silent(&scene.target, why),
-            words::look_at_silent(zone.unwrap_or("ZONE"), &scene.target, why),
+            words::unavailable(&scene.target, why),
+            crate::remedy::for_cluster(zone.unwrap_or("ZONE"), &scene.target, why),
         );
     };
     if made.is_empty() {

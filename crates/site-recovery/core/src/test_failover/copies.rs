@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::test as condition;
-use farshore_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
-use farshore_api::meta::labels;
-use farshore_api::{DRBDResource, VmRef};
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::words;
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::made::{CLAIM, CONTENT, INSTANCE, Made, NAMESPACE, SNAPSHOT, VM, text, title};
 use super::{Decision, Next, Scene, Step, isolation, set, snapshots};
-use crate::conditions::{self, Truth, whole_second};
 use crate::needs::{self, Need};
 use crate::protection::disks;
-use crate::{vm, words};
+use crate::vm;
 
 impl Scene<'_> {
     /// Labels of everything that the test makes.

@@ -4,13 +4,13 @@
 //! nothing. What shows OVN-Kubernetes is the annotation that it puts on every node it serves. Networks beside the pod
 //! network know no policies at all: copies are not attached to them (see [`super::copies`]).
 
-use farshore_api::conditions::test as condition;
-use farshore_api::test_failover::{Isolation, NetworkIsolation};
+use farshore_common::conditions::Truth;
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::test_failover::{Isolation, NetworkIsolation};
 use serde_json::{Value, json};
 
 use super::made::POLICY;
 use super::{Decision, Scene, set};
-use crate::conditions::Truth;
 
 /// Put on each node by OVN-Kubernetes.
 const OVN_NODE: &str = "k8s.ovn.org/node-subnets";

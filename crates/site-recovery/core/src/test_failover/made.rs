@@ -1,9 +1,8 @@
 //! What a test has made on its cluster, found by its label.
 
-use farshore_api::meta::labels;
+use farshore_common::kind::{Kind, kind};
+use farshore_site_recovery_api::meta::labels;
 use serde_json::Value;
-
-use crate::kind::{Kind, kind};
 
 /// Holds all that a test makes but the snapshots.
 pub const NAMESPACE: Kind = kind("v1", "Namespace", "namespaces");

@@ -31,10 +31,13 @@ pub mod verify;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::conditions::test as condition;
-use farshore_api::meta::finalizers;
-use farshore_api::test_failover::{TestFailoverStatus, TestPhase};
-use farshore_api::{
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::words::{self, Wait, moment};
+use farshore_common::{Note, Seen};
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
+use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
     TestFailover, VmRef, names,
 };
@@ -42,16 +45,12 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use made::Made;
 use serde::Serialize;
 use serde_json::Value;
-
-use crate::conditions::{self, Truth, whole_second};
-use crate::needs::Need;
-use crate::words::{self, Wait, moment};
-use crate::{Note, Seen};
-use made::Made;
-
 pub use terms::target;
+
+use crate::needs::Need;
 
 /// How often a test that moves looks again; nothing wakes it.
 pub const MOVING: Duration = Duration::from_secs(1);
@@ -401,7 +400,7 @@ fn go_on(scene: &Scene, decision: &mut Decision) {
     ));
     if let Some(why) = scene.silence() {
         // What is not known of the cluster is not taken for bad news of the copies.
-        let why = words::silent(&scene.target, why);
+        let why = words::unavailable(&scene.target, why);
         decision.requeue = Some(STANDING);
         return wait(scene, decision, why);
     }

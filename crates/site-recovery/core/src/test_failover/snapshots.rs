@@ -6,19 +6,19 @@
 //! (`DRBDResource.spec.heldUntil`), the snapshots are cut, and it goes on. The VM does not wait for that; what it
 //! writes meanwhile is copied after. The hold ends by itself, whoever dies.
 
-use farshore_api::conditions::test as condition;
-use farshore_api::drbd_resource::DRBDVolumeSpec;
-use farshore_api::test_failover::TestFailoverStatus;
-use farshore_api::{DRBDResource, VmRef, names};
+use farshore_common::Seen;
+use farshore_common::conditions::whole_second;
+use farshore_common::words::{self, moment};
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::test_failover::TestFailoverStatus;
+use farshore_site_recovery_api::{DRBDResource, VmRef, names};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::made::{self, SNAPSHOT, text};
 use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Scene, Step};
-use crate::Seen;
-use crate::conditions::whole_second;
-use crate::words::{self, moment};
 
 /// Longest time that replication is held for one attempt.
 const HOLD: SignedDuration = SignedDuration::from_secs(60);

@@ -1,14 +1,14 @@
 //! What a test is about, and whether it can be carried out at all.
 
-use farshore_api::VmRef;
-use farshore_api::conditions::test as condition;
-use farshore_api::drbd::{ConnectionState, DiskState};
-use farshore_api::test_failover::NetworkIsolation;
+use farshore_common::Seen;
+use farshore_common::words::{self, moment};
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
+use farshore_site_recovery_api::test_failover::NetworkIsolation;
 
 use super::{Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, Scene, isolation, snapshots};
-use crate::Seen;
 use crate::failover::resolve_members;
-use crate::words::{self, moment};
 
 /// The cluster that runs the group.
 fn active(seen: &Observed) -> Option<&str> {
@@ -101,7 +101,7 @@ pub(super) fn choose(scene: &mut Scene) -> Result<(), Failure> {
 
 /// The FailoverRequest that moves the group now.
 pub(super) fn failover_that_runs(scene: &Scene) -> Option<String> {
-    let runs = |f: &&farshore_api::FailoverRequest| {
+    let runs = |f: &&farshore_site_recovery_api::FailoverRequest| {
         let state = f.status.as_ref().and_then(|s| s.state);
         f.status.as_ref().is_some_and(|s| s.lock.is_some())
             && state.is_some_and(|s| !s.is_terminal(f.spec.queue))

@@ -1,14 +1,14 @@
 //! Jobs that look whether the copies are any good. They run beside them, one after the other.
 
-use farshore_api::conditions::test as condition;
-use farshore_api::names;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words;
+use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::names;
 use jiff::SignedDuration;
 
 use super::made::{JOB, title};
 use super::{Decision, Next, Scene, Step, set};
-use crate::conditions::{self, Truth};
 use crate::failover::hooks;
-use crate::words;
 
 /// `Verifying`: runs them, and says how they ended. What a failed one says is worth a look at the copies, so they stay
 /// until the test ends.

@@ -1,14 +1,14 @@
 //! Tells a kubeconfig that does not work from a site that may be lost, by what the zone controller found.
 
-use farshore_api::ProtectionZone;
-use farshore_api::conditions::zone::{
+use farshore_common::conditions::{self, CERTIFICATE_INVALID};
+use farshore_common::words;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::conditions::zone::{
     AUTHENTICATION_FAILED, KUBECONFIG_INVALID, KUBECONFIG_SECRET_NOT_FOUND,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::Fault;
-use crate::conditions::{self, CERTIFICATE_INVALID};
-use crate::words;
 
 /// With a cluster's name appended, the type of a condition that is False while that cluster fails a probe, and absent
 /// otherwise. Ready has the reason of one cluster only.
@@ -66,8 +66,8 @@ pub fn describe(zone: &ProtectionZone, cluster: &str, why: &str) -> (String, Str
     match kubeconfig_fault(zone, cluster).filter(Fault::is_certificate) {
         Some(fault) => (fault.by, fault.command),
         None => (
-            words::silent(cluster, why),
-            words::look_at_silent(name, cluster, why),
+            words::unavailable(cluster, why),
+            crate::remedy::for_cluster(name, cluster, why),
         ),
     }
 }

@@ -25,13 +25,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, components};
+use farshore_common::Seen;
+use farshore_common::words::moment;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::Site;
-use crate::Seen;
-use crate::words::moment;
 
 #[cfg(test)]
 mod tests;

@@ -19,18 +19,17 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::conditions::zone as conditions;
-use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::zone::ZonePhase;
-use farshore_api::{ProtectionRequest, ProtectionZone, names};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use serde::{Deserialize, Serialize};
-
 pub use conclude::{Conclusion, conclude};
+use farshore_site_recovery_api::conditions::zone as conditions;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::zone::ZonePhase;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, names};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use plan::plan;
 pub use probe::Facts;
 pub use removal::remove;
+use serde::{Deserialize, Serialize};
 
 /// How often a healthy zone is looked at: manual changes to what it owns last no longer.
 pub const CYCLE: Duration = Duration::from_secs(60);
@@ -153,7 +152,7 @@ impl Fault {
 
     /// Whether the cluster responds with a certificate error.
     pub fn is_certificate(&self) -> bool {
-        self.reason == crate::conditions::CERTIFICATE_INVALID
+        self.reason == farshore_common::conditions::CERTIFICATE_INVALID
     }
 }
 
@@ -221,7 +220,7 @@ impl Observed {
     /// Whether the zone was called validated before.
     pub(crate) fn validated(&self) -> bool {
         self.zone.status.as_ref().is_some_and(|s| {
-            crate::conditions::is_true(&s.conditions, conditions::CLUSTERS_VALIDATED)
+            farshore_common::conditions::is_true(&s.conditions, conditions::CLUSTERS_VALIDATED)
         })
     }
 
@@ -237,7 +236,10 @@ impl Observed {
             .find(|c| c.name == cluster)
             .map(|c| &c.kubeconfig_secret_ref);
         let (name, key) = secret.map_or(("", "kubeconfig"), |s| (&s.name, &s.key));
-        let (name, key) = (crate::text::shell(name), crate::text::shell(key));
+        let (name, key) = (
+            farshore_common::text::shell(name),
+            farshore_common::text::shell(key),
+        );
         format!(
             "Put the kubeconfig of another cluster into its Secret with: kubectl -n {} create secret generic {name} --from-file={key}=<file> --dry-run=client -o yaml | kubectl apply -f -",
             self.namespace()

@@ -1,11 +1,11 @@
 //! The probes of a workload cluster, in order; each is only made when the one before passed (S1).
 
-use farshore_api::conditions::zone as reasons;
+use farshore_common::{text, words};
+use farshore_site_recovery_api::conditions::zone as reasons;
 use serde::{Deserialize, Serialize};
 
 use super::permissions::Permission;
 use super::{Claim, Fault};
-use crate::{text, words};
 
 /// What the API server of a cluster answered to a question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,7 +223,7 @@ impl Judge<'_> {
             secret,
         } = self;
         let zone = namespace
-            .strip_prefix(farshore_api::meta::ZONE_NAMESPACE_PREFIX)
+            .strip_prefix(farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX)
             .unwrap_or("ZONE");
         let fault = |reason: &str, by: String, command: String| {
             Err(Fault {
@@ -239,10 +239,10 @@ impl Judge<'_> {
                 format!(
                     "the API server of cluster {cluster} does not accept the credential in Secret {namespace}/{secret} (401); it may have expired"
                 ),
-                words::renew_credential(zone, cluster),
+                crate::remedy::renew_credential(zone, cluster),
             ),
             Some(Answer::Untrusted(why)) => fault(
-                crate::conditions::CERTIFICATE_INVALID,
+                farshore_common::conditions::CERTIFICATE_INVALID,
                 format!(
                     "the API server of cluster {cluster} responds, but the TLS certificate check with the kubeconfig in Secret {namespace}/{secret} failed: {why}"
                 ),

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use farshore_api::ProtectionZone;
-use farshore_api::conditions::zone as types;
-use farshore_api::meta::{annotations, finalizers};
-use farshore_api::zone::{ProtectionZoneStatus, ZonePhase};
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::{self, Wait};
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::conditions::zone as types;
+use farshore_site_recovery_api::meta::{annotations, finalizers};
+use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZonePhase};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{Claim, Fault, Site};
-use crate::Note;
-use crate::conditions::{self, Truth};
-use crate::words::{self, Wait};
 
 /// How often what a removal waits for is looked at.
 const LOOK: Duration = Duration::from_secs(10);

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
-use farshore_api::ProtectionZone;
-use farshore_api::zone::ProtectionZoneStatus;
+use farshore_common::conditions::Truth;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::zone::ProtectionZoneStatus;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,7 +15,6 @@ use super::certificate::Certificate;
 use super::conclude::{Crds, Outcomes, Policy, Stack};
 use super::probe::{Answer, Apis, Credential, Looked, Scc, judge};
 use super::*;
-use crate::conditions::Truth;
 
 fn at(second: i64) -> Timestamp {
     Timestamp::from_second(1_767_225_600 + second).unwrap()
@@ -205,7 +205,7 @@ fn tell(case: &Case) -> String {
     observed.zone.status = Some(told.status.clone());
     let again = conclude(&observed, &outcomes, at(600));
     assert!(
-        !crate::status_differs(&told.status, &again.status),
+        !farshore_common::status_differs(&told.status, &again.status),
         "{}: {:#?} {:#?}",
         case.name,
         told.status,
@@ -298,7 +298,8 @@ fn a_paused_zone_keeps_all_but_its_readiness() {
     observed.zone.status = Some(ready());
     let told = conclude::paused(&observed, at(0));
     assert_eq!(told.status.phase, Some(ZonePhase::Ready));
-    let ready = crate::conditions::get(&told.status.conditions, conditions::READY).unwrap();
+    let ready =
+        farshore_common::conditions::get(&told.status.conditions, conditions::READY).unwrap();
     assert_eq!(
         (ready.status.as_str(), ready.reason.as_str()),
         (Truth::False.as_str(), conditions::PAUSED)
@@ -444,7 +445,10 @@ mod leaving {
                 at(10),
             );
             assert_eq!(again.notes, [], "told once");
-            assert!(!crate::status_differs(&again.status, &removal.status));
+            assert!(!farshore_common::status_differs(
+                &again.status,
+                &removal.status
+            ));
             removal.notes[0].clone()
         };
         let orphaned = reason(&Leaving {
@@ -477,7 +481,7 @@ mod leaving {
 #[test]
 fn a_refused_kubeconfig_does_not_decide_who_a_cluster_is() {
     let known = |status: &ProtectionZoneStatus| {
-        let uid = |c: &farshore_api::zone::ZoneClusterStatus| c.cluster_uid.is_some();
+        let uid = |c: &farshore_site_recovery_api::zone::ZoneClusterStatus| c.cluster_uid.is_some();
         status.clusters.iter().map(uid).collect::<Vec<_>>()
     };
     let mut observed = observed(&Case::default());

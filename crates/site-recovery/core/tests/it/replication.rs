@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::drbd::{ConnectionState, Protocol, ReplicationState, Role};
-use farshore_api::replication_group_status::RpoStatus;
-use farshore_api::rpo_event::RpoEventType;
-use farshore_core::replication::{Decision, Observed, decide, is_event_of, surplus};
-use farshore_core::{Seen, conditions, status_differs};
+use farshore_common::{Seen, conditions, status_differs};
+use farshore_site_recovery_api::drbd::{ConnectionState, Protocol, ReplicationState, Role};
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_site_recovery_api::rpo_event::RpoEventType;
+use farshore_site_recovery_core::replication::{Decision, Observed, decide, is_event_of, surplus};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -15,7 +15,7 @@ use crate::failover::world::{at, request, resource, vms};
 struct Monitor {
     seen: Observed,
     now: Timestamp,
-    events: Vec<farshore_api::RPOEvent>,
+    events: Vec<farshore_site_recovery_api::RPOEvent>,
     writes: usize,
 }
 

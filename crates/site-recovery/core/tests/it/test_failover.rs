@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_api::test_failover::{TestFailoverStatus, TestPhase};
-use farshore_api::{DRBDResource, VmRef};
-use farshore_core::test_failover::made::{
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
+use farshore_site_recovery_api::{DRBDResource, VmRef};
+use farshore_site_recovery_core::test_failover::made::{
     self, CLAIM, CONTENT, INSTANCE, JOB, KINDS, Made, NAMESPACE, SNAPSHOT, VM, text,
 };
-use farshore_core::test_failover::{Decision, Observed, Step, Target, decide};
-use farshore_core::{Seen, conditions};
+use farshore_site_recovery_core::test_failover::{Decision, Observed, Step, Target, decide};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -112,7 +112,7 @@ impl World {
         (found.status.clone(), found.reason.clone())
     }
 
-    fn objects(&self, kind: farshore_core::kind::Kind) -> Vec<&Value> {
+    fn objects(&self, kind: farshore_common::kind::Kind) -> Vec<&Value> {
         self.objects
             .values()
             .filter(|o| o["kind"] == kind.kind)
@@ -134,7 +134,7 @@ impl World {
                         let held =
                             |r: &DRBDResource| r.status.as_ref().unwrap().held_until.is_some();
                         let of = |r: &&DRBDResource| {
-                            name.contains(farshore_api::names::hash_of_resource(
+                            name.contains(farshore_site_recovery_api::names::hash_of_resource(
                                 r.metadata.name.as_deref().unwrap(),
                             ))
                         };
@@ -506,10 +506,11 @@ fn a_test_gives_way_to_a_failover_at_any_time() {
     ] {
         let mut world = World::new(json!({}));
         world.until(phase);
-        let mut failover =
-            group::World::in_state(farshore_api::failover_request::FailoverState::StoppingOnSource)
-                .seen
-                .request;
+        let mut failover = group::World::in_state(
+            farshore_site_recovery_api::failover_request::FailoverState::StoppingOnSource,
+        )
+        .seen
+        .request;
         let lock = json!({ "leaseName": "l", "holder": "h", "acquiredAt": "2026-01-01T00:00:00.000000Z", "leaseDurationSeconds": 300 });
         failover.status.as_mut().unwrap().lock = Some(from(lock));
         world.seen.failovers = vec![failover];

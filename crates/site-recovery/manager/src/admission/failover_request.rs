@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_api::FailoverRequest;
-use farshore_core::Seen;
-use farshore_core::admission::failover_request::{Facts, judge};
-use farshore_core::admission::{Asked, Change, Reason, Verdict};
+use farshore_common::Seen;
 use farshore_runtime::controller::ReconcileError;
 use farshore_runtime::webhook::DEADLINE;
+use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_core::admission::failover_request::{Facts, judge};
+use farshore_site_recovery_core::admission::{Asked, Change, Reason, Verdict};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Look, unasked};
@@ -61,7 +61,7 @@ async fn facts(look: &Look, asked: &Asked<FailoverRequest>) -> Facts {
     let group = &new.spec.protection_group_ref.name;
     (facts.zone, facts.group, facts.failover) =
         futures::future::join3(look.zone(), look.one(group), look.failover(group)).await;
-    let on_target = |group: &farshore_api::ProtectionGroup| {
+    let on_target = |group: &farshore_site_recovery_api::ProtectionGroup| {
         let active = group.status.as_ref()?.active_cluster.as_ref()?;
         Some(*active == new.spec.target_cluster)
     };

@@ -1,4 +1,4 @@
-//! The zone's admission webhooks on the hub: what each verdict of `farshore_core::admission` depends on
+//! The zone's admission webhooks on the hub: what each verdict of `farshore_site_recovery_core::admission` depends on
 //! is read here, and nothing else. All reads are live, but see `moving`; what could not be read stays unknown.
 
 mod failover_request;
@@ -12,12 +12,15 @@ mod zone;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names};
-use farshore_core::admission::{self, Asked, Ours, Verdict};
-use farshore_core::{Seen, group};
+use farshore_common::Seen;
 use farshore_runtime::list;
 use farshore_runtime::remote::look;
 use farshore_runtime::webhook::{FACT_LIMIT, Webhooks};
+use farshore_site_recovery_api::{
+    ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
+};
+use farshore_site_recovery_core::admission::{self, Asked, Ours, Verdict};
+use farshore_site_recovery_core::group;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::ListParams;
@@ -63,7 +66,7 @@ pub fn webhooks(hub: &Hub) -> Webhooks {
 }
 
 /// RPOEvents depend on no fact.
-async fn rpo_event(asked: Asked<farshore_api::RPOEvent>) -> Verdict {
+async fn rpo_event(asked: Asked<farshore_site_recovery_api::RPOEvent>) -> Verdict {
     admission::rpo_event::judge(&asked)
 }
 

@@ -4,9 +4,9 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use farshore_api::{ProtectionGroup, ProtectionRequest, names};
-use farshore_core::Seen;
-use farshore_core::group::hub::{contains, locked_by};
+use farshore_common::Seen;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, names};
+use farshore_site_recovery_core::group::hub::{contains, locked_by};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 

@@ -1,8 +1,8 @@
 //! DRBDReplicationPolicies.
 
-use farshore_api::DRBDReplicationPolicy;
-use farshore_core::admission::policy::{Facts, judge};
-use farshore_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_api::DRBDReplicationPolicy;
+use farshore_site_recovery_core::admission::policy::{Facts, judge};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 
 use super::{Look, unasked};
 

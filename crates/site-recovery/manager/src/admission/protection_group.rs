@@ -1,8 +1,8 @@
 //! ProtectionGroups.
 
-use farshore_api::ProtectionGroup;
-use farshore_core::admission::protection_group::{Facts, judge};
-use farshore_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_core::admission::protection_group::{Facts, judge};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 use kube::ResourceExt;
 
 use super::{Look, unasked};

@@ -1,8 +1,8 @@
 //! ProtectionRequests.
 
-use farshore_api::ProtectionRequest;
-use farshore_core::admission::protection_request::{Facts, judge};
-use farshore_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_core::admission::protection_request::{Facts, judge};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 
 use super::{Look, unasked};
 

@@ -1,8 +1,8 @@
 //! TestFailovers.
 
-use farshore_api::TestFailover;
-use farshore_core::admission::test_failover::{Facts, judge};
-use farshore_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_api::TestFailover;
+use farshore_site_recovery_core::admission::test_failover::{Facts, judge};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 
 use super::{Look, unasked};
 

@@ -1,9 +1,9 @@
 //! The ProtectionZone that this manager serves. Its creation is asked of nobody here: there is no manager
 //! before there is a zone.
 
-use farshore_api::{ProtectionRequest, ProtectionZone};
-use farshore_core::admission::zone::{Facts, judge};
-use farshore_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_core::admission::zone::{Facts, judge};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
 
 use super::{Look, unasked};
 

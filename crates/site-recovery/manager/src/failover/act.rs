@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{annotations, finalizers, labels, managers};
-use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest};
-use farshore_core::failover::{Observed, Step};
 use farshore_runtime::apply;
 use farshore_runtime::controller::in_words;
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels, managers};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest};
+use farshore_site_recovery_core::failover::{Observed, Step};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};

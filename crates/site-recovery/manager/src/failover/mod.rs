@@ -1,4 +1,4 @@
-//! The failover-controller: carries out FailoverRequests as `farshore_core::failover` decides.
+//! The failover-controller: carries out FailoverRequests as `farshore_site_recovery_core::failover` decides.
 //!
 //! Every round reads the world afresh (no cache), decides, stores the status, tells the
 //! transitions, and then runs the steps. What a round may do was known to the API server before it
@@ -13,14 +13,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::failover_request::FailoverType;
-use farshore_api::{FailoverRequest, ProtectionZone, VmRef, meta::managers};
-use farshore_core::failover::plan::plan;
-use farshore_core::failover::{LOOK_AGAIN, decide};
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::remote::Clusters;
 use farshore_runtime::{Clock, Process, apply};
+use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionZone, VmRef};
+use farshore_site_recovery_core::failover::plan::plan;
+use farshore_site_recovery_core::failover::{LOOK_AGAIN, decide};
 use kube::runtime::watcher;
 use kube::{Api, Client, ResourceExt};
 
@@ -160,7 +161,7 @@ impl FailoverController {
         trouble.remove(uid);
     }
 
-    fn remember(&self, name: &str, seen: &farshore_core::failover::Observed) {
+    fn remember(&self, name: &str, seen: &farshore_site_recovery_core::failover::Observed) {
         let state = seen.request.status.as_ref().and_then(|s| s.state);
         if state.is_some_and(|s| s.is_terminal(seen.request.spec.queue)) {
             return self.forget(name);

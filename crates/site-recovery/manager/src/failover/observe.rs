@@ -4,22 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::meta::{components, labels};
-use farshore_api::zone::{SafetyCheckScope, ZoneCluster};
-use farshore_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
-};
-use farshore_core::Seen;
-use farshore_core::failover::{
-    Needs, Neighbour, Observed, Side, first_ahead, first_queued, hooks, last_move, lock, needs,
-    resolve_members, scheduling, terms, unplanned,
-};
-use farshore_core::placement::{self, Constraints, Placed};
-use farshore_core::pod::is_ready;
+use farshore_common::Seen;
+use farshore_common::pod::is_ready;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
 use farshore_runtime::remote::{self, LOOK_LIMIT, look_list};
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::meta::{components, labels};
+use farshore_site_recovery_api::zone::{SafetyCheckScope, ZoneCluster};
+use farshore_site_recovery_api::{
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
+};
+use farshore_site_recovery_core::failover::{
+    Needs, Neighbour, Observed, Side, first_ahead, first_queued, hooks, last_move, lock, needs,
+    resolve_members, scheduling, terms, unplanned,
+};
+use farshore_site_recovery_core::placement::{self, Constraints, Placed};
 use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
@@ -103,7 +103,7 @@ pub(super) async fn look(
     let mut arriving = BTreeSet::new();
     if needs.begins || of_another {
         let all = others(hub, namespace).await?;
-        arriving = farshore_core::failover::arriving(&seen.request, &all);
+        arriving = farshore_site_recovery_core::failover::arriving(&seen.request, &all);
         seen.queued_ahead = first_queued(&seen.request, &all).filter(|_| queues);
         seen.ahead = first_ahead(&seen.request, &all);
         seen.last_move = last_move(&seen.request, &all);

@@ -3,13 +3,13 @@
 
 use std::sync::PoisonError;
 
-use farshore_api::meta::labels;
-use farshore_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef,
-};
-use farshore_core::failover::terms;
 use farshore_runtime::remote::{self, Clusters};
 use farshore_runtime::{Process, triggers};
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::{
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef,
+};
+use farshore_site_recovery_core::failover::terms;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use kube::runtime::reflector::ObjectRef;

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{finalizers, labels, managers};
-use farshore_api::{ProtectionGroup, ReplicationGroupStatus, names};
-use farshore_core::Seen;
-use farshore_core::group::hub::{Observed, Step};
+use farshore_common::Seen;
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_site_recovery_api::meta::{finalizers, labels, managers};
+use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus, names};
+use farshore_site_recovery_core::group::hub::{Observed, Step};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{DeleteParams, PostParams, Preconditions};

@@ -3,28 +3,27 @@
 mod act;
 mod observe;
 
-pub(crate) use observe::requests;
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::meta::{labels, managers};
-use farshore_api::protection_group::GroupMember;
-use farshore_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
-};
-use farshore_core::failover::terms;
-use farshore_core::group::hub as decision;
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{apply, remote, triggers};
+use farshore_site_recovery_api::meta::{labels, managers};
+use farshore_site_recovery_api::protection_group::GroupMember;
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
+};
+use farshore_site_recovery_core::failover::terms;
+use farshore_site_recovery_core::group::hub as decision;
 use futures::StreamExt;
 use futures::stream::select_all;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher;
 use kube::{Api, ResourceExt};
+pub(crate) use observe::requests;
 
 use crate::hub::{Hub, Troubles};
 
@@ -234,7 +233,7 @@ pub async fn run(hub: &Hub, zone: &ProtectionZone) {
             hub.zone
         ));
         let refs = to.clone();
-        let mirror_namespace = farshore_api::names::zone_namespace(&hub.zone);
+        let mirror_namespace = farshore_site_recovery_api::names::zone_namespace(&hub.zone);
         streams.push(remote::refs(
             hub.clusters.clone(),
             cluster.clone(),

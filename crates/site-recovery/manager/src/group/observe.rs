@@ -3,12 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::zone::ZoneCluster;
-use farshore_api::{ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names};
-use farshore_core::Seen;
-use farshore_core::group::hub::Observed;
+use farshore_common::Seen;
 use farshore_runtime::controller::ReconcileError;
 use farshore_runtime::remote::{LOOK_LIMIT, look};
+use farshore_site_recovery_api::zone::ZoneCluster;
+use farshore_site_recovery_api::{
+    ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names,
+};
+use farshore_site_recovery_core::group::hub::Observed;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client, ResourceExt};
 

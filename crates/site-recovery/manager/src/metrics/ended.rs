@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::FailoverRequest;
-use farshore_api::conditions::failover as reasons;
-use farshore_api::failover_request::{FailoverState, FailoverType};
-use farshore_api::replication_group_status::RpoStatus;
-use farshore_core::conditions;
+use farshore_common::conditions;
 use farshore_runtime::metrics::{Counter, Figures, Histogram, Labels, labels};
+use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_api::conditions::failover as reasons;
+use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use jiff::Timestamp;
 use kube::ResourceExt;
 

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::names;
-use farshore_api::replication_group_status::RpoStatus;
-use farshore_api::test_failover::TestPhase;
-use farshore_core::failover::lock;
 use farshore_runtime::metrics::{Figures, labels};
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_core::failover::lock;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -53,16 +53,17 @@ fn protection(figures: &mut Figures, seen: &Seen) {
 
 fn replication(figures: &mut Figures, seen: &Seen) {
     let zone = seen.zone.name_any();
-    let each = |value: &dyn Fn(&farshore_api::ReplicationGroupStatus) -> Option<i64>| {
-        let sample = |r: &farshore_api::ReplicationGroupStatus| {
-            let group = &r.spec.protection_group_ref.name;
-            Some((labels([("zone", &zone), ("group", group)]), value(r)?))
+    let each =
+        |value: &dyn Fn(&farshore_site_recovery_api::ReplicationGroupStatus) -> Option<i64>| {
+            let sample = |r: &farshore_site_recovery_api::ReplicationGroupStatus| {
+                let group = &r.spec.protection_group_ref.name;
+                Some((labels([("zone", &zone), ("group", group)]), value(r)?))
+            };
+            seen.replication
+                .iter()
+                .filter_map(sample)
+                .collect::<Vec<_>>()
         };
-        seen.replication
-            .iter()
-            .filter_map(sample)
-            .collect::<Vec<_>>()
-    };
     figures.gauge(
         "siterecovery_rpo_seconds",
         "Seconds of data that a disaster would cost now; there is none while that is not known",
@@ -118,8 +119,10 @@ fn failovers(figures: &mut Figures, seen: &Seen, now: Timestamp) {
         running,
     );
     let active = |group: &str| {
-        let of_group = |t: &&farshore_api::TestFailover| t.spec.protection_group_ref.name == group;
-        let active = |t: &&farshore_api::TestFailover| {
+        let of_group = |t: &&farshore_site_recovery_api::TestFailover| {
+            t.spec.protection_group_ref.name == group
+        };
+        let active = |t: &&farshore_site_recovery_api::TestFailover| {
             let phase = t.status.as_ref().and_then(|s| s.phase);
             !matches!(phase, None | Some(TestPhase::Completed | TestPhase::Failed))
         };

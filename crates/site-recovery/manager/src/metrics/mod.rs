@@ -5,17 +5,17 @@ mod figures;
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use farshore_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, RPOEvent,
-    ReplicationGroupStatus, TestFailover,
-};
+use ended::Ended;
 use farshore_runtime::controller::ReconcileError;
 use farshore_runtime::metrics::{Figures, Metrics, all};
 use farshore_runtime::webhook::Webhooks;
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, RPOEvent,
+    ReplicationGroupStatus, TestFailover,
+};
 use k8s_openapi::api::coordination::v1::Lease;
 
 use crate::hub::Hub;
-use ended::Ended;
 
 /// The objects of a zone that figures are taken from.
 struct Seen {

@@ -1,25 +1,25 @@
 //! The replication-monitor: polls both workload clusters for each ReplicationGroupStatus and writes
-//! what `farshore_core::replication` computes (S1) (S2).
+//! what `farshore_site_recovery_core::replication` computes (S1) (S2).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex as SyncMutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::meta::{labels, managers};
-use farshore_api::zone::ZoneCluster;
-use farshore_api::{
-    DRBDResource, ProtectionGroup, ProtectionRequest, ProtectionZone, RPOEvent,
-    ReplicationGroupStatus, VmRef,
-};
-use farshore_core::Seen;
-use farshore_core::failover::resolve_members;
-use farshore_core::replication::{
-    Observed, brief_request, brief_resource, decide, is_event_of, surplus,
-};
+use farshore_common::Seen;
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::remote::{Clusters, LOOK_LIMIT};
 use farshore_runtime::{Clock, Process, apply, list};
+use farshore_site_recovery_api::meta::{labels, managers};
+use farshore_site_recovery_api::zone::ZoneCluster;
+use farshore_site_recovery_api::{
+    DRBDResource, ProtectionGroup, ProtectionRequest, ProtectionZone, RPOEvent,
+    ReplicationGroupStatus, VmRef,
+};
+use farshore_site_recovery_core::failover::resolve_members;
+use farshore_site_recovery_core::replication::{
+    Observed, brief_request, brief_resource, decide, is_event_of, surplus,
+};
 use futures::StreamExt;
 use futures::future::join_all;
 use jiff::Timestamp;

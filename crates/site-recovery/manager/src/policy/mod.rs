@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::meta::managers;
-use farshore_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
-use farshore_core::protection::policy;
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::{apply, triggers};
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_core::protection::policy;
 use futures::StreamExt;
 use futures::stream::select_all;
 use kube::ResourceExt;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{annotations, finalizers, labels, managers};
-use farshore_api::{DRBDResource, DRBDVolume, ProtectionRequest, names};
-use farshore_core::Seen;
-use farshore_core::needs::Need;
-use farshore_core::protection::{Observed, Step};
+use farshore_common::Seen;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::{apply, secret};
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels, managers};
+use farshore_site_recovery_api::{DRBDResource, DRBDVolume, ProtectionRequest, names};
+use farshore_site_recovery_core::needs::Need;
+use farshore_site_recovery_core::protection::{Observed, Step};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

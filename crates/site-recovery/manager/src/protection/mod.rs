@@ -4,26 +4,25 @@ mod act;
 mod observe;
 mod site;
 
-pub(crate) use observe::{Remotes, failovers};
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use farshore_api::meta::{labels, managers};
-use farshore_api::protection_request::ProtectionRequestStatus;
-use farshore_api::{
-    DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionRequest, ProtectionZone, VmRef,
-};
-use farshore_core::protection;
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{apply, remote, triggers};
+use farshore_site_recovery_api::meta::{labels, managers};
+use farshore_site_recovery_api::protection_request::ProtectionRequestStatus;
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionRequest, ProtectionZone, VmRef,
+};
+use farshore_site_recovery_core::protection;
 use futures::StreamExt;
 use futures::stream::select_all;
 use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher;
 use kube::{Api, Resource, ResourceExt};
+pub(crate) use observe::{Remotes, failovers};
 
 use crate::hub::{Hub, Troubles};
 use crate::kubevirt;

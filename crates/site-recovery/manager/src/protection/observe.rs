@@ -3,22 +3,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::conditions::request as condition;
-use farshore_api::meta::labels;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::zone::ZoneCluster;
-use farshore_api::{
-    DRBDReplicationPolicy, DRBDResource, DRBDVolume, FailoverRequest, ProtectionGroup,
-    ProtectionRequest, VmRef, names,
-};
-use farshore_core::failover::terms;
-use farshore_core::needs::{self, Need};
-use farshore_core::protection::{Observed, Side, disks, roles};
-use farshore_core::vm::Source;
-use farshore_core::{Seen, conditions, group};
+use farshore_common::{Seen, conditions};
 use farshore_runtime::controller::ReconcileError;
 use farshore_runtime::list;
 use farshore_runtime::remote::{LOOK_LIMIT, look, look_list};
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::zone::ZoneCluster;
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, DRBDResource, DRBDVolume, FailoverRequest, ProtectionGroup,
+    ProtectionRequest, VmRef, names,
+};
+use farshore_site_recovery_core::failover::terms;
+use farshore_site_recovery_core::group;
+use farshore_site_recovery_core::needs::{self, Need};
+use farshore_site_recovery_core::protection::{Observed, Side, disks, roles};
+use farshore_site_recovery_core::vm::Source;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -76,7 +77,14 @@ impl Needs {
 pub async fn others(
     hub: &Hub,
     own: &ProtectionRequest,
-) -> Result<(Vec<ProtectionRequest>, Vec<i32>, Vec<farshore_api::VmRef>), ReconcileError> {
+) -> Result<
+    (
+        Vec<ProtectionRequest>,
+        Vec<i32>,
+        Vec<farshore_site_recovery_api::VmRef>,
+    ),
+    ReconcileError,
+> {
     let (vm, mut ports, mut starting) = (own.vm(), Vec::new(), Vec::new());
     let rival = |other: ProtectionRequest| {
         if other.metadata.name == own.metadata.name {
@@ -311,7 +319,7 @@ async fn claims(seen: &mut Observed, remotes: &Remotes, added: bool, on: impl Fn
     let mut names: BTreeSet<String> = chosen.collect();
     if names.is_empty() || added {
         let machines = seen.sides.values().filter_map(|s| s.vm.present());
-        let claim = |v: farshore_core::vm::Volume| match v.source {
+        let claim = |v: farshore_site_recovery_core::vm::Volume| match v.source {
             Source::Claim(claim) => Some(claim),
             Source::Hotplugged | Source::Other(_) => None,
         };

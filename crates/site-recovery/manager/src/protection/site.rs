@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{components, labels};
-use farshore_api::{DRBDResource, VmRef};
-use farshore_core::Seen;
-use farshore_core::placement::{Node, Placed, Topology};
-use farshore_core::protection::{Side, Site};
+use farshore_common::Seen;
 use farshore_runtime::list;
 use farshore_runtime::remote::{LOOK_LIMIT, look, look_list};
+use farshore_site_recovery_api::meta::{components, labels};
+use farshore_site_recovery_api::{DRBDResource, VmRef};
+use farshore_site_recovery_core::placement::{Node, Placed, Topology};
+use farshore_site_recovery_core::protection::{Side, Site};
 use k8s_openapi::api::core::v1::{self as core, PersistentVolume, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::ListParams;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{finalizers, managers};
-use farshore_api::{DRBDResource, TestFailover};
-use farshore_core::test_failover::made::{KINDS, text, title};
-use farshore_core::test_failover::{Observed, Step};
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_site_recovery_api::meta::{finalizers, managers};
+use farshore_site_recovery_api::{DRBDResource, TestFailover};
+use farshore_site_recovery_core::test_failover::made::{KINDS, text, title};
+use farshore_site_recovery_core::test_failover::{Observed, Step};
 use kube::api::{DeleteParams, DynamicObject, PostParams, Preconditions};
 use kube::{Api, Client};
 use serde_json::{Value, json};

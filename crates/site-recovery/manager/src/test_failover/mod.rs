@@ -5,12 +5,12 @@ mod observe;
 
 use std::sync::Arc;
 
-use farshore_api::TestFailover;
-use farshore_api::meta::managers;
-use farshore_core::test_failover;
 use farshore_runtime::apply;
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
+use farshore_site_recovery_api::TestFailover;
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_core::test_failover;
 use futures::StreamExt;
 use kube::ResourceExt;
 use kube::runtime::watcher;

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::{DRBDResource, ProtectionGroup, ProtectionRequest, TestFailover, VmRef};
-use farshore_core::Seen;
-use farshore_core::kind::Kind;
-use farshore_core::test_failover::made::{CONTENT, KINDS, Made, SNAPSHOT, selector, text};
-use farshore_core::test_failover::{Observed, Target};
+use farshore_common::Seen;
+use farshore_common::kind::Kind;
 use farshore_runtime::controller::ReconcileError;
 use farshore_runtime::remote::{LOOK_LIMIT, look, look_list};
+use farshore_site_recovery_api::{
+    DRBDResource, ProtectionGroup, ProtectionRequest, TestFailover, VmRef,
+};
+use farshore_site_recovery_core::test_failover::made::{
+    CONTENT, KINDS, Made, SNAPSHOT, selector, text,
+};
+use farshore_site_recovery_core::test_failover::{Observed, Target};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -19,9 +23,8 @@ use serde_json::{Value, json};
 use crate::failover::vm_of;
 use crate::group::requests;
 use crate::hub::Hub;
-use crate::kinds;
-use crate::kubevirt;
 use crate::protection::failovers;
+use crate::{kinds, kubevirt};
 
 const SNAPSHOT_CLASS: Kind = Kind {
     api_version: SNAPSHOT.api_version,
@@ -55,7 +58,7 @@ pub(super) async fn observe(
         target: Target::unknown("it was not looked at"),
         trouble,
     };
-    let target = farshore_core::test_failover::target(&seen);
+    let target = farshore_site_recovery_core::test_failover::target(&seen);
     let clusters = seen.zone.iter().flat_map(|z| &z.spec.clusters);
     let Some(cluster) = clusters.clone().find(|c| c.name == target) else {
         return Ok(Some((seen, None)));
@@ -190,7 +193,10 @@ async fn vms(client: &Client, requests: &[ProtectionRequest]) -> Seen<BTreeMap<V
             Seen::Present(object) => {
                 there.insert(
                     vm.clone(),
-                    value(farshore_core::test_failover::made::VM, &object),
+                    value(
+                        farshore_site_recovery_core::test_failover::made::VM,
+                        &object,
+                    ),
                 );
             }
             Seen::Absent => {}

@@ -4,15 +4,16 @@ use std::convert::Infallible;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use farshore_api::meta::finalizers;
-use farshore_api::{
+use farshore_apiserver::Tls;
+use farshore_chart::{Chart, MANAGER_CONTROL_PLANE, Release};
+use farshore_manager::admission;
+use farshore_manager::hub::Hub;
+use farshore_runtime::webhook::Webhooks;
+use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::{
     DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
     RPOEvent, TestFailover,
 };
-use farshore_apiserver::Tls;
-use farshore_chart::{Chart, MANAGER_CONTROL_PLANE, Release};
-use farshore_manager::{admission, hub::Hub};
-use farshore_runtime::webhook::Webhooks;
 use http_body_util::{BodyExt, Full};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;

@@ -1,10 +1,9 @@
 //! The hub's protectiongroup reconciler.
 
-use farshore_api::ProtectionGroup;
-use farshore_api::ReplicationGroupStatus;
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_api::protection_request::ProtectionPhase::Protected;
-use farshore_core::conditions;
+use farshore_common::conditions;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::protection_request::ProtectionPhase::Protected;
+use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
@@ -32,7 +31,9 @@ async fn grouped() -> World {
     world
 }
 
-async fn status(world: &World) -> farshore_api::protection_group::ProtectionGroupStatus {
+async fn status(
+    world: &World,
+) -> farshore_site_recovery_api::protection_group::ProtectionGroupStatus {
     world
         .on_hub::<ProtectionGroup>()
         .get("shop")
@@ -236,14 +237,14 @@ async fn a_deleted_group_takes_its_mirrors_and_no_vm_with_it() {
 async fn unprotecting_a_member_takes_it_out_of_the_mirrors_first() {
     let world = grouped().await;
     world
-        .on_hub::<farshore_api::ProtectionRequest>()
+        .on_hub::<farshore_site_recovery_api::ProtectionRequest>()
         .delete("db01", &DeleteParams::default())
         .await
         .unwrap();
     world
         .until("the request is gone", || async {
             let gone = world
-                .on_hub::<farshore_api::ProtectionRequest>()
+                .on_hub::<farshore_site_recovery_api::ProtectionRequest>()
                 .get_opt("db01")
                 .await
                 .unwrap()

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use farshore_core::Seen;
+use farshore_common::Seen;
 use farshore_manager::hub::Hub;
 use futures::StreamExt;
 use tokio::time::sleep;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::ProtectionRequest;
-use farshore_api::protection_request::ProtectionPhase::{
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::protection_request::ProtectionPhase::{
     CreatingDRBD, Pending, Protected, Syncing, Validating,
 };
 use k8s_openapi::api::core::v1::Secret;

@@ -1,7 +1,7 @@
 //! The drbdreplicationpolicy reconciler.
 
-use farshore_api::{DRBDReplicationPolicy, TestFailover};
-use farshore_core::conditions;
+use farshore_common::conditions;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, TestFailover};
 use serde_json::json;
 
 use crate::world::World;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_api::drbd::Role;
-use farshore_api::drbd_volume::DRBDVolumePhase;
-use farshore_api::meta::{annotations, managers};
-use farshore_api::protection_request::ProtectionPhase::{
+use farshore_common::conditions;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd_volume::DRBDVolumePhase;
+use farshore_site_recovery_api::meta::{annotations, managers};
+use farshore_site_recovery_api::protection_request::ProtectionPhase::{
     CreatingDRBD, Degraded, Failed, FailingOver, Pending, Protected, Syncing, Validating,
 };
-use farshore_api::{DRBDResource, DRBDVolume, ProtectionRequest, names};
-use farshore_core::conditions;
+use farshore_site_recovery_api::{DRBDResource, DRBDVolume, ProtectionRequest, names};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -625,7 +625,7 @@ async fn a_name_that_does_not_fit_is_refused_by_the_server_and_told_where_it_is_
             "spec": {"vmName": "db01", "vmNamespace": "shop", "sourceCluster": "east"},
         }))
     };
-    let group = || -> farshore_api::ProtectionGroup {
+    let group = || -> farshore_site_recovery_api::ProtectionGroup {
         crate::world::from(json!({
             "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionGroup", "metadata": {"name": long},
             "spec": {"members": [{"protectionRequestRef": "db01"}]},
@@ -633,7 +633,7 @@ async fn a_name_that_does_not_fit_is_refused_by_the_server_and_told_where_it_is_
     };
     let params = kube::api::PostParams::default();
     let requests = world.on_hub::<ProtectionRequest>();
-    let groups = world.on_hub::<farshore_api::ProtectionGroup>();
+    let groups = world.on_hub::<farshore_site_recovery_api::ProtectionGroup>();
     let refused = [
         requests
             .create(&params, &request())

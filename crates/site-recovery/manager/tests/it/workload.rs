@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_api::DRBDResource;
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeStatusEntry};
-use farshore_api::meta::finalizers;
 use farshore_apiserver::ApiServer;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeStatusEntry};
+use farshore_site_recovery_api::meta::finalizers;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
@@ -179,7 +179,7 @@ async fn bind(cluster: &str, client: &Client, live: &DRBDResource) -> kube::Resu
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), SHOP);
     for volume in &live.spec.volumes {
         if claims.get_opt(&volume.pvc_name).await?.is_none() {
-            let marks = farshore_core::placement::inherited_labels(live);
+            let marks = farshore_site_recovery_core::placement::inherited_labels(live);
             let claim: PersistentVolumeClaim = from(json!({
                 "metadata": {"name": volume.pvc_name, "labels": marks},
                 "spec": {"accessModes": ["ReadWriteOnce"], "volumeMode": "Block", "storageClassName": volume.storage_class,
@@ -255,7 +255,7 @@ fn status_of(live: &DRBDResource, connected: bool, copied: i32, open: bool) -> D
         .collect();
     if status.conditions.is_empty() {
         status.conditions.push(Condition {
-            type_: farshore_api::conditions::resource::FRONTEND_READY.into(),
+            type_: farshore_site_recovery_api::conditions::resource::FRONTEND_READY.into(),
             status: "True".into(),
             reason: "Ready".into(),
             message: String::new(),

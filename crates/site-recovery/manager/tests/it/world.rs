@@ -8,15 +8,15 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use farshore_api::conditions::zone as zone_condition;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{
+use farshore_apiserver::{ApiServer, ApiService, Hooks, LogEntry, Options};
+use farshore_common::conditions;
+use farshore_runtime::{CancellationToken, Clock, Connector, Process};
+use farshore_site_recovery_api::conditions::zone as zone_condition;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionGroup, ProtectionRequest,
     ProtectionZone,
 };
-use farshore_apiserver::{ApiServer, ApiService, Hooks, LogEntry, Options};
-use farshore_core::conditions;
-use farshore_runtime::{CancellationToken, Clock, Connector, Process};
 use futures::StreamExt;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{Namespace, Node, PersistentVolumeClaim, Secret};
@@ -158,7 +158,7 @@ impl World {
         for server in [&hub, &east, &west] {
             server.spawn(shutdown.clone());
             let crds: Api<CustomResourceDefinition> = Api::all(admin(server));
-            for crd in farshore_api::crds::all() {
+            for crd in farshore_site_recovery_api::crds::all() {
                 crds.create(&PostParams::default(), &crd).await.unwrap();
             }
         }

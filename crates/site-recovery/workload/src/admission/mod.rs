@@ -1,16 +1,17 @@
-//! The admission webhooks of a workload cluster: what each verdict of `farshore_core::admission` depends
+//! The admission webhooks of a workload cluster: what each verdict of `farshore_site_recovery_core::admission` depends
 //! on is read here, live, and nothing else.
 
 use std::sync::Arc;
 
-use farshore_api::DRBDResource;
-use farshore_core::admission::{
+use farshore_common::Seen;
+use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
+use farshore_runtime::{Process, list};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_core::admission::{
     Asked, Change, Ours, Requester, Subjects, Verdict, drbd_resource, eviction, migration,
     virtual_machine,
 };
-use farshore_core::{Seen, vm};
-use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
-use farshore_runtime::{Process, list};
+use farshore_site_recovery_core::vm;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client};

@@ -6,13 +6,13 @@ mod observe;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use farshore_api::meta::{labels, managers};
-use farshore_api::{DRBDResource, ProtectionGroup, VmRef};
-use farshore_core::Note;
-use farshore_core::group::local::{self, Step};
+use farshore_common::Note;
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{Clock, Process, apply, triggers};
+use farshore_site_recovery_api::meta::{labels, managers};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
+use farshore_site_recovery_core::group::local::{self, Step};
 use futures::StreamExt;
 use kube::api::DynamicObject;
 use kube::runtime::reflector::ObjectRef;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::meta::labels;
-use farshore_api::{DRBDResource, ProtectionGroup};
-use farshore_core::group::local::{self, Instance, Observed};
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
+use farshore_site_recovery_core::group::local::{self, Instance, Observed};
 use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use kube::api::{DynamicObject, ListParams};

@@ -1,11 +1,13 @@
 //! Carries placement's steps out.
 
-use farshore_api::DRBDResource;
-use farshore_api::meta::{annotations, components, finalizers, labels, managers};
-use farshore_core::placement::{NewAnchor, NewClaim, SELECTED_NODE, Step, inherited_labels};
-use farshore_core::quantity;
+use farshore_common::quantity;
 use farshore_runtime::apply;
 use farshore_runtime::controller::{During, ReconcileError};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::{annotations, components, finalizers, labels, managers};
+use farshore_site_recovery_core::placement::{
+    NewAnchor, NewClaim, SELECTED_NODE, Step, inherited_labels,
+};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, PostParams, Preconditions};
 use kube::{Api, Client, Resource, ResourceExt};

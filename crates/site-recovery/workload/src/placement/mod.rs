@@ -5,12 +5,13 @@ mod observe;
 
 use std::sync::Arc;
 
-use farshore_api::DRBDResource;
-use farshore_api::meta::{annotations, labels, managers};
-use farshore_core::{Note, placement};
+use farshore_common::Note;
 use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
 use farshore_runtime::events::Recorder;
 use farshore_runtime::{Clock, Process, apply, triggers};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::{annotations, labels, managers};
+use farshore_site_recovery_core::placement;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::runtime::reflector::ObjectRef;

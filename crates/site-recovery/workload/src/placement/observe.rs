@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::drbd_resource::DRBDVolumeSpec;
-use farshore_api::meta::{components, labels};
-use farshore_api::{DRBDResource, names};
-use farshore_core::placement::{
-    Anchor, Claim, HOSTNAME, Node, Observed, Placed, Topology, VolumeClaims,
-};
-use farshore_core::quantity;
+use farshore_common::quantity;
 use farshore_runtime::controller::{During, ReconcileError};
 use farshore_runtime::list;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::meta::{components, labels};
+use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::placement::{
+    Anchor, Claim, HOSTNAME, Node, Observed, Placed, Topology, VolumeClaims,
+};
 use k8s_openapi::api::core::v1::{self as core, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;

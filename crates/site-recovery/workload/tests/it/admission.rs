@@ -4,9 +4,9 @@ use std::convert::Infallible;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use farshore_api::DRBDResource;
 use farshore_apiserver::Tls;
 use farshore_chart::{Chart, Release, WORKLOAD_CONTROL_PLANE};
+use farshore_site_recovery_api::DRBDResource;
 use farshore_workload::admission;
 use http_body_util::Full;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;

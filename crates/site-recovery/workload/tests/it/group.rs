@@ -1,9 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::ProtectionGroup;
-use farshore_api::protection_group::{CurrentState, ProtectionGroupStatus};
 use farshore_runtime::controller::{Reconciler, Requeue};
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::protection_group::{CurrentState, ProtectionGroupStatus};
 use farshore_workload::group::LocalGroups;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_api::DRBDResource;
-use farshore_core::conditions;
+use farshore_common::conditions;
 use farshore_runtime::controller::{Reconciler, Requeue};
+use farshore_site_recovery_api::DRBDResource;
 use farshore_workload::placement::Placement;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, Patch, PatchParams};
@@ -264,7 +264,7 @@ async fn an_anchor_of_an_earlier_release_is_replaced_only_if_it_cannot_be_schedu
         assert_eq!(anchor.uid() != old.uid(), replaced);
         assert_eq!(anchor.metadata.deletion_timestamp, None);
         let resource = get(&cluster).await;
-        let hostname = farshore_core::placement::hostname(&resource);
+        let hostname = farshore_site_recovery_core::placement::hostname(&resource);
         assert_eq!(hostname, Some(if replaced { "host-n1" } else { "n1" }));
     }
 }

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
-use farshore_api::DRBDResource;
-use farshore_api::protection_group::CurrentState;
-use farshore_core::conditions;
+use farshore_common::conditions;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::protection_group::CurrentState;
 use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_api::{DRBDResource, ProtectionGroup};
 use farshore_apiserver::{ApiServer, Hooks, Options};
 use farshore_runtime::{CancellationToken, Clock, Connector, Process};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_workload::Config;
 use k8s_openapi::api::core::v1::{Namespace, Node, PersistentVolumeClaim, Pod};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -67,7 +67,7 @@ impl Cluster {
             process,
         };
         let crds: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
-        for crd in farshore_api::crds::all() {
+        for crd in farshore_site_recovery_api::crds::all() {
             crds.create(&PostParams::default(), &crd).await.unwrap();
         }
         for (kind, plural) in [

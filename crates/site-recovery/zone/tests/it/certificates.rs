@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -325,7 +325,7 @@ async fn no_key_is_told_in_status_events_or_helm_values() {
 #[tokio::test(start_paused = true)]
 async fn a_deleted_zone_takes_its_certificates_with_it() {
     let world = ready().await;
-    let zones: Api<farshore_api::ProtectionZone> = world.api("hub", "dr-metro1");
+    let zones: Api<farshore_site_recovery_api::ProtectionZone> = world.api("hub", "dr-metro1");
     zones
         .delete("metro1", &DeleteParams::default())
         .await

@@ -1,6 +1,6 @@
 //! What the source documents promise about a zone.
 
-use farshore_api::replication_policy::DRBDReplicationPolicy;
+use farshore_site_recovery_api::replication_policy::DRBDReplicationPolicy;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
 use kube::api::{Patch, PatchParams};

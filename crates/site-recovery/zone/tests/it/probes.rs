@@ -70,7 +70,7 @@ async fn an_unusable_kubeconfig_is_refused_and_nothing_of_it_is_repeated() {
     ] {
         world.secret("dr-metro1", "west", bad).await;
         if world
-            .api::<farshore_api::ProtectionZone>("hub", "dr-metro1")
+            .api::<farshore_site_recovery_api::ProtectionZone>("hub", "dr-metro1")
             .get_opt("metro1")
             .await
             .unwrap()

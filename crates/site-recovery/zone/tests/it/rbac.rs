@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use farshore_api::ProtectionZone;
 use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release, WORKLOAD_CONTROL_PLANE};
-use farshore_core::zone::permissions;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_core::zone::permissions;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;

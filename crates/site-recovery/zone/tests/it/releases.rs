@@ -1,8 +1,8 @@
 //! What Helm sees of the stacks that the controller installed.
 
-use farshore_api::ProtectionZone;
-use farshore_api::meta::WORKLOAD_NAMESPACE;
 use farshore_chart::record::Record;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -124,9 +124,10 @@ async fn an_upgrade_is_a_new_revision_and_takes_away_what_the_chart_has_no_more(
 
 /// Changes the manifest inside a record's Secret.
 fn rewrite(secret: &mut Value, change: impl Fn(&mut String)) {
+    use std::io::{Read, Write};
+
     use base64::Engine as _;
     use base64::prelude::BASE64_STANDARD;
-    use std::io::{Read, Write};
     let packed = BASE64_STANDARD
         .decode(secret["data"]["release"].as_str().unwrap())
         .unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_api::{ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::rbac::v1::ClusterRole;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

@@ -187,7 +187,7 @@ async fn two_zones_of_different_clusters_are_independent() {
 #[tokio::test(start_paused = true)]
 async fn a_paused_zone_is_left_alone_until_it_is_resumed() {
     let world = World::running().await;
-    let api: Api<farshore_api::ProtectionZone> = world.api("hub", "dr-metro1");
+    let api: Api<farshore_site_recovery_api::ProtectionZone> = world.api("hub", "dr-metro1");
     let zone = serde_json::from_value(json!({
         "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionZone", "metadata": {"name": "metro1", "namespace": "dr-metro1"},
         "spec": {"paused": true, "clusters": [

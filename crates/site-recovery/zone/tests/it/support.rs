@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use farshore_api::ProtectionZone;
-use farshore_api::meta::WORKLOAD_NAMESPACE;
 use farshore_apiserver::{ApiServer, Options};
-use farshore_core::conditions;
+use farshore_common::conditions;
 use farshore_runtime::{Clock, Connector, Process};
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::api::events::v1::Event;

@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use farshore_api::testudo::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
-use farshore_api::testudo::velero;
+use farshore_common::{Note, words};
+use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
+use farshore_testudo_api::velero;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Observed;
-use crate::testudo::schedule;
-use crate::{Note, words};
+use crate::schedule;
 
 /// Phases of our own, beside Velero's.
 pub(super) const REQUESTED: &str = "Requested";

@@ -1,13 +1,13 @@
 //! What is created for an AppBackup.
 
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::policy::PolicyType;
-use farshore_api::testudo::{API_VERSION, AppBackup, names, velero};
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::policy::PolicyType;
+use farshore_testudo_api::{API_VERSION, AppBackup, names, velero};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{Backup, Observed, history, is_scheduled, name_of, policy_of, repository_of};
-use crate::testudo::schedule::{self, Schedule};
+use crate::schedule::{self, Schedule};
 
 /// Selects the Backups that an AppBackup took of a cluster. Velero copies those of the other cluster there too.
 pub fn selector(app: &AppBackup, cluster: &str) -> String {
@@ -129,7 +129,7 @@ fn stays_off(seen: &Observed, expression: &str) -> Option<String> {
         || seen
             .policy
             .as_ref()
-            .is_some_and(crate::testudo::policy::reported_invalid))
+            .is_some_and(crate::policy::reported_invalid))
     .then_some(off)
 }
 

@@ -8,11 +8,12 @@ mod tests;
 
 use std::time::Duration;
 
-use farshore_api::testudo::app_backup::{
+use farshore_common::{Note, Seen};
+use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
     BackupState,
 };
-use farshore_api::testudo::{DisasterPolicy, names, velero};
+use farshore_testudo_api::{DisasterPolicy, names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde::Deserialize;
@@ -21,7 +22,6 @@ use serde_json::{Value, json};
 use self::history::{CANCELED, REQUESTED, TIMED_OUT};
 use super::schedule;
 use super::settings::Settings;
-use crate::{Note, Seen};
 
 /// Time between looks while something is being removed, or a schedule is kept.
 const POLL: Duration = Duration::from_secs(30);

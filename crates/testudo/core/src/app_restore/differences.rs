@@ -1,17 +1,19 @@
 //! What Velero passes over without a word: it deletes no object, resizes no PVC, and skips kinds that the target lacks.
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::sync::condition::{
+use farshore_common::object::{
+    find, has_finished, is_deleted, items, label, name, namespace, path, text,
+};
+use farshore_common::{quantity, words};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::sync::condition::{
     CLAIMS_MISSING, INLINE_VOLUMES, RESOURCES_NOT_SERVED, STALE_OBJECTS, VOLUMES_TOO_SMALL,
 };
-use farshore_api::testudo::velero;
+use farshore_testudo_api::velero;
 use serde_json::Value;
 
 use super::plan::mapped;
 use super::{Pass, Plan, Step, Target};
-use crate::object::{find, has_finished, is_deleted, items, label, name, namespace, path, text};
-use crate::testudo::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
-use crate::{quantity, words};
+use crate::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 
 impl Pass<'_> {
     /// Grows the PVCs that can grow, and puts the differences into status.

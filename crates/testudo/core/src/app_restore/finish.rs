@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::app_restore::{RestorePhase, reason};
-use farshore_api::testudo::velero::{COMPLETED, has_ended};
+use farshore_common::object::{is_deleted, name, path, phase};
+use farshore_common::{Note, words};
+use farshore_testudo_api::app_restore::{RestorePhase, reason};
+use farshore_testudo_api::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
 use super::{Pass, Step, Target, is_active, is_queued};
-use crate::object::{is_deleted, name, path, phase};
-use crate::{Note, words};
 
 /// How long the clean-up may delay the end. It goes on afterwards.
 const LIMIT: Duration = Duration::from_mins(10);
@@ -20,7 +20,7 @@ impl Pass<'_> {
         let left = match &observed.target {
             _ if observed.restore.phase() == RestorePhase::Pending => Vec::new(),
             Ok(target) => self.clean(target),
-            Err(why) => vec![words::silent(self.cluster(), why)],
+            Err(why) => vec![words::unavailable(self.cluster(), why)],
         };
         let outcome = self.out.status.outcome.unwrap_or(RestorePhase::Failed);
         if left.is_empty() {

@@ -1,16 +1,16 @@
 //! Nothing is restored into an application that runs.
 
-use farshore_api::testudo::app_restore::{Volume, reason};
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::{names, velero};
+use farshore_common::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
+use farshore_common::words;
+use farshore_testudo_api::app_restore::{Volume, reason};
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::{names, velero};
 use serde_json::Value;
 
 use super::plan::mapped;
 use super::{Pass, Plan, Target, skeleton};
-use crate::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
-use crate::testudo::kinds::{self, Kind};
-use crate::testudo::readiness::Fault;
-use crate::words;
+use crate::kinds::{self, Kind};
+use crate::readiness::Fault;
 
 impl Pass<'_> {
     pub(super) fn carried(&self) -> impl Iterator<Item = &Volume> {

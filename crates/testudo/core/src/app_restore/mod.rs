@@ -19,25 +19,21 @@ mod watch;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_api::testudo::app_restore::{
-    AppRestore, AppRestoreStatus, Part, RestorePhase, reason,
-};
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::{names, velero};
+use farshore_common::text::shell;
+use farshore_common::words::{self, Wait};
+use farshore_common::{Note, Seen, object};
+use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, Part, RestorePhase, reason};
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::{names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+pub use plan::{Contents, DATA, Plan, ROUTES};
 use serde_json::Value;
 
 use super::kinds::Kind;
 use super::readiness::Fault;
 use super::schedule;
 use super::settings::Settings;
-use crate::object;
-use crate::text::shell;
-use crate::words::{self, Wait};
-use crate::{Note, Seen};
-
-pub use plan::{Contents, DATA, Plan, ROUTES};
 
 /// Time between looks while pods are waited for, which wake nobody.
 const SOON: Duration = Duration::from_secs(2);
@@ -351,7 +347,7 @@ impl<'a> Pass<'a> {
     fn silence(&self, why: &str) -> Fault {
         Fault::new(
             reason::CLUSTER_UNREACHABLE,
-            words::silent(self.cluster(), why),
+            words::unavailable(self.cluster(), why),
         )
     }
 

@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
-use farshore_api::testudo::velero::{COMPLETED, RestoreSpec};
+use farshore_common::object::{
+    self, has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
+};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
+use farshore_testudo_api::velero::{COMPLETED, RestoreSpec};
 use serde_json::Value;
 
 use super::skeleton::{self, WORKLOADS};
-use crate::object::{
-    self, has_finished, is_deleted, is_owned_by, items, name, namespace, phase, text, volumes_of,
-};
-use crate::testudo::kinds::{self, Kind, group_resource};
+use crate::kinds::{self, Kind, group_resource};
 
 /// The parts of a stored backup that matter here.
 #[derive(Clone, Debug, Default)]

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::app_restore::{RestorePhase, VolumeState, reason};
-use farshore_api::testudo::meta::{MANAGER, labels};
-use farshore_api::testudo::restore_policy::ResourceModifierRule;
-use farshore_api::testudo::{names, velero};
+use farshore_common::object::{is_deleted, is_owned_by, label, name, namespace};
+use farshore_common::words;
+use farshore_testudo_api::app_restore::{RestorePhase, VolumeState, reason};
+use farshore_testudo_api::meta::{MANAGER, labels};
+use farshore_testudo_api::restore_policy::ResourceModifierRule;
+use farshore_testudo_api::{names, velero};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::plan::{mapped, takes};
 use super::{Pass, Plan, SOON, Step, Target, prune, skeleton};
-use crate::object::{is_deleted, is_owned_by, label, name, namespace};
-use crate::testudo::kinds;
-use crate::testudo::modifiers::system::{patch, rule};
-use crate::testudo::modifiers::{BackedUpPod, Refusal, for_velero, images};
-use crate::testudo::readiness::Fault;
-use crate::words;
+use crate::kinds;
+use crate::modifiers::system::{patch, rule};
+use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
+use crate::readiness::Fault;
 
 /// How long a restore may be unable to begin.
 const LIMIT: Duration = Duration::from_mins(5);

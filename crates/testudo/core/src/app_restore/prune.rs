@@ -1,10 +1,9 @@
 //! The container that removes stale files. Velero overwrites files and never deletes one, so a standby would collect every
 //! log segment that the source ever had. It rewrites each file of the backup: one with a ctime from before the pod is stale.
 
-use farshore_api::testudo::app_restore::Volume;
+use farshore_common::object::{items, text};
+use farshore_testudo_api::app_restore::Volume;
 use serde_json::{Value, json};
-
-use crate::object::{items, text};
 
 const NAME: &str = "testudo-prune";
 

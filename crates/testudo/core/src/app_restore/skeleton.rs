@@ -1,12 +1,12 @@
 //! Workloads on a standby: how each kind is held still, and what it had on the source.
 
-use farshore_api::testudo::meta::annotations::ORIGINAL_REPLICAS;
-use farshore_api::testudo::restore_policy::{FieldMatch, ResourceModifierRule};
+use farshore_common::object::{is_owned_by, items, name, text, volumes_of};
+use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;
+use farshore_testudo_api::restore_policy::{FieldMatch, ResourceModifierRule};
 use serde_json::Value;
 
-use crate::object::{is_owned_by, items, name, text, volumes_of};
-use crate::testudo::kinds::{self, Kind};
-use crate::testudo::modifiers::system::{patch, rule};
+use crate::kinds::{self, Kind};
+use crate::modifiers::system::{patch, rule};
 
 /// The kinds that start pods.
 pub const WORKLOADS: [Kind; 5] = [

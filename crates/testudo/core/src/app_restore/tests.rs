@@ -1,8 +1,8 @@
-use farshore_api::testudo::app_restore::VolumeState;
+use farshore_testudo_api::app_restore::VolumeState;
 use serde_json::{from_value, json};
 
 use super::*;
-use crate::testudo::kinds;
+use crate::kinds;
 
 fn pod(name: &str, claim: &str, phase: &str) -> Value {
     json!({

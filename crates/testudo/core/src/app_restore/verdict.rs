@@ -1,13 +1,13 @@
 //! Whether one volume on the target holds what the backup holds.
 
-use farshore_api::testudo::app_restore::{Volume, VolumeState, reason};
-use farshore_api::testudo::velero::{COMPLETED, has_ended};
+use farshore_common::object::{find, is_deleted, items, name, path, phase, text};
+use farshore_testudo_api::app_restore::{Volume, VolumeState, reason};
+use farshore_testudo_api::velero::{COMPLETED, has_ended};
 
 use super::plan::is_about;
 use super::prune::{self, Report};
 use super::{Pass, Target};
-use crate::object::{find, is_deleted, items, name, path, phase, text};
-use crate::testudo::readiness::Fault;
+use crate::readiness::Fault;
 
 /// Why a volume is not verified.
 enum Doubt {

@@ -1,15 +1,15 @@
 //! While the Velero Restore exists.
 
-use farshore_api::testudo::app_restore::{RestorePhase, Volume, VolumeState, reason};
-use farshore_api::testudo::velero;
+use farshore_common::object::{name, phase};
+use farshore_common::{Seen, words};
+use farshore_testudo_api::app_restore::{RestorePhase, Volume, VolumeState, reason};
+use farshore_testudo_api::velero;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{Pass, SOON, Target, is_overdue, is_queued, prune, skeleton, verdict};
-use crate::object::{name, phase};
-use crate::testudo::readiness::Fault;
-use crate::{Seen, words};
+use crate::readiness::Fault;
 
 impl Pass<'_> {
     pub(super) fn watch(&mut self) {

@@ -1,12 +1,12 @@
 //! Whether the application runs where the roles say.
 
-use farshore_api::testudo::app_restore::{Volume, VolumeState};
-use farshore_api::testudo::instance::reason;
+use farshore_common::conditions::Truth;
+use farshore_common::text::shell;
+use farshore_common::{Seen, words};
+use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_testudo_api::instance::reason;
 
-use crate::conditions::Truth;
-use crate::testudo::application::Application;
-use crate::text::shell;
-use crate::{Seen, words};
+use crate::application::Application;
 
 /// The condition `RoleDrift`, from what the primary and the secondary cluster have, and the volumes that are synced.
 pub(super) fn judge(

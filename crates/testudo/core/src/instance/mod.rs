@@ -14,21 +14,21 @@ mod rpo;
 mod state;
 mod syncs;
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::config::DisasterConfig;
-use farshore_api::testudo::instance::{
+use farshore_common::{Note, Seen, conditions};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::instance::{
     DisasterInstance, DisasterInstanceStatus, FsmState, condition,
 };
-use farshore_api::testudo::operation::DisasterOperation;
-use farshore_api::testudo::policy::{DisasterPolicy, PolicyType};
+use farshore_testudo_api::operation::DisasterOperation;
+use farshore_testudo_api::policy::{DisasterPolicy, PolicyType};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+pub use syncs::{SyncView, Syncs};
 
 use super::application::Application;
 use super::operation::{time, turn};
-use crate::{Note, Seen, conditions};
-pub use syncs::{SyncView, Syncs};
 
 /// What the state of an instance follows from.
 #[derive(Clone, Debug)]

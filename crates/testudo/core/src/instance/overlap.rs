@@ -3,20 +3,18 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::config::DisasterConfig;
-use farshore_api::testudo::instance::{
-    DisasterInstance, DisasterInstanceStatus, condition, reason,
-};
+use farshore_common::conditions::{self, Truth};
+use farshore_common::object::{label, matches, name, namespace, path, text, volumes_of};
+use farshore_common::{Seen, words};
+use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::instance::{DisasterInstance, DisasterInstanceStatus, condition, reason};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
 use super::scope_hash;
-use crate::conditions::{self, Truth};
-use crate::object::{label, matches, name, namespace, path, text, volumes_of};
-use crate::testudo::app_restore::skeleton;
-use crate::testudo::operation;
-use crate::{Seen, words};
+use crate::app_restore::skeleton;
+use crate::operation;
 
 /// Of two instances that are created within one second, each may have looked before the other had its roles.
 const NEW: Duration = Duration::from_secs(5);

@@ -3,7 +3,7 @@
 //! The age of the recovery point is a sawtooth: it grows until the next restore has ended. Status holds the moment and the
 //! peaks, which change once a run; the age now is left to whoever reads it.
 
-use farshore_api::testudo::instance::{DisasterInstanceStatus, Rpo, Trend};
+use farshore_testudo_api::instance::{DisasterInstanceStatus, Rpo, Trend};
 
 use super::syncs::{Syncs, is_current};
 

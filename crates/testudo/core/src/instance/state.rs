@@ -1,15 +1,15 @@
 //! Which state an instance is in: the first of these that applies.
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::config::ConfigPhase;
-use farshore_api::testudo::instance::{
+use farshore_common::{conditions, words};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::config::ConfigPhase;
+use farshore_testudo_api::instance::{
     DisasterInstanceStatus, FsmState, StandbyLock, condition, reason,
 };
-use farshore_api::testudo::operation::{OperationState, OperationType};
+use farshore_testudo_api::operation::{OperationState, OperationType};
 
 use super::Observed;
-use crate::testudo::operation::{name, namespace, turn};
-use crate::{conditions, words};
+use crate::operation::{name, namespace, turn};
 
 pub(super) struct Verdict {
     pub state: FsmState,

@@ -1,9 +1,9 @@
 //! The two syncs of an instance, as the instance and its operations see them.
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::instance::DisasterInstanceStatus;
-use farshore_api::testudo::names;
-use farshore_api::testudo::sync::{
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::instance::DisasterInstanceStatus;
+use farshore_testudo_api::names;
+use farshore_testudo_api::sync::{
     DataSync, ResourceSync, Run, SyncStatus, TrafficlessConfig, Trigger,
 };
 

@@ -1,6 +1,6 @@
 //! Storage and ingress class mappings.
 
-use farshore_api::testudo::restore_policy::{
+use farshore_testudo_api::restore_policy::{
     ClassMapping, ClassPair, FieldMatch, ResourceModifierRule, RestorePolicy, UnmatchedPolicy,
 };
 

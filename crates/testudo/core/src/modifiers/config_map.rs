@@ -1,6 +1,6 @@
 //! Rules in the form that Velero reads, written around its pitfalls.
 
-use farshore_api::testudo::restore_policy::{JsonPatch, ResourceModifierRule};
+use farshore_testudo_api::restore_policy::{JsonPatch, ResourceModifierRule};
 use serde_json::{Value, json};
 
 use super::trafficless::{self, BackedUpPod};

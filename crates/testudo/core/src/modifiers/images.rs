@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::restore_policy::{
+use farshore_common::object::{items, path, text};
+use farshore_testudo_api::restore_policy::{
     ApplyTo, BulkAction, FieldMatch, ImagePrefixes, ResourceModifierRule, RestorePolicy,
     UnmatchedPolicy,
 };
@@ -10,8 +11,7 @@ use serde_json::Value;
 
 use super::system::{patch, rule};
 use super::{Direction, REJECTED, Refusal, refuse};
-use crate::object::{items, path, text};
-use crate::testudo::kinds::{self, Kind};
+use crate::kinds::{self, Kind};
 
 /// The rewrites of one restore, each from the backup's prefix to the target's. Refused if any action is malformed.
 pub fn rewrites(

@@ -17,12 +17,11 @@ mod tests;
 mod trafficless;
 mod user;
 
-use farshore_api::testudo::restore_policy::{
-    ApplyTo, DirectionPolicy, ResourceModifierRule, RestorePolicy,
-};
-
 pub use classes::{ClassKind, check_classes};
 pub use config_map::for_velero;
+use farshore_testudo_api::restore_policy::{
+    ApplyTo, DirectionPolicy, ResourceModifierRule, RestorePolicy,
+};
 pub use template::{apply_execution, apply_selection};
 pub use trafficless::BackedUpPod;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::restore_policy::{JsonPatch, ModifierConditions, ResourceModifierRule};
+use farshore_testudo_api::restore_policy::{JsonPatch, ModifierConditions, ResourceModifierRule};
 use serde_json::json;
 
 pub(super) const LABELS: &str = "/metadata/labels";

@@ -1,6 +1,6 @@
 //! What a restore policy changes in the spec of a Velero Restore.
 
-use farshore_api::testudo::restore_policy::RestorePolicy;
+use farshore_testudo_api::restore_policy::RestorePolicy;
 use serde_json::{Value, json};
 
 use super::{REJECTED, Refusal, refuse};

@@ -1,7 +1,7 @@
 //! The trafficless pod in full. The rule that (S3) prints changes one container; sidecars and init containers would
 //! still run on the restored data, and anything that the pod needs and the standby lacks would keep the data away.
 
-use farshore_api::testudo::restore_policy::ResourceModifierRule;
+use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use serde_json::{Value, json};
 
 use super::config_map::{merging, translate};

@@ -1,6 +1,6 @@
 //! The user's modifier rules: which apply, whether they are allowed, and their order.
 
-use farshore_api::testudo::restore_policy::{
+use farshore_testudo_api::restore_policy::{
     ApplyTo, BulkAction, JsonPatch, ModifierMode, ModifierRule, OnConflict, ResourceModifierRule,
     RestorePolicy,
 };

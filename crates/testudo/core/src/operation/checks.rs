@@ -1,13 +1,13 @@
 //! PreCheck: what can be known before anything is changed.
 
-use farshore_api::testudo::meta::annotations::ORIGINAL_REPLICAS;
-use farshore_api::testudo::operation::{OperationType, reason};
-use farshore_api::testudo::restore_policy::ApplyTo;
+use farshore_common::text::shell;
+use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;
+use farshore_testudo_api::operation::{OperationType, reason};
+use farshore_testudo_api::restore_policy::ApplyTo;
 
 use super::step::{Outcome, Step, fail, wait};
-use crate::testudo::application::WorkloadKind;
-use crate::testudo::modifiers::{Direction, compile};
-use crate::text::shell;
+use crate::application::WorkloadKind;
+use crate::modifiers::{Direction, compile};
 
 impl Step<'_> {
     pub(super) fn check_failover(&self) -> Outcome {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::names;
-use farshore_api::testudo::sync::Run;
+use farshore_testudo_api::names;
+use farshore_testudo_api::sync::Run;
 
 use super::Action;
 use super::step::{Outcome, Step, wait};
-use crate::testudo::application::TrafficlessPod;
+use crate::application::TrafficlessPod;
 
 /// A pod that is still there so long after its grace period is on a node that does not answer.
 const STUCK_AFTER: Duration = Duration::from_secs(30);

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::group::{DisasterGroup, FailPolicy, GroupPolicy};
-use farshore_api::testudo::instance::{DisasterInstance, FsmState};
-use farshore_api::testudo::names;
-use farshore_api::testudo::operation::{
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Note, words};
+use farshore_testudo_api::group::{DisasterGroup, FailPolicy, GroupPolicy};
+use farshore_testudo_api::instance::{DisasterInstance, FsmState};
+use farshore_testudo_api::names;
+use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, GroupProgress, LevelStatus, OperationState,
     OperationType, reason,
 };
@@ -13,9 +15,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::{Action, Decision, name, namespace, scaling, time, turn, warnings};
-use crate::conditions::{self, Truth};
-use crate::testudo::group;
-use crate::{Note, words};
+use crate::group;
 
 /// What an operation on a group goes by.
 #[derive(Clone, Debug)]

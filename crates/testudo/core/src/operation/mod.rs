@@ -38,21 +38,21 @@ mod warnings;
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::app_restore::{AppRestore, Part};
-use farshore_api::testudo::config::DisasterConfig;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::operation::{
+use farshore_common::{Note, Seen};
+use farshore_testudo_api::app_restore::{AppRestore, Part};
+use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, StepName,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+pub use progress::{decide, step_at_work};
 use serde_json::Value;
 
 use super::application::{Application, TrafficlessPod, Workload};
 use super::instance::Syncs;
 use super::settings::Settings;
-use crate::{Note, Seen};
-pub use progress::{decide, step_at_work};
 
 /// The steps of an operation, in order.
 pub fn plan(operation: OperationType) -> &'static [StepName] {

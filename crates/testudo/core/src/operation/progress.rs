@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::instance::{DisasterInstance, StandbyLock};
-use farshore_api::testudo::operation::{
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Note, words};
+use farshore_testudo_api::instance::{DisasterInstance, StandbyLock};
+use farshore_testudo_api::operation::{
     AutoCancelMode, DisasterOperation, DisasterOperationStatus, OperationState, OperationType,
     RoleStatus, StepName, StepState, StepStatus, condition, reason,
 };
@@ -11,8 +13,6 @@ use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step};
 use super::{Decision, Observed, looks_at, name, namespace, plan, rehearsal, time, turn, warnings};
-use crate::conditions::{self, Truth};
-use crate::{Note, words};
 
 /// The step that is Running, of the operation or of its rollback.
 pub fn step_at_work(status: &DisasterOperationStatus) -> Option<&StepStatus> {

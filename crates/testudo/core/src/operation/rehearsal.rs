@@ -5,25 +5,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::testudo::app_restore::{AppRestore, Part, RestorePhase};
-use farshore_api::testudo::drill::{
-    RestoreMode,
-    reason::{BACKUP_UNAVAILABLE, VALIDATION_FAILED},
-};
-use farshore_api::testudo::instance::{DisasterInstance, FsmState};
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::names;
-use farshore_api::testudo::operation::{
+use farshore_common::Seen;
+use farshore_common::text::shell;
+use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
+use farshore_testudo_api::drill::RestoreMode;
+use farshore_testudo_api::drill::reason::{BACKUP_UNAVAILABLE, VALIDATION_FAILED};
+use farshore_testudo_api::instance::{DisasterInstance, FsmState};
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::names;
+use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, DrillConfig, OperationState, reason,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::step::{Halt, Outcome, Step, answered, fail, skip, wait};
 use super::{Action, name};
-use crate::Seen;
-use crate::testudo::instance::{SyncView, Syncs};
-use crate::testudo::sync::templates;
-use crate::text::shell;
+use crate::instance::{SyncView, Syncs};
+use crate::sync::templates;
 
 /// What only drills and clean-ups look at.
 #[derive(Clone, Debug, Default)]

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::instance::StandbyLock;
-use farshore_api::testudo::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
-use farshore_api::testudo::operation::{DisasterOperation, OperationType, reason};
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Note, words};
+use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
+use farshore_testudo_api::operation::{DisasterOperation, OperationType, reason};
 use serde_json::Value;
 
 use super::Action;
 use super::step::{Halt, Outcome, Side, Step, skip, wait};
-use crate::conditions::{self, Truth};
-use crate::testudo::application::Workload;
-use crate::{Note, words};
+use crate::application::Workload;
 
 /// How long a forced operation waits for pods to end on a cluster that answers. Those on a dead node never do.
 const FORCED_STOP: Duration = Duration::from_mins(2);

@@ -9,16 +9,16 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::testudo::app_restore::{Part, VolumeState};
-use farshore_api::testudo::instance::StandbyLock;
-use farshore_api::testudo::operation::{OperationType, RoleStatus, reason};
-use farshore_api::testudo::sync::{Run, SyncState};
+use farshore_common::words;
+use farshore_testudo_api::app_restore::{Part, VolumeState};
+use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::operation::{OperationType, RoleStatus, reason};
+use farshore_testudo_api::sync::{Run, SyncState};
 use serde_json::json;
 
 use super::step::{Outcome, Step, fail, wait};
 use super::{Action, name};
-use crate::testudo::application::Application;
-use crate::words;
+use crate::application::Application;
 
 impl Step<'_> {
     pub(super) fn lock(&self) -> Option<StandbyLock> {

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::config::DisasterConfig;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::operation::{DisasterOperationSpec, OperationType, StepName, reason};
+use farshore_common::Seen;
+use farshore_common::text::shell;
+use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::operation::{DisasterOperationSpec, OperationType, StepName, reason};
 use jiff::Timestamp;
 
 use super::{Decision, Observed, namespace};
-use crate::Seen;
-use crate::testudo::application::Application;
-use crate::text::shell;
+use crate::application::Application;
 
 /// How long a step asks a cluster again before it takes it for unreachable.
 pub(super) const SILENCE: Duration = Duration::from_secs(10);

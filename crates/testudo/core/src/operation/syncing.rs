@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::instance::StandbyLock;
-use farshore_api::testudo::operation::{OperationType, reason};
+use farshore_common::Note;
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::operation::{OperationType, reason};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::Action;
 use super::step::{Halt, Outcome, Step, fail, skip, wait};
-use crate::Note;
-use crate::testudo::instance::SyncView;
+use crate::instance::SyncView;
 
 /// How long a forced failover waits for the final sync from a source that answers.
 const FORCED_SYNC: Duration = Duration::from_mins(5);

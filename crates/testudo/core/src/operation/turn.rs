@@ -3,11 +3,11 @@
 //! The instance gives the turn, and takes it back only from an operation that has ended or is gone. An operation that is
 //! superseded ends itself, so it has made its last write before the next one makes its first.
 
-use farshore_api::testudo::instance::{
+use farshore_testudo_api::instance::{
     CurrentOperation, DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock,
 };
-use farshore_api::testudo::operation::OperationType::{self, *};
-use farshore_api::testudo::operation::{DisasterOperation, DisasterOperationSpec};
+use farshore_testudo_api::operation::OperationType::{self, *};
+use farshore_testudo_api::operation::{DisasterOperation, DisasterOperationSpec};
 
 use super::name;
 

@@ -1,16 +1,16 @@
 //! What a person must know although the operation completes.
 
-use farshore_api::testudo::app_restore::{Volume, VolumeState};
-use farshore_api::testudo::operation::DisasterOperationStatus;
-use farshore_api::testudo::operation::condition::{
+use farshore_common::{conditions, words};
+use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_testudo_api::operation::DisasterOperationStatus;
+use farshore_testudo_api::operation::condition::{
     MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED, VOLUMES_LEFT_BEHIND,
 };
-use farshore_api::testudo::sync::condition::{DIFFERENCES, STALE_FILES, VOLUMES_SKIPPED};
-use farshore_api::testudo::sync::reason::VOLUMES_NOT_BACKED_UP;
+use farshore_testudo_api::sync::condition::{DIFFERENCES, STALE_FILES, VOLUMES_SKIPPED};
+use farshore_testudo_api::sync::reason::VOLUMES_NOT_BACKED_UP;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::step::Step;
-use crate::{conditions, words};
 
 /// The conditions that warn, the gravest first.
 pub(super) fn of(status: &DisasterOperationStatus) -> impl Iterator<Item = &Condition> {

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::app_backup::{
+use farshore_common::words::Wait;
+use farshore_testudo_api::app_backup::{
     AppBackupSpec, BackupAction, BackupActionType, BackupState,
 };
-use farshore_api::testudo::app_restore::reason::RESTORE_FAILED;
-use farshore_api::testudo::app_restore::{AppRestore, Part};
-use farshore_api::testudo::sync::{Cause, Run, reason};
+use farshore_testudo_api::app_restore::reason::RESTORE_FAILED;
+use farshore_testudo_api::app_restore::{AppRestore, Part};
+use farshore_testudo_api::sync::{Cause, Run, reason};
 
 use super::{Pass, Step, templates};
-use crate::testudo::readiness::Fault;
-use crate::words::Wait;
+use crate::readiness::Fault;
 
 impl Pass<'_> {
     pub(super) fn advance(&mut self, mut run: Run) {

@@ -16,23 +16,22 @@ mod trigger;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::testudo::app_backup::{AppBackup, AppBackupSpec};
-use farshore_api::testudo::app_restore::{AppRestore, AppRestoreSpec, Part};
-use farshore_api::testudo::config::DisasterConfigSpec;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::names;
-use farshore_api::testudo::sync::{
+use farshore_common::{Note, conditions};
+use farshore_testudo_api::app_backup::{AppBackup, AppBackupSpec};
+use farshore_testudo_api::app_restore::{AppRestore, AppRestoreSpec, Part};
+use farshore_testudo_api::config::DisasterConfigSpec;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::names;
+use farshore_testudo_api::sync::{
     Cause, DataSync, ResourceSync, Run, SyncStatus, TrafficlessConfig, Trigger, condition,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+pub use start::Survey;
 
 use super::readiness::{Fault, Report};
 use super::settings::Settings;
-use crate::{Note, conditions};
-
-pub use start::Survey;
 
 /// A DataSync or a ResourceSync.
 #[derive(Clone, Debug)]

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use farshore_api::testudo::app_restore::{
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Note, words};
+use farshore_testudo_api::app_restore::{
     AppRestoreStatus, Part, RestorePhase, Volume, VolumeState,
 };
-use farshore_api::testudo::names;
-use farshore_api::testudo::sync::{Run, RunResult, SyncState, condition, reason};
+use farshore_testudo_api::names;
+use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pass, Step};
-use crate::conditions::{self, Truth};
-use crate::{Note, words};
 
 /// Pause after one failure. It doubles with each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(30);

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::testudo::app_restore::AppRestore;
-use farshore_api::testudo::velero::{COMPLETED, has_ended};
+use farshore_common::object::{name, phase};
+use farshore_testudo_api::app_restore::AppRestore;
+use farshore_testudo_api::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
 use super::Subject;
-use crate::object::{name, phase};
 
 const DEFAULT_KEEP: usize = 7;
 

@@ -2,25 +2,24 @@
 
 use std::time::Duration;
 
-use farshore_api::names::LABEL_LIMIT;
-use farshore_api::testudo::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
-use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, Volume};
-use farshore_api::testudo::config::DisasterConfigSpec;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::instance::condition::OVERLAP;
-use farshore_api::testudo::names;
-use farshore_api::testudo::sync::{Cause, Run, SyncState, condition, reason};
+use farshore_common::object::{find, label, matches, name, namespace, path, text, volumes_of};
+use farshore_common::{LABEL_LIMIT, conditions, words};
+use farshore_testudo_api::app_restore::reason::BUILD_RESTORE_SPEC_FAILED;
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume};
+use farshore_testudo_api::config::DisasterConfigSpec;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::instance::condition::OVERLAP;
+use farshore_testudo_api::names;
+use farshore_testudo_api::sync::{Cause, Run, SyncState, condition, reason};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::{Pass, templates};
-use crate::object::{find, label, matches, name, namespace, path, text, volumes_of};
-use crate::testudo::app_restore::skeleton;
-use crate::testudo::location;
-use crate::testudo::modifiers::{ClassKind, Direction, check_classes};
-use crate::testudo::readiness::Fault;
-use crate::{conditions, words};
+use crate::app_restore::skeleton;
+use crate::location;
+use crate::modifiers::{ClassKind, Direction, check_classes};
+use crate::readiness::Fault;
 
 /// On a PVC that was deleted and created again: its content may replace the standby's.
 const ACCEPT_RECREATED: &str = "testudo.softcdata.com/accept-recreated";

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::app_restore::{AppRestoreSpec, Part};
-use farshore_api::testudo::config::DisasterConfigSpec;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::restore_policy::{ApplyTo, ResourceModifierRule, RestorePolicy};
-use farshore_api::testudo::sync::{Run, TrafficlessConfig};
-use farshore_api::testudo::velero::BackupSpec;
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
+use farshore_testudo_api::config::DisasterConfigSpec;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::restore_policy::{ApplyTo, ResourceModifierRule, RestorePolicy};
+use farshore_testudo_api::sync::{Run, TrafficlessConfig};
+use farshore_testudo_api::velero::BackupSpec;
 use serde_json::{Value, json};
 
-use crate::testudo::app_restore::{DATA, skeleton};
-use crate::testudo::modifiers::{self, Direction, system};
+use crate::app_restore::{DATA, skeleton};
+use crate::modifiers::{self, Direction, system};
 
 /// Made anew by controllers on the other side. Copies would start pods, point at the source's, or fail to be updated.
 const DERIVED: [&str; 8] = [

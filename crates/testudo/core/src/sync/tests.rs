@@ -1,4 +1,4 @@
-use farshore_api::testudo::sync::{RunResult, SyncState};
+use farshore_testudo_api::sync::{RunResult, SyncState};
 use serde_json::{Value, from_value, json};
 
 use super::*;

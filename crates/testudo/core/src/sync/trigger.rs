@@ -1,12 +1,12 @@
 //! When a run starts (S3).
 
-use farshore_api::testudo::sync::Cause;
-use farshore_api::testudo::sync::condition::INVALID_TRIGGER;
+use farshore_common::conditions;
+use farshore_testudo_api::sync::Cause;
+use farshore_testudo_api::sync::condition::INVALID_TRIGGER;
 use jiff::Timestamp;
 
 use super::{Observed, Subject};
-use crate::conditions;
-use crate::testudo::schedule::{self, Schedule};
+use crate::schedule::{self, Schedule};
 
 fn given(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.is_empty())

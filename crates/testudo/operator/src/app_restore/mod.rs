@@ -5,11 +5,11 @@ mod stored;
 
 use std::time::Duration;
 
-use farshore_api::testudo::meta::{annotations, finalizers};
-use farshore_api::testudo::{AppRestore, names};
-use farshore_core::Note;
-use farshore_core::testudo::app_restore::{Step, decide, is_at_rest};
-use farshore_core::testudo::kinds;
+use farshore_common::Note;
+use farshore_testudo_api::meta::{annotations, finalizers};
+use farshore_testudo_api::{AppRestore, names};
+use farshore_testudo_core::app_restore::{Step, decide, is_at_rest};
+use farshore_testudo_core::kinds;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 

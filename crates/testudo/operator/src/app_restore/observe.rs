@@ -1,14 +1,14 @@
 //! Reads what the decision about an AppRestore needs.
 
-use farshore_api::testudo::app_restore::{AppRestoreSpec, Part, reason};
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::{AppRestore, names, velero};
-use farshore_core::testudo::app_restore::skeleton::{WORKLOADS, may_be_outdated};
-use farshore_core::testudo::app_restore::{
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::{AppRestore, names, velero};
+use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, may_be_outdated};
+use farshore_testudo_core::app_restore::{
     Observed, Plan, ROUTES, Target, is_active, is_overdue, wants_to_start,
 };
-use farshore_core::testudo::kinds;
-use farshore_core::testudo::readiness::Fault;
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::readiness::Fault;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;

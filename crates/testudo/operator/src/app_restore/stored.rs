@@ -3,11 +3,11 @@
 use std::io;
 
 use bytes::Bytes;
-use farshore_api::testudo::app_restore::reason;
-use farshore_api::testudo::velero::COMPLETED;
-use farshore_core::Seen;
-use farshore_core::testudo::app_restore::Contents;
-use farshore_core::testudo::readiness::Fault;
+use farshore_common::Seen;
+use farshore_testudo_api::app_restore::reason;
+use farshore_testudo_api::velero::COMPLETED;
+use farshore_testudo_core::app_restore::Contents;
+use farshore_testudo_core::readiness::Fault;
 use flate2::read::GzDecoder;
 use serde_json::Value;
 

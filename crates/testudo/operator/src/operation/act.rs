@@ -1,9 +1,9 @@
 //! Carries out an operation's writes.
 
-use farshore_api::testudo::app_restore::AppRestore;
-use farshore_api::testudo::operation::DisasterOperation;
-use farshore_core::testudo::kinds;
-use farshore_core::testudo::operation::Action;
+use farshore_testudo_api::app_restore::AppRestore;
+use farshore_testudo_api::operation::DisasterOperation;
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::operation::Action;
 use futures::future::BoxFuture;
 use kube::{Resource, ResourceExt};
 use serde_json::json;

@@ -5,11 +5,11 @@ mod observe;
 
 use std::time::Duration;
 
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::names;
-use farshore_api::testudo::operation::{DisasterOperation, OperationType};
-use farshore_core::testudo::operation::{decide, expiry, levels, rehearsal};
-use farshore_core::testudo::schedule;
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::names;
+use farshore_testudo_api::operation::{DisasterOperation, OperationType};
+use farshore_testudo_core::operation::{decide, expiry, levels, rehearsal};
+use farshore_testudo_core::schedule;
 use kube::ResourceExt;
 use serde_json::json;
 

@@ -1,12 +1,12 @@
 //! Reads what an operation goes by.
 
-use farshore_api::testudo::drill::DisasterDrill;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::operation::{DisasterOperation, OperationType};
-use farshore_core::Seen;
-use farshore_core::testudo::instance::Syncs;
-use farshore_core::testudo::operation::{Observed, levels, looks_at, rehearsal, step_at_work};
+use farshore_common::Seen;
+use farshore_testudo_api::drill::DisasterDrill;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::operation::{DisasterOperation, OperationType};
+use farshore_testudo_core::instance::Syncs;
+use farshore_testudo_core::operation::{Observed, levels, looks_at, rehearsal, step_at_work};
 use kube::ResourceExt;
 
 use crate::application::{self, Depth};

@@ -5,19 +5,19 @@ mod retention;
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::meta::{finalizers, labels};
-use farshore_api::testudo::sync::SyncStatus;
-use farshore_api::testudo::{API_VERSION, AppBackup, AppRestore, names};
-use farshore_core::Note;
-use farshore_core::testudo::kinds;
-use farshore_core::testudo::sync::{Step, Subject, decide, record};
+use farshore_common::Note;
+use farshore_runtime::frame::Own;
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::meta::{finalizers, labels};
+use farshore_testudo_api::sync::SyncStatus;
+use farshore_testudo_api::{API_VERSION, AppBackup, AppRestore, names};
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::sync::{Step, Subject, decide, record};
 use kube::ResourceExt;
 use kube::core::object::HasStatus;
 use serde_json::json;
 
 use crate::{Context, Requeue, Result};
-use farshore_runtime::frame::Own;
 
 pub(crate) async fn reconcile<K>(cx: &Context, mut object: K) -> Result<Requeue>
 where

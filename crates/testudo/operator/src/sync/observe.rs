@@ -1,13 +1,13 @@
 //! Reads what the decision about a sync needs.
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
-use farshore_api::testudo::sync::{Cause, reason};
-use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance, StorageRepository};
-use farshore_core::testudo::app_restore::skeleton::WORKLOADS;
-use farshore_core::testudo::kinds;
-use farshore_core::testudo::readiness::Fault;
-use farshore_core::testudo::sync::{Observed, Subject, Survey};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
+use farshore_testudo_api::sync::{Cause, reason};
+use farshore_testudo_api::{Cluster, DisasterConfig, DisasterInstance, StorageRepository};
+use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::readiness::Fault;
+use farshore_testudo_core::sync::{Observed, Subject, Survey};
 
 use crate::{Context, Result};
 

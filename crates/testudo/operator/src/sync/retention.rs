@@ -1,10 +1,10 @@
 //! Deletes the backups and AppRestores that a sync no longer keeps.
 
-use farshore_api::testudo::meta::labels;
-use farshore_api::testudo::{AppRestore, names, velero};
-use farshore_core::testudo::kinds;
-use farshore_core::testudo::sync::Subject;
-use farshore_core::testudo::sync::retention::surplus;
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::{AppRestore, names, velero};
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::sync::Subject;
+use farshore_testudo_core::sync::retention::surplus;
 use serde_json::{Value, json};
 
 use crate::{Context, Result, Velero};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::app_restore::{AppRestore, Part};
-use farshore_api::testudo::restore_policy::RestorePolicy;
 use farshore_apiserver::ApiServer;
-use farshore_core::testudo::app_restore::{Contents, Observed, Plan, Step, Target, decide};
-use farshore_core::testudo::modifiers::system;
-use farshore_core::testudo::sync::templates::{self, Drill, Request};
+use farshore_testudo_api::app_restore::{AppRestore, Part};
+use farshore_testudo_api::restore_policy::RestorePolicy;
+use farshore_testudo_core::app_restore::{Contents, Observed, Plan, Step, Target, decide};
+use farshore_testudo_core::modifiers::system;
+use farshore_testudo_core::sync::templates::{self, Drill, Request};
 use farshore_velero_sim::{Modifiers, Version, prepare_pod};
 use serde_json::{Value, from_value, json};
 

@@ -24,7 +24,7 @@ pub enum Role {
 
 /// How a secondary copy stands to the other, from good to bad.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::ramen) enum Standing {
+pub(crate) enum Standing {
     InSync,
     Resyncing,
     /// It holds records that the other lacks, and nobody has allowed to drop them.

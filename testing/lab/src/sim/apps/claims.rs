@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use farshore_core::quantity;
+use farshore_common::quantity;
 use serde_json::{Value, json};
 
 use crate::objects::{Objects, items, name_of, namespace_of, text};

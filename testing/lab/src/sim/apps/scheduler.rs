@@ -1,6 +1,6 @@
 //! What an application's pod asks of a node beyond `placement`: host ports, memory, and claims that serve one pod only.
 
-use farshore_core::quantity;
+use farshore_common::quantity;
 use serde_json::{Value, json};
 
 use crate::objects::{Objects, items, namespace_of, text};

@@ -18,7 +18,7 @@ fn each_statement_of_the_source_names_tests_that_exist() {
         let cells = Vec::from_iter(row.trim_matches('|').split('|').map(str::trim));
         for test in cells.last().unwrap().split(", ") {
             let (file, name) = test.trim_matches('`').split_once("::").unwrap();
-            let code = read(&format!("crates/lab/tests/it/ramen/{file}.rs"));
+            let code = read(&format!("testing/lab/tests/it/ramen/{file}.rs"));
             assert!(
                 code.contains(&format!("fn {name}(")),
                 "there is no test {test}"

@@ -2,10 +2,10 @@
 
 use farshore_api::{FailoverRequest, ProtectionRequest};
 use farshore_cli::{look, plan};
-use farshore_core::explain::{Asked, Explanation, explain};
 use farshore_lab::fence::Fence;
 use farshore_lab::lab::Lab;
 use farshore_lab::story::eventually;
+use farshore_site_recovery_core::explain::{Asked, Explanation, explain};
 use kube::Api;
 use serde_json::json;
 

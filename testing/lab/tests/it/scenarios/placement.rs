@@ -3,7 +3,7 @@
 use farshore_api::conditions::request::{NO_ELIGIBLE_NODE, NODE_NOT_READY, VALIDATED};
 use farshore_api::test_failover::TestPhase;
 use farshore_api::{DRBDResource, ProtectionRequest};
-use farshore_core::conditions;
+use farshore_common::conditions;
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::Objects;
 use farshore_lab::sim::vmi_resource;

@@ -7,7 +7,7 @@ mod metrics;
 mod node;
 mod public_items;
 mod ramen;
-#[path = "../../../../../tests/releases/recorded.rs"]
+#[path = "../../../../../testing/releases/recorded.rs"]
 mod recorded;
 mod site_recovery;
 mod testudo;

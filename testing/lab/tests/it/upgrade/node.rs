@@ -9,8 +9,8 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use farshore_agent::host::{Host, Options};
 use farshore_agent::kernel::Kernel;
-use farshore_core::drbd::model::ResourceConfig;
 use farshore_lab::recording::Recording;
+use farshore_site_recovery_core::drbd::model::ResourceConfig;
 use serde_json::Value;
 
 use super::recorded;

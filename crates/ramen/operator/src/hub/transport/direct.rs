@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::ramen::meta::labels::{CLUSTER_ACCESS, CREATED_BY_RAMEN};
-use farshore_core::object::{label, name, text};
-use farshore_core::ramen::cluster::Unidentified;
-use farshore_core::ramen::kinds::{self, Kind};
+use farshore_common::object::{label, name, text};
+use farshore_ramen_api::meta::labels::{CLUSTER_ACCESS, CREATED_BY_RAMEN};
+use farshore_ramen_core::cluster::Unidentified;
+use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::failure;
 use farshore_runtime::frame::{Frame, Objects};
 use futures::future::BoxFuture;

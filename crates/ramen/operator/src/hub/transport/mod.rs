@@ -6,11 +6,12 @@ mod ocm;
 
 use std::collections::BTreeSet;
 
-use farshore_api::ramen::meta::{annotations, labels};
-use farshore_core::Seen;
-use farshore_core::ramen::cluster::Unidentified;
-use farshore_core::ramen::kinds::{self, Kind};
-use farshore_core::ramen::place;
+pub(super) use direct::kubeconfig;
+use farshore_common::Seen;
+use farshore_ramen_api::meta::{annotations, labels};
+use farshore_ramen_core::cluster::Unidentified;
+use farshore_ramen_core::kinds::{self, Kind};
+use farshore_ramen_core::place;
 use farshore_runtime::frame::Frame;
 use farshore_runtime::{Process, ProcessError};
 use kube::api::ObjectMeta;
@@ -18,7 +19,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::Result;
-pub(super) use direct::kubeconfig;
 
 /// It is chosen for the whole hub: were it found out by what exists, a deleted Secret would change it.
 #[derive(Clone, Copy, PartialEq)]

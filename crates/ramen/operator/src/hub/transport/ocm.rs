@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::ramen::meta::labels::{CREATED_BY_RAMEN, MAINTENANCE_MODES};
-use farshore_core::Seen;
-use farshore_core::object::{is_deleted, items, name, text};
-use farshore_core::ramen::kinds::{self, Kind};
+use farshore_common::Seen;
+use farshore_common::object::{is_deleted, items, name, text};
+use farshore_ramen_api::meta::labels::{CREATED_BY_RAMEN, MAINTENANCE_MODES};
+use farshore_ramen_core::kinds::{self, Kind};
 use farshore_runtime::frame::Objects;
 use serde_json::{Value, json};
 

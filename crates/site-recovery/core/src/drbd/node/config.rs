@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
-use farshore_api::{DRBDResource, names};
+use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
+use farshore_site_recovery_api::{DRBDResource, names};
 use serde::{Deserialize, Serialize};
 
 use super::super::model::{Host, ResourceConfig, Secret};

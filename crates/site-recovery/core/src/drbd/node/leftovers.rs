@@ -3,7 +3,7 @@
 //!
 //! What no agent is known to have configured is somebody else's, and is never taken for a leftover.
 
-use farshore_api::{DRBDResource, names};
+use farshore_site_recovery_api::{DRBDResource, names};
 
 use super::super::model::ResourceState;
 use super::kernel_name;

@@ -17,19 +17,18 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
-use farshore_api::meta::{annotations, finalizers, labels};
-use farshore_api::{DRBDResource, names};
+pub use config::{Claimed, config, problems};
+use farshore_common::Note;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
+use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
+use standstill::Standstill;
 
 use super::model::{ResourceConfig, ResourceState, Secret, Series};
-use crate::Note;
-
-pub use config::{Claimed, config, problems};
-use standstill::Standstill;
 
 /// How long until a wait is looked at again; most changes trigger it before.
 const WAITING: Duration = Duration::from_secs(5);

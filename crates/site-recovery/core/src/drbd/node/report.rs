@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use farshore_api::conditions::resource as condition;
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::drbd_resource::{
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::{Note, status_differs};
+use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::{
     DRBDResourcePhase, DRBDResourceStatus, DRBDVolumeSpec, DRBDVolumeStatusEntry,
 };
-use farshore_api::names;
+use farshore_site_recovery_api::names;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -17,9 +19,6 @@ use super::{
     DISK_DETACHED, Decision, Observed, Plan, SETTLED, SLOW, Step, WAITING, kernel_name, label,
     roles, syncing,
 };
-use crate::Note;
-use crate::conditions::{self, Truth, whole_second};
-use crate::status_differs;
 
 /// The conditions of which the agent is the writer.
 const OWN: [&str; 5] = [
@@ -531,7 +530,7 @@ fn notes(seen: &Observed, before: &DRBDResourceStatus, status: &DRBDResourceStat
         };
         let (was, is) = (old.is_some_and(sync), sync(volume.replication_state));
         if is && !was {
-            let bytes = crate::words::bytes(volume.out_of_sync_bytes);
+            let bytes = farshore_common::words::bytes(volume.out_of_sync_bytes);
             notes.push(Note::normal(
                 "SyncStarted",
                 format!(

@@ -4,9 +4,9 @@
 //! source of two empty generations, once in the life of a pair. And an unplanned failover: the
 //! manager names the very epoch for which it takes the responsibility.
 
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::meta::annotations;
-use farshore_api::names;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::names;
 use jiff::Timestamp;
 
 use super::super::model::ResourceState;

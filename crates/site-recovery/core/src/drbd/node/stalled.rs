@@ -3,12 +3,12 @@
 //! Seen with DRBD 8.4.11: the target is UpToDate and Established, and the source stays SyncSource at 100 % for good. The
 //! VM would never count as protected. Only a new handshake lets the two compare their states again.
 
-use farshore_api::drbd::ReplicationState;
+use farshore_common::Note;
+use farshore_site_recovery_api::drbd::ReplicationState;
 use jiff::{SignedDuration, Timestamp};
 
 use super::super::model::{ResourceConfig, ResourceState};
 use super::{Observed, Plan, SLOW, Step};
-use crate::Note;
 
 /// A resync ends within milliseconds of its last block.
 const PATIENCE: SignedDuration = SignedDuration::from_secs(30);

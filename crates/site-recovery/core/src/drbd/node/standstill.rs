@@ -5,7 +5,7 @@
 //! all of them show one moment. So all volumes stop at once or none does, the status says it only after, and it is
 //! taken back before replication goes on. A process that finds a hold that it did not carry out itself ends it.
 
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

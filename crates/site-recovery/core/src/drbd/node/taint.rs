@@ -1,8 +1,8 @@
 //! The startup taint: no VM is scheduled to a node whose DRBD has not converged since its agent
 //! started (S1).
 
-use farshore_api::DRBDResource;
-use farshore_api::drbd::{ConnectionState, DiskState};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 
 use super::super::model::ResourceState;
 use super::kernel_name;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::drbd_resource::DRBDResourceStatus;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 use serde::Deserialize;
@@ -305,9 +305,9 @@ proptest! {
         spec.initial_source = initial;
         seen.volumes[0].has_metadata = has_metadata;
         let mut status = DRBDResourceStatus { role_epoch: seen_epoch, ..Default::default() };
-        crate::conditions::set(&mut status.conditions, "UpToDate", crate::conditions::Truth::False, if was_in_sync { "NotUpToDate" } else { "AwaitingFirstSync" }, "", None, now());
+        farshore_common::conditions::set(&mut status.conditions, "UpToDate", farshore_common::conditions::Truth::False, if was_in_sync { "NotUpToDate" } else { "AwaitingFirstSync" }, "", None, now());
         seen.resource.status = Some(status);
-        seen.resource.metadata.annotations = word.map(|w| [(farshore_api::meta::annotations::FORCE_PRIMARY.to_string(), w.to_string())].into());
+        seen.resource.metadata.annotations = word.map(|w| [(farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY.to_string(), w.to_string())].into());
 
         let stale = seen_epoch.is_some_and(|s| epoch < s);
         for step in decide(&seen, now()).steps {

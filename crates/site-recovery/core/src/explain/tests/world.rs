@@ -1,15 +1,15 @@
 //! A zone with two protected VMs, and what can befall it.
 
-use farshore_api::drbd::ConnectionState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::ConnectionState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
-use crate::Seen;
 use crate::explain::{Site, World};
 
 /// When all troubles of these worlds began.

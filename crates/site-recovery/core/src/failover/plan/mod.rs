@@ -6,15 +6,15 @@ pub mod rehearsal;
 
 use std::collections::BTreeMap;
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_group::DesiredState;
-use farshore_api::{VmRef, names};
+use farshore_common::words;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::{VmRef, names};
 use jiff::Timestamp;
 use serde::Serialize;
 
 use super::evidence::{data_at_risk, uncopied};
 use super::{LockPurpose, Observed, Step, decide, unplanned};
-use crate::words;
 
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
 const ROUNDS: usize = 100;

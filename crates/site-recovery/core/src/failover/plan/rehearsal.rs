@@ -1,20 +1,19 @@
 //! A world that does as it is told: writes take effect, VMs stop and start, DRBD follows its roles where
 //! its disks allow it, and Jobs succeed.
 
-use farshore_api::VmRef;
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::meta::{annotations, finalizers};
-use farshore_api::names;
-use farshore_api::protection_group::{
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::meta::{annotations, finalizers};
+use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupVmStatus, ProtectionGroupStatus,
 };
+use farshore_site_recovery_api::{VmRef, names};
 use k8s_openapi::api::batch::v1::{Job, JobCondition, JobStatus};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::hooks::{self, When};
 use super::super::{Decision, Observed, Side, Step};
-use crate::Seen;
 use crate::protection::roles;
 
 /// Stores a decision's status and takes its steps. What was never seen stays unseen.

@@ -1,17 +1,17 @@
 //! Before anything is stopped: `Validating`, `RunningPreHooks`, and `Blocked` for a request that queues.
 
-use farshore_api::conditions::failover as reason;
-use farshore_api::failover_request::FailoverState as State;
+use farshore_common::conditions::Truth;
+use farshore_common::words::moment;
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::failover_request::FailoverState as State;
 use jiff::SignedDuration;
 
 use super::{Next, Stage, Wait, passed_hooks, target_silent};
-use crate::conditions::Truth;
 use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
 use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN};
-use crate::words::moment;
 
 /// Looks before anything is touched. Does nothing itself.
 pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {

@@ -2,16 +2,17 @@
 //! it goes forward; what fails can be continued by another request. Only a target that cannot be
 //! promoted, and was seen not to have been, gives the roles back at the end of the budget.
 
-use farshore_api::conditions::failover as reason;
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::failover_request::FailoverState as State;
-use farshore_api::protection_group::DesiredState;
+use farshore_common::conditions::Truth;
+use farshore_common::words::{self, moment};
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::failover_request::FailoverState as State;
+use farshore_site_recovery_api::protection_group::DesiredState;
 
 use super::{
     Next, Stage, budget_sentence, may_return, may_return_without, mirror_command, over_budget,
     passed_hooks, tell, wanted,
 };
-use crate::conditions::Truth;
 use crate::failover::evidence::{all_primary, group_reports};
 use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::{Cause, Journal};
@@ -19,7 +20,6 @@ use crate::failover::preflight::Obstacle;
 use crate::failover::scene::{Member, Scene};
 use crate::failover::step::Step;
 use crate::failover::unplanned;
-use crate::words::{self, moment};
 
 /// Reasons of `RolesFlipped`: this request changed every role itself, from equal disks, or continues
 /// one that had changed some.

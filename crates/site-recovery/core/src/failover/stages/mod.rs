@@ -7,24 +7,23 @@ mod stop;
 
 use std::time::Duration;
 
-use farshore_api::ProtectionGroup;
-use farshore_api::conditions::failover as reason;
-use farshore_api::failover_request::FailoverState as State;
-use farshore_api::protection_group::{CurrentState, DesiredState};
+use farshore_common::conditions::Truth;
+use farshore_common::text::shell;
+use farshore_common::words::{self, moment};
+use farshore_common::{Note, Seen};
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::failover_request::FailoverState as State;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::Timestamp;
 
-use super::LOOK_AGAIN;
 use super::evidence::{is_up_to_date, may_have_been_primary, mirror_says, out_of_sync, reports};
 use super::journal::{Cause, Journal};
 use super::observed::Side;
 use super::preflight::Obstacle;
 use super::scene::{Member, Scene};
 use super::step::Step;
-use super::unplanned;
-use crate::conditions::Truth;
-use crate::text::shell;
-use crate::words::{self, moment};
-use crate::{Note, Seen};
+use super::{LOOK_AGAIN, unplanned};
 
 /// Where a state leads after one look.
 #[derive(Clone, Debug, PartialEq)]
@@ -470,7 +469,8 @@ fn target_silent(stage: &Stage, fact: String) -> Obstacle {
 
 /// Records hooks that have ended. A failure that was passed over is told once as an event.
 fn passed_hooks(passed_over: &[String], journal: &mut Journal) {
-    let earlier = crate::conditions::get(&journal.status().conditions, reason::HOOKS_SUCCEEDED);
+    let earlier =
+        farshore_common::conditions::get(&journal.status().conditions, reason::HOOKS_SUCCEEDED);
     let mut failures: Vec<String> = earlier
         .filter(|c| c.status == "False")
         .map(|c| c.message.clone())

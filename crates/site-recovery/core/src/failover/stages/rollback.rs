@@ -1,18 +1,18 @@
 //! `RollingBack`: the source is started again after a failover that gave up before the flip, or whose
 //! target could not be promoted and gives the roles back.
 
-use farshore_api::conditions::failover as reason;
-use farshore_api::protection_group::DesiredState;
+use farshore_common::conditions::Truth;
+use farshore_common::words::moment;
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::protection_group::DesiredState;
 use jiff::SignedDuration;
 
 use super::{Next, Stage, may_have_flipped, mirror_command, tell, wanted};
-use crate::conditions::Truth;
 use crate::failover::ROLLBACK_LIMIT;
 use crate::failover::evidence::{all_primary, group_reports};
 use crate::failover::journal::{Cause, Journal};
 use crate::failover::preflight::Obstacle;
 use crate::failover::step::Step;
-use crate::words::moment;
 
 /// Reason of `RolesFlipped` when the roles go back.
 pub(super) const RETURNED: &str = "Returned";

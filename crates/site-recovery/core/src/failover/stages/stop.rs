@@ -1,19 +1,19 @@
 //! The source is stopped and the way is cleared: `StoppingOnSource` and `RemovingTaints`. Until here
 //! everything can be taken back.
 
-use farshore_api::conditions::failover as reason;
-use farshore_api::failover_request::FailoverState as State;
-use farshore_api::protection_group::DesiredState;
+use farshore_common::conditions::Truth;
+use farshore_common::words::{self, moment};
+use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::failover_request::FailoverState as State;
+use farshore_site_recovery_api::protection_group::DesiredState;
 use jiff::SignedDuration;
 
 use super::{Next, Stage, mirror_command, target_silent, tell};
-use crate::conditions::Truth;
 use crate::failover::evidence::source_stopped;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
 use crate::failover::unplanned;
-use crate::words::{self, moment};
 
 /// Tells the source's mirror to stop, and waits until it says that it has.
 pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::conditions::group as condition;
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_group::GroupMember;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, names};
+use farshore_common::conditions;
+use farshore_site_recovery_api::conditions::group as condition;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_group::GroupMember;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, names};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use super::{FAILOVER_ACTIVE, Hub};
-use crate::conditions;
 use crate::failover::lock;
 
 /// A member of the spec with what was found of it.

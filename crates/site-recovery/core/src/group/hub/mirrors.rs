@@ -2,16 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::{annotations, labels};
-use farshore_api::protection_group::{DesiredState, GroupMember, ProtectionGroupSpec};
-use farshore_api::replication_group_status::ReplicationGroupStatusSpec;
-use farshore_api::{LocalRef, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names};
+use farshore_common::Seen;
+use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::protection_group::{
+    DesiredState, GroupMember, ProtectionGroupSpec,
+};
+use farshore_site_recovery_api::replication_group_status::ReplicationGroupStatusSpec;
+use farshore_site_recovery_api::{
+    LocalRef, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
 use super::members::Member;
 use super::{Hub, Step};
-use crate::{Seen, vm};
+use crate::vm;
 
 /// Seconds between polls of a group's replication (S1).
 const POLLING_SECONDS: i32 = 15;
@@ -201,7 +206,11 @@ impl<'a> Hub<'a> {
                         (labels::PROTECTION_GROUP.into(), self.name.into()),
                     ])),
                     owner_references: Some(vec![OwnerReference {
-                        api_version: format!("{}/{}", farshore_api::GROUP, farshore_api::VERSION),
+                        api_version: format!(
+                            "{}/{}",
+                            farshore_site_recovery_api::GROUP,
+                            farshore_site_recovery_api::VERSION
+                        ),
                         kind: "ProtectionGroup".into(),
                         name: self.name.into(),
                         uid: self.seen.group.metadata.uid.clone().unwrap_or_default(),

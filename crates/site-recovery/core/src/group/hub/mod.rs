@@ -12,22 +12,21 @@ mod report;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::conditions::group as condition;
-use farshore_api::meta::{finalizers, labels};
-use farshore_api::protection_group::{GroupMember, ProtectionGroupStatus};
-use farshore_api::{
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::Wait;
+use farshore_common::{Note, Seen};
+use farshore_site_recovery_api::conditions::group as condition;
+use farshore_site_recovery_api::meta::{finalizers, labels};
+use farshore_site_recovery_api::protection_group::{GroupMember, ProtectionGroupStatus};
+use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     names,
 };
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
+pub use members::{contains, holds_members, locked_by};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::conditions::{self, Truth};
-use crate::words::Wait;
-use crate::{Note, Seen};
-pub use members::{contains, holds_members, locked_by};
 
 /// Reason of a group that is to go, and waits for a failover.
 const FAILOVER_ACTIVE: &str = "FailoverActive";

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::{group as condition, request};
-use farshore_api::failover_request::{FailoverRequestStatus, FailoverState};
-use farshore_api::protection_group::{CurrentState, GroupClusterStatus};
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{FailoverRequest, names};
+use farshore_common::Seen;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::{self, Wait};
+use farshore_site_recovery_api::conditions::{group as condition, request};
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
+use farshore_site_recovery_api::protection_group::{CurrentState, GroupClusterStatus};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{FailoverRequest, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::members::Member;
 use super::{Hub, SETTLED, Step, WAITING};
-use crate::Seen;
-use crate::conditions::{self, Truth};
-use crate::words::{self, Wait};
 
 impl Hub<'_> {
     pub(super) fn report(&mut self, active: Option<&str>) {

@@ -1,5 +1,5 @@
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Cases as data: `cases/*.yaml` in, the decision out as a snapshot; and properties.
 
-use farshore_api::protection_group::GroupMember;
+use farshore_site_recovery_api::protection_group::GroupMember;
 use proptest::prelude::*;
 
 use super::*;
@@ -99,9 +99,9 @@ impl Case {
         let members: Vec<Member> = self.vms.iter().map(Short::member).collect();
         let mut group = ProtectionGroup::new(
             "shop",
-            farshore_api::protection_group::ProtectionGroupSpec {
+            farshore_site_recovery_api::protection_group::ProtectionGroupSpec {
                 desired_state: self.desired,
-                sla: farshore_api::protection_group::Sla::default(),
+                sla: farshore_site_recovery_api::protection_group::Sla::default(),
                 members: members
                     .iter()
                     .map(|m| GroupMember {

@@ -1,14 +1,15 @@
 //! Bad input ends in a condition that says what to do, and is looked at again when the world changes.
 
-use crate::protection::{Observed, Side, decide, disks};
-use crate::{Seen, conditions, vm};
-use farshore_api::meta::annotations;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::{Value, json};
 
 use super::world::{
     EAST, WEST, World, agrees, claim, machine, observed, policy, request, stop_both,
 };
+use crate::protection::{Observed, Side, decide, disks};
+use crate::vm;
 
 fn validating() -> Observed {
     let mut world = World::new(observed());
@@ -54,7 +55,7 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
             s.request.spec.source_cluster = "north".into()
         }),
         ("protocol A", |s| {
-            s.request.spec.replication_protocol = farshore_api::drbd::Protocol::A
+            s.request.spec.replication_protocol = farshore_site_recovery_api::drbd::Protocol::A
         }),
         ("rpo with C", |s| s.request.spec.rpo = 5),
         ("no VM", |s| {
@@ -128,7 +129,7 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
             s.sides.get_mut(EAST).unwrap().migrations = Seen::Present(vec!["move-1".into()])
         }),
         ("ports exhausted", |s| {
-            s.zone.as_mut().unwrap().spec.ports = farshore_api::zone::PortRange {
+            s.zone.as_mut().unwrap().spec.ports = farshore_site_recovery_api::zone::PortRange {
                 start: 7000,
                 end: 7001,
             };
@@ -327,7 +328,7 @@ fn a_failed_request_is_validated_again_when_the_world_changes() {
 fn naming_another_policy_is_told_and_has_no_effect() {
     let mut seen = validating();
     seen.policies.push(policy("gold", false));
-    seen.request.spec.replication_policy_ref = Some(farshore_api::LocalRef {
+    seen.request.spec.replication_policy_ref = Some(farshore_site_recovery_api::LocalRef {
         name: "gold".into(),
     });
     let decision = decide(&seen, "2026-01-01T00:00:30Z".parse().unwrap());
@@ -347,10 +348,12 @@ fn a_refused_request_does_not_keep_out_the_one_that_corrects_it() {
     refused.metadata.creation_timestamp = Some(
         k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(jiff::Timestamp::UNIX_EPOCH),
     );
-    refused.status = Some(farshore_api::protection_request::ProtectionRequestStatus {
-        phase: Some(ProtectionPhase::Failed),
-        ..Default::default()
-    });
+    refused.status = Some(
+        farshore_site_recovery_api::protection_request::ProtectionRequestStatus {
+            phase: Some(ProtectionPhase::Failed),
+            ..Default::default()
+        },
+    );
     seen.others.push(refused.clone());
     assert!(
         verdict(&seen).contains("Validated=True"),

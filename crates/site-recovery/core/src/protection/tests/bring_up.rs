@@ -1,11 +1,12 @@
 //! From a request to a protected VM.
 
-use crate::protection::{Step, decide};
-use crate::{Seen, vm};
-use farshore_api::protection_request::{ProtectionPhase, SyncMode};
+use farshore_common::Seen;
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, machine, observed};
+use crate::protection::{Step, decide};
+use crate::vm;
 
 #[test]
 fn a_disk_added_during_the_first_sync_keeps_the_request_from_being_called_protected() {

@@ -1,10 +1,11 @@
 //! What a VM refers to beside its disks.
 
+use farshore_common::Seen;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, observed};
+use crate::needs;
 use crate::protection::{Found, Step, WAITING, decide};
-use crate::{Seen, needs};
 
 /// A settled pair whose VM refers to these; the standby side has nothing of them.
 fn refers(volumes: serde_json::Value) -> World {

@@ -1,13 +1,13 @@
 //! The roles change sides, and what is told of it.
 
-use crate::Seen;
-use crate::protection::decide;
-use farshore_api::drbd::Role;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::bring_up::story;
 use super::world::{EAST, WEST, World, observed, stop_both};
+use crate::protection::decide;
 
 #[test]
 fn a_brisk_flip_writes_the_status_twice_and_a_slow_one_says_who_is_slow() {

@@ -1,12 +1,13 @@
 //! What a protected VM is said to be while its world changes.
 
-use crate::protection::{Side, Step, decide};
-use crate::{Seen, conditions, vm};
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, agrees, claim, machine, observed, stop_both};
+use crate::protection::{Side, Step, decide};
+use crate::vm;
 
 #[test]
 fn an_added_disk_is_said_loudly_until_it_is_detached() {
@@ -82,7 +83,7 @@ fn a_grown_disk_grows_on_both_sides_while_the_vm_stays_protected() {
         pvcs.insert("db01-data".into(), Seen::Present(grown));
     };
     let sizes = |world: &World| {
-        let of = |r: &farshore_api::DRBDResource| r.spec.volumes[1].size_bytes >> 30;
+        let of = |r: &farshore_site_recovery_api::DRBDResource| r.spec.volumes[1].size_bytes >> 30;
         let view = world
             .seen
             .drbd_volumes
@@ -594,7 +595,7 @@ fn a_drbd_volume_that_is_deleted_by_hand_is_made_again() {
         let phase = world.phase();
         world.seen.drbd_volumes.remove(0);
         world.settle();
-        let kept = |all: &[farshore_api::DRBDVolume]| {
+        let kept = |all: &[farshore_site_recovery_api::DRBDVolume]| {
             let mut all: Vec<_> = all
                 .iter()
                 .map(|v| {
@@ -788,7 +789,7 @@ fn an_instance_on_a_site_that_returns_counts_as_running_only_if_the_site_lived_o
             .annotations
             .get_or_insert_default();
         notes.insert(
-            farshore_api::meta::annotations::FORCE_PRIMARY.into(),
+            farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY.into(),
             "1".into(),
         );
         world.side(WEST).vmi = Seen::Present(json!({"status": {"phase": "Running"}}));

@@ -1,12 +1,12 @@
 //! A disk is added to a protected VM.
 
-use farshore_api::drbd::Role;
-use farshore_api::meta::annotations;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, agrees, claim, observed, stop_both};
-use crate::Seen;
 use crate::protection::disks;
 use crate::vm::{self, Source};
 

@@ -1,10 +1,10 @@
 //! A node that does not report any more.
 
-use farshore_api::meta::annotations::REPLACE_NODE;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::Seen;
+use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 
 use super::world::{EAST, WEST, World, observed};
-use crate::Seen;
 use crate::protection::{Step, decide, health};
 
 fn settled() -> (World, String) {

@@ -1,14 +1,15 @@
 //! What must never happen, over all orders in which managers, agents, VMs and links can move, with
 //! the manager killed between any two writes and deciding from what it saw earlier.
 
-use farshore_api::drbd::Role;
-use farshore_api::protection_request::{ProtectionPhase, SyncMode};
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use proptest::prelude::*;
 
 use super::world::{EAST, WEST, World, agrees, observed, stop_both};
 use crate::protection::{Decision, Step, decide};
-use crate::{Seen, vm};
+use crate::vm;
 
 #[derive(Clone, Debug)]
 enum Move {

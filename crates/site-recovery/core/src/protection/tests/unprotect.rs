@@ -1,16 +1,17 @@
 //! The end of a protection gives the VM back, and loses nothing.
 
-use crate::protection::{decide, disks};
-use crate::{Seen, conditions, vm};
-use farshore_api::DRBDResource;
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::meta::annotations;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
 use super::bring_up::story;
 use super::world::{EAST, WEST, World, agrees, machine, observed, stop_both};
+use crate::protection::{decide, disks};
+use crate::vm;
 
 #[test]
 fn the_conditions_of_a_request_that_goes_stay_current() {

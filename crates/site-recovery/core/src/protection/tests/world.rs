@@ -2,20 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::{resource as resource_condition, zone as zone_condition};
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::drbd_resource::{
+use farshore_common::Seen;
+use farshore_common::conditions::{self, Truth};
+use farshore_site_recovery_api::conditions::{
+    resource as resource_condition, zone as zone_condition,
+};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd_resource::{
     DRBDResourceStatus, DRBDVolumeSpec, DRBDVolumeStatusEntry, Endpoint,
 };
-use farshore_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
-use farshore_api::{DRBDReplicationPolicy, DRBDResource, ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, DRBDResource, ProtectionRequest, ProtectionZone,
+};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use crate::conditions::{self, Truth};
 use crate::protection::{Decision, Found, Observed, Side, Step, decide};
-use crate::{Seen, vm};
+use crate::vm;
 
 pub const EAST: &str = "east";
 pub const WEST: &str = "west";
@@ -182,7 +187,7 @@ impl World {
     /// reconcile does.
     pub fn act(&mut self, decision: &Decision, mut writes: usize) {
         let old = self.seen.request.status.clone().unwrap_or_default();
-        if crate::status_differs(&old, &decision.status) {
+        if farshore_common::status_differs(&old, &decision.status) {
             if writes == 0 {
                 return;
             }
@@ -250,7 +255,7 @@ impl World {
                     .metadata
                     .finalizers
                     .get_or_insert_default();
-                list.push(farshore_api::meta::finalizers::UNPROTECT.into());
+                list.push(farshore_site_recovery_api::meta::finalizers::UNPROTECT.into());
             }
             Step::RemoveFinalizer => self.gone = true,
             Step::Forget { annotation } => {
@@ -348,7 +353,8 @@ impl World {
     pub fn reconcile(&mut self) -> bool {
         let decision = decide(&self.seen, self.now);
         let old = self.seen.request.status.clone().unwrap_or_default();
-        let writes = crate::status_differs(&old, &decision.status) || !decision.steps.is_empty();
+        let writes =
+            farshore_common::status_differs(&old, &decision.status) || !decision.steps.is_empty();
         self.act(&decision, usize::MAX);
         self.now += SignedDuration::from_secs(5);
         writes
@@ -575,8 +581,8 @@ fn merge(target: &mut Value, patch: &Value) {
 }
 
 /// What a listing shows and what the conditions say is the same.
-pub fn agrees(status: &farshore_api::protection_request::ProtectionRequestStatus) {
-    use farshore_api::protection_request::ProtectionPhase::{
+pub fn agrees(status: &farshore_site_recovery_api::protection_request::ProtectionRequestStatus) {
+    use farshore_site_recovery_api::protection_request::ProtectionPhase::{
         Failed, Pending, Protected, Unprotecting, Validating,
     };
     let says = |type_: &str| {

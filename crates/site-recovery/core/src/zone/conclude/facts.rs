@@ -1,7 +1,9 @@
 //! What the clusters of a zone are, for its status.
 
-use farshore_api::conditions::zone as types;
-use farshore_api::zone::{
+use farshore_common::conditions::{self, Truth};
+use farshore_common::status_differs;
+use farshore_site_recovery_api::conditions::zone as types;
+use farshore_site_recovery_api::zone::{
     CredentialStatus, ProtectionZoneStatus, WebhookCertificateStatus, ZoneClusterStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -10,8 +12,6 @@ use super::super::access::CLUSTER_USABLE;
 use super::super::certificate::Certificate;
 use super::super::{Claim, Fault, Site};
 use super::{Writer, second};
-use crate::conditions::{self, Truth};
-use crate::status_differs;
 
 impl Writer<'_> {
     /// What the clusters are: the status without this cycle's phase and the conditions of the whole zone.

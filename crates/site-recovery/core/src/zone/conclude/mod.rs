@@ -6,19 +6,18 @@ mod outcomes;
 
 use std::time::Duration;
 
-use farshore_api::conditions::zone as types;
-use farshore_api::meta::WORKLOAD_NAMESPACE;
-use farshore_api::names;
-use farshore_api::zone::{ProtectionZoneStatus, ZonePhase};
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::words::{self, Wait};
+use farshore_site_recovery_api::conditions::zone as types;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZonePhase};
 use jiff::Timestamp;
-
 pub use outcomes::{Crds, Outcomes, Policy, Stack};
 
 use super::certificate::{self, Certificate, Service};
 use super::{CYCLE, Claim, Fault, Observed, ROLLOUT_LOOK, Site, free_command};
-use crate::Note;
-use crate::conditions::{self, Truth};
-use crate::words::{self, Wait};
 
 /// What follows from a cycle.
 #[derive(Clone, Debug, PartialEq)]

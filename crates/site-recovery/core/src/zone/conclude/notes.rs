@@ -1,11 +1,11 @@
 //! What a person hears of a cycle: transitions, and what was written.
 
-use farshore_api::conditions::zone as types;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Note, words};
+use farshore_site_recovery_api::conditions::zone as types;
 
 use super::super::certificate::{self, Certificate, Done, Service};
 use super::{Crds, Says, Writer};
-use crate::conditions::{self, Truth};
-use crate::{Note, words};
 
 impl Writer<'_> {
     /// Tells of transitions only.

@@ -1,8 +1,8 @@
 //! FailoverRequests and TestFailovers.
 
-use farshore_api::FailoverRequest;
-use farshore_core::Seen;
-use farshore_core::admission::{failover_request, test_failover};
+use farshore_common::Seen;
+use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_core::admission::{failover_request, test_failover};
 use serde_json::{Value, json};
 
 use super::groups::west;

@@ -1,9 +1,9 @@
 //! ProtectionGroups.
 
-use farshore_api::ProtectionGroup;
-use farshore_api::protection_group::DesiredState;
-use farshore_core::Seen;
-use farshore_core::admission::protection_group;
+use farshore_common::Seen;
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_core::admission::protection_group;
 use serde_json::json;
 
 use super::world::*;
@@ -22,7 +22,9 @@ pub fn group_facts() -> protection_group::Facts {
     }
 }
 
-pub fn west(mut request: farshore_api::ProtectionRequest) -> farshore_api::ProtectionRequest {
+pub fn west(
+    mut request: farshore_site_recovery_api::ProtectionRequest,
+) -> farshore_site_recovery_api::ProtectionRequest {
     request.spec.source_cluster = "west".into();
     request
 }

@@ -1,9 +1,9 @@
 //! VirtualMachines and their migrations.
 
-use farshore_api::DRBDResource;
-use farshore_core::Seen;
-use farshore_core::admission::{Asked, eviction, migration, virtual_machine};
-use farshore_core::vm::set;
+use farshore_common::Seen;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_core::admission::{Asked, eviction, migration, virtual_machine};
+use farshore_site_recovery_core::vm::set;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
@@ -235,7 +235,7 @@ fn a_protected_vm_stays_where_it_is_and_keeps_its_disks() {
             "the mark taken off",
             judge(
                 &update(&vm, |vm| {
-                    farshore_core::vm::remove(vm, &["metadata", "annotations"])
+                    farshore_site_recovery_core::vm::remove(vm, &["metadata", "annotations"])
                 }),
                 &standby(),
             ),
@@ -336,7 +336,8 @@ fn a_node_is_not_emptied_of_what_holds_the_disks_of_a_protected_vm() {
         eviction::judge(&asked, &eviction::Facts { pod, resources })
     };
     let primary = resource("Primary", &[7000]);
-    let anchor = farshore_api::names::anchor_pod(primary.metadata.name.as_deref().unwrap());
+    let anchor =
+        farshore_site_recovery_api::names::anchor_pod(primary.metadata.name.as_deref().unwrap());
     let all = |resource: DRBDResource| Seen::Present(vec![resource]);
     let runs = Some(
         "node n1 cannot be emptied: VirtualMachine shop/db01 is protected by Site Recovery, and its disks are there alone on this cluster",

@@ -15,7 +15,7 @@ mod zones;
 
 use std::fmt::Write;
 
-use farshore_core::admission::{Reason, Verdict};
+use farshore_site_recovery_core::admission::{Reason, Verdict};
 
 /// One row: what is asked, the answer, and the whole message if it must be a refusal.
 pub struct Case(pub &'static str, pub Verdict, pub Option<&'static str>);

@@ -1,8 +1,8 @@
 //! DRBDReplicationPolicies and RPOEvents.
 
-use farshore_api::{DRBDReplicationPolicy, RPOEvent};
-use farshore_core::Seen;
-use farshore_core::admission::{policy as of_policy, rpo_event};
+use farshore_common::Seen;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, RPOEvent};
+use farshore_site_recovery_core::admission::{policy as of_policy, rpo_event};
 use serde_json::json;
 
 use super::world::*;

@@ -1,9 +1,9 @@
 //! What holds for every answer.
 
-use farshore_api::drbd::Protocol;
-use farshore_api::{DRBDResource, ProtectionGroup, ProtectionRequest};
-use farshore_core::Seen;
-use farshore_core::admission::{
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::Protocol;
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest};
+use farshore_site_recovery_core::admission::{
     Asked, Change, Reason, Requester, Reviewed, Verdict, drbd_resource, eviction, failover_request,
     migration, policy, protection_group, protection_request, rpo_event, test_failover,
     virtual_machine, zone,

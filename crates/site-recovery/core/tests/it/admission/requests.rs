@@ -1,10 +1,10 @@
 //! ProtectionRequests.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::drbd::Protocol;
-use farshore_core::Seen;
-use farshore_core::admission::protection_request::{Facts, judge};
-use farshore_core::admission::{Asked, Verdict};
+use farshore_common::Seen;
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::drbd::Protocol;
+use farshore_site_recovery_core::admission::protection_request::{Facts, judge};
+use farshore_site_recovery_core::admission::{Asked, Verdict};
 use serde_json::json;
 
 use super::world::*;

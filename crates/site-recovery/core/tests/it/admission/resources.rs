@@ -1,8 +1,8 @@
 //! DRBDResources.
 
-use farshore_api::DRBDResource;
-use farshore_core::Seen;
-use farshore_core::admission::drbd_resource;
+use farshore_common::Seen;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_core::admission::drbd_resource;
 use serde_json::json;
 
 use super::world::*;

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::finalizers;
-use farshore_api::{DRBDResource, ProtectionRequest};
-use farshore_core::admission::protection_request::judge;
-use farshore_core::{Seen, protection};
+use farshore_common::Seen;
+use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
+use farshore_site_recovery_core::admission::protection_request::judge;
+use farshore_site_recovery_core::protection;
 use serde_json::json;
 
 use super::requests::{facts, with};

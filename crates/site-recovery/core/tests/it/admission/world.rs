@@ -1,11 +1,11 @@
 //! Objects and people.
 
-use farshore_api::{
+use farshore_common::Seen;
+use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
     ProtectionZone, TestFailover,
 };
-use farshore_core::Seen;
-use farshore_core::admission::{Asked, Change, Ours, Requester, Subjects};
+use farshore_site_recovery_core::admission::{Asked, Change, Ours, Requester, Subjects};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -201,13 +201,17 @@ pub fn protected_machine() -> Value {
         .into_iter()
         .map(|n| parsed(json!({"name": n, "pvc": n, "sizeBytes": 1, "port": 7000})))
         .collect();
-    farshore_core::protection::disks::mark(&mut vm, "metro1/db01", &Default::default());
-    farshore_core::protection::disks::swap(&mut vm, &volumes, "n1");
+    farshore_site_recovery_core::protection::disks::mark(
+        &mut vm,
+        "metro1/db01",
+        &Default::default(),
+    );
+    farshore_site_recovery_core::protection::disks::swap(&mut vm, &volumes, "n1");
     vm
 }
 
 pub fn halted(mut vm: Value) -> Value {
-    farshore_core::vm::halt(&mut vm);
+    farshore_site_recovery_core::vm::halt(&mut vm);
     vm
 }
 

@@ -1,8 +1,8 @@
 //! ProtectionZones; and who is who.
 
-use farshore_api::ProtectionZone;
-use farshore_core::Seen;
-use farshore_core::admission::{Asked, Ours, Requester, Verdict, zone as of_zone};
+use farshore_common::Seen;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_core::admission::{Asked, Ours, Requester, Verdict, zone as of_zone};
 use serde_json::json;
 
 use super::world::*;
@@ -193,7 +193,7 @@ fn ports_may_be_widened() {
 
 #[test]
 fn the_product_is_known_by_the_service_accounts_of_its_charts() {
-    let charts = format!("{}/../../charts", env!("CARGO_MANIFEST_DIR"));
+    let charts = format!("{}/../../../charts", env!("CARGO_MANIFEST_DIR"));
     let read = |path: &str| std::fs::read_to_string(format!("{charts}/{path}")).unwrap();
     for (chart, account) in [
         (

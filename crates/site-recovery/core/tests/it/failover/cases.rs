@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_api::failover_request::FailoverState::*;
-use farshore_api::failover_request::FailoverType;
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::zone::SafetyCheckScope;
-use farshore_core::failover::{LockPurpose, Side, Step, decide, first_ahead};
-use farshore_core::{Seen, conditions};
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::failover_request::FailoverState::*;
+use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::zone::SafetyCheckScope;
+use farshore_site_recovery_core::failover::{LockPurpose, Side, Step, decide, first_ahead};
 use serde_json::{Value, json};
 
 use super::world::{
@@ -177,10 +177,10 @@ pub fn cases() -> Vec<(&'static str, World)> {
             World::mirror(&mut w.seen.target).spec.members.truncate(1);
             let group = w.seen.group.as_mut().unwrap();
             let says = "VirtualMachine shop/web01 already belongs to ProtectionGroup bar";
-            farshore_core::conditions::set(
+            farshore_common::conditions::set(
                 &mut group.status.get_or_insert_default().conditions,
                 "MembersProtected",
-                farshore_core::conditions::Truth::False,
+                farshore_common::conditions::Truth::False,
                 "MemberInAnotherGroup",
                 says,
                 Some(1),
@@ -268,7 +268,8 @@ pub fn cases() -> Vec<(&'static str, World)> {
         World::in_state(Validating),
         &|w| {
             for found in w.seen.nodes.values_mut() {
-                *found = Seen::Present(node(&[farshore_api::meta::taints::NOT_READY]));
+                *found =
+                    Seen::Present(node(&[farshore_site_recovery_api::meta::taints::NOT_READY]));
             }
         },
     );
@@ -741,10 +742,10 @@ pub fn cases() -> Vec<(&'static str, World)> {
     // RollingBack
     let back = |w: &mut World| {
         let status = w.seen.request.status.as_mut().unwrap();
-        farshore_core::conditions::set(
+        farshore_common::conditions::set(
             &mut status.conditions,
             "Complete",
-            farshore_core::conditions::Truth::False,
+            farshore_common::conditions::Truth::False,
             "VMStopTimeout",
             "The VMs did not stop.",
             Some(1),
@@ -817,10 +818,10 @@ pub fn cases() -> Vec<(&'static str, World)> {
             w.seen.group.as_mut().unwrap().spec.desired_state = wanted;
             told(&mut w.seen.source, wanted);
             World::report(&mut w.seen.source, current);
-            farshore_core::conditions::set(
+            farshore_common::conditions::set(
                 &mut w.seen.request.status.as_mut().unwrap().conditions,
                 "SourceStopped",
-                farshore_core::conditions::Truth::True,
+                farshore_common::conditions::Truth::True,
                 "Stopped",
                 "It reports stopped.",
                 Some(1),
@@ -921,7 +922,8 @@ fn every_state_and_every_bad_input_is_decided_as_recorded() {
 
 #[test]
 fn the_requests_of_members_that_share_a_node_are_summed() {
-    use farshore_core::failover::{preflight, scene::Scene};
+    use farshore_site_recovery_core::failover::preflight;
+    use farshore_site_recovery_core::failover::scene::Scene;
     for (memory, fits) in [("4Gi", true), ("6Gi", false)] {
         let mut seen = World::new().seen;
         let mut small = node(&[]);

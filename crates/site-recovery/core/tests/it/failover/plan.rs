@@ -1,11 +1,11 @@
 //! What is printed before a failover is what then runs.
 
-use farshore_api::drbd::{ConnectionState, DiskState};
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_group::CurrentState;
-use farshore_core::Seen;
-use farshore_core::failover::plan::{Plan, WHOLE, plan};
-use farshore_core::failover::{LockPurpose, Side, Step};
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_group::CurrentState;
+use farshore_site_recovery_core::failover::plan::{Plan, WHOLE, plan};
+use farshore_site_recovery_core::failover::{LockPurpose, Side, Step};
 use serde_json::json;
 
 use super::world::{World, vms};
@@ -75,7 +75,7 @@ fn what_is_planned_is_what_runs() {
 #[test]
 fn a_plan_names_the_waves_of_a_group() {
     let mut world = World::new();
-    let last = |mirror: &mut farshore_api::ProtectionGroup| {
+    let last = |mirror: &mut farshore_site_recovery_api::ProtectionGroup| {
         let member = mirror.spec.members.last_mut().unwrap();
         (member.start_order, member.start_delay_seconds) = (5, 10);
     };
@@ -148,7 +148,7 @@ fn what_is_in_the_way_is_told_before_anything_is_done() {
 #[test]
 fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_whole() {
     let world = World::new();
-    let vms = (0..200).map(|n| farshore_api::VmRef {
+    let vms = (0..200).map(|n| farshore_site_recovery_api::VmRef {
         namespace: "shop".into(),
         name: format!("vm-{n:03}"),
     });

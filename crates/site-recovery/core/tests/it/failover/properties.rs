@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::drbd_resource::DRBDResourceStatus;
-use farshore_api::failover_request::FailoverState::{self, *};
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_core::Seen;
-use farshore_core::failover::lock::{Standing, standing};
-use farshore_core::failover::{Decision, ROLLBACK_LIMIT, Step, decide};
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
+use farshore_site_recovery_api::failover_request::FailoverState::{self, *};
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_core::failover::lock::{Standing, standing};
+use farshore_site_recovery_core::failover::{Decision, ROLLBACK_LIMIT, Step, decide};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -52,7 +52,7 @@ fn random_side() -> impl Strategy<Value = RandomSide> {
         )
 }
 
-fn apply_side(side: &mut farshore_core::failover::Side, random: &RandomSide) {
+fn apply_side(side: &mut farshore_site_recovery_core::failover::Side, random: &RandomSide) {
     let states = [
         Some(CurrentState::Running),
         Some(CurrentState::Stopped),
@@ -225,7 +225,7 @@ fn returns_without(world: &World) -> bool {
     let Some(sources) = world.seen.source.resources.present() else {
         return false;
     };
-    let whole = |vm: &farshore_api::VmRef| {
+    let whole = |vm: &farshore_site_recovery_api::VmRef| {
         let status = sources.get(vm).and_then(|r| r.status.as_ref());
         status.is_some_and(|s| s.disk_state == Some(DiskState::UpToDate))
     };
@@ -234,7 +234,8 @@ fn returns_without(world: &World) -> bool {
 }
 
 fn nothing_ran_on_target(world: &World) -> bool {
-    let all = |side: &farshore_core::failover::Side, good: fn(&DRBDResourceStatus) -> bool| {
+    let all = |side: &farshore_site_recovery_core::failover::Side,
+               good: fn(&DRBDResourceStatus) -> bool| {
         let resources = side.resources.present();
         resources.is_some_and(|all| {
             super::world::vms().iter().all(|vm| {
@@ -345,7 +346,7 @@ proptest! {
         }
         let before = world.status();
         let decision = decide(&world.seen, world.now);
-        prop_assert!(!farshore_core::status_differs(&before, &decision.status), "{before:?} {:?}", decision.status);
+        prop_assert!(!farshore_common::status_differs(&before, &decision.status), "{before:?} {:?}", decision.status);
         prop_assert!(decision.notes.is_empty());
     }
 

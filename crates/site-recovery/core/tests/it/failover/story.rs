@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_api::drbd::{DiskState, Role};
-use farshore_api::failover_request::FailoverRequestStatus;
-use farshore_api::failover_request::FailoverState::{self, *};
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_core::failover::{LockPurpose, Step, arriving, first_queued};
-use farshore_core::{Seen, conditions};
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::failover_request::FailoverRequestStatus;
+use farshore_site_recovery_api::failover_request::FailoverState::{self, *};
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_core::failover::{LockPurpose, Step, arriving, first_queued};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
@@ -44,7 +44,7 @@ fn a_request_that_is_made_again_under_its_name_runs_its_hooks_again() {
         for when in ["pre", "post"] {
             let job = json!({"status": {"conditions": [{"type": "Complete", "status": "True"}]}});
             world.seen.jobs.insert(
-                farshore_api::names::hook_job("shop-1", uid, when, 0),
+                farshore_site_recovery_api::names::hook_job("shop-1", uid, when, 0),
                 Seen::Present(serde_json::from_value(job).unwrap()),
             );
         }
@@ -229,10 +229,10 @@ fn roles_do_not_go_back_unless_all_that_it_needs_was_seen() {
     type Spoil = fn(&mut World);
     let spoils: [(&str, Spoil); 8] = [
         ("target silent", |w| {
-            w.seen.target = farshore_core::failover::Side::unknown("west", "silent")
+            w.seen.target = farshore_site_recovery_core::failover::Side::unknown("west", "silent")
         }),
         ("source silent", |w| {
-            w.seen.source = farshore_core::failover::Side::unknown("east", "silent")
+            w.seen.source = farshore_site_recovery_core::failover::Side::unknown("east", "silent")
         }),
         ("one VM is Primary there", |w| {
             World::resources(&mut w.seen.target)
@@ -393,7 +393,7 @@ fn an_end_after_the_flip_names_what_is_missing_and_who_starts_the_vms() {
     assert!(!message.contains("set spec.sourceCluster"), "{message}");
 
     let mut leaves = stuck();
-    leaves.seen.target = farshore_core::failover::Side::unknown("west", "silent");
+    leaves.seen.target = farshore_site_recovery_core::failover::Side::unknown("west", "silent");
     let group = leaves.seen.group.as_mut().unwrap();
     group.metadata.deletion_timestamp = Some(super::world::time(super::world::at(5)));
     leaves.budget_is_over();
@@ -601,7 +601,7 @@ fn disks_that_part_after_the_source_stopped_turn_the_failover_back() {
     world.source_has_stopped();
     for resource in World::resources(&mut world.seen.target).values_mut() {
         resource.status.as_mut().unwrap().connection_state =
-            Some(farshore_api::drbd::ConnectionState::Connecting);
+            Some(farshore_site_recovery_api::drbd::ConnectionState::Connecting);
     }
     world.round();
     assert_eq!(world.state(), RemovingTaints);
@@ -806,7 +806,7 @@ fn a_failover_that_broke_off_after_the_flip_is_continued_by_a_new_request() {
 fn a_vm_that_joins_the_group_on_the_way_stays_where_it_is() {
     let mut world = World::in_state(PromotingTarget);
     world.source_has_stopped();
-    let late = farshore_api::VmRef {
+    let late = farshore_site_recovery_api::VmRef {
         namespace: "shop".into(),
         name: "late".into(),
     };

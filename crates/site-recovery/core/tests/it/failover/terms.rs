@@ -1,15 +1,15 @@
 //! A failover holds to what it was asked when it was first seen.
 
-use farshore_api::failover_request::{FailoverRequestSpec, FailoverType};
-use farshore_api::protection_group::Hooks;
-use farshore_core::failover::{decide, terms};
+use farshore_site_recovery_api::failover_request::{FailoverRequestSpec, FailoverType};
+use farshore_site_recovery_api::protection_group::Hooks;
+use farshore_site_recovery_core::failover::{decide, terms};
 
 use super::cases::cases;
 use super::world::World;
 
 fn turned(spec: &FailoverRequestSpec) -> FailoverRequestSpec {
     FailoverRequestSpec {
-        protection_group_ref: farshore_api::LocalRef {
+        protection_group_ref: farshore_site_recovery_api::LocalRef {
             name: "another".into(),
         },
         target_cluster: "east".into(),
@@ -87,7 +87,7 @@ fn a_spec_that_is_turned_back_is_told_once_and_one_that_stays_turned_is_not_told
 
     let mut world = with_spec(world, turned(&asked));
     let second = decide(&world.seen, world.now);
-    let warnings = |notes: &[farshore_core::Note]| {
+    let warnings = |notes: &[farshore_common::Note]| {
         let about = notes.iter().filter(|n| n.reason == "SpecChanged");
         about.count()
     };
@@ -110,8 +110,9 @@ fn a_spec_that_is_turned_back_is_told_once_and_one_that_stays_turned_is_not_told
 
 #[test]
 fn an_abort_that_comes_later_is_heard() {
-    let mut world =
-        World::in_state(farshore_api::failover_request::FailoverState::StoppingOnSource);
+    let mut world = World::in_state(
+        farshore_site_recovery_api::failover_request::FailoverState::StoppingOnSource,
+    );
     let asked = world.seen.request.spec.clone();
     world.seen.request.status.as_mut().unwrap().accepted = Some(terms::terms(&asked));
     let abort = FailoverRequestSpec {
@@ -122,5 +123,5 @@ fn an_abort_that_comes_later_is_heard() {
     assert!(world.seen.request.spec.abort);
     let decision = decide(&world.seen, world.now);
     let conditions = &decision.status.conditions;
-    assert!(farshore_core::conditions::is_true(conditions, "Aborted"));
+    assert!(farshore_common::conditions::is_true(conditions, "Aborted"));
 }

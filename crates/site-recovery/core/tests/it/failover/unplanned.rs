@@ -1,12 +1,12 @@
 //! Failovers whose source is lost, or cannot be asked.
 
-use farshore_api::drbd::{ConnectionState, DiskState, Protocol, Role};
-use farshore_api::failover_request::FailoverState::*;
-use farshore_api::failover_request::FailoverType;
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_core::conditions::{self, Truth};
-use farshore_core::failover::plan::plan;
-use farshore_core::failover::{Side, Step, unplanned};
+use farshore_common::conditions::{self, Truth};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol, Role};
+use farshore_site_recovery_api::failover_request::FailoverState::*;
+use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_core::failover::plan::plan;
+use farshore_site_recovery_core::failover::{Side, Step, unplanned};
 
 use super::world::{World, told};
 

@@ -4,13 +4,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::failover_request::{FailoverRequestStatus, FailoverState};
-use farshore_api::protection_group::{CurrentState, DesiredState, ProtectionGroupStatus};
-use farshore_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
-use farshore_core::failover::plan::rehearsal;
-use farshore_core::failover::{Decision, Neighbour, Observed, Side, Step, decide};
-use farshore_core::{Seen, conditions};
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
+use farshore_site_recovery_api::protection_group::{
+    CurrentState, DesiredState, ProtectionGroupStatus,
+};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
+use farshore_site_recovery_core::failover::plan::rehearsal;
+use farshore_site_recovery_core::failover::{Decision, Neighbour, Observed, Side, Step, decide};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::api::core::v1::Node;
@@ -411,7 +413,7 @@ pub fn node(keys: &[&str]) -> Node {
 }
 
 /// The constraints of a VM that tolerates the taint which every `node` has.
-fn tolerant() -> farshore_core::placement::Constraints {
+fn tolerant() -> farshore_site_recovery_core::placement::Constraints {
     from(json!({"tolerations": [{"key": "team", "value": "a"}]}))
 }
 

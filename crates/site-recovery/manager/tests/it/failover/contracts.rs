@@ -2,11 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
-use farshore_api::failover_request::FailoverState::*;
-use farshore_api::failover_request::{FailoverRequestStatus, VmFailoverPhase};
-use farshore_api::protection_group::DesiredState;
-use farshore_api::{ProtectionGroup, ProtectionRequest};
-use farshore_core::conditions;
+use farshore_common::conditions;
+use farshore_site_recovery_api::failover_request::FailoverState::*;
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, VmFailoverPhase};
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::events::v1::Event;
@@ -383,7 +383,9 @@ async fn hooks_are_jobs_on_the_target() {
         }
     };
     let uid = world.requests().get("shop-1").await.unwrap().uid().unwrap();
-    let job = |stage: &str, index| farshore_api::names::hook_job("shop-1", &uid, stage, index);
+    let job = |stage: &str, index| {
+        farshore_site_recovery_api::names::hook_job("shop-1", &uid, stage, index)
+    };
     assert_eq!(
         names("west").await,
         [job("post", 0), job("pre", 0), job("pre", 1)]

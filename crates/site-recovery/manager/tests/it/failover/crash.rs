@@ -1,14 +1,15 @@
 //! The process dies right after every one of its writes, and before the first; the next one
 //! finishes. (To die before a write is to die after the one before it: nothing happens in between.)
 
-use farshore_api::failover_request::FailoverState::{self, *};
-use farshore_api::protection_group::DesiredState;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
 use farshore_manager::failover::FailoverController;
 use farshore_runtime::controller::Requeue;
 use farshore_runtime::remote::Clusters;
+use farshore_site_recovery_api::failover_request::FailoverState::{self, *};
+use farshore_site_recovery_api::protection_group::DesiredState;
 use serde_json::json;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use super::world::{Fuse, NS, World};
 

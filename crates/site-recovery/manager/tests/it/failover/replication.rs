@@ -1,10 +1,12 @@
 //! The replication-monitor.
 
-use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
-use farshore_api::rpo_event::RpoEventType;
-use farshore_api::{DRBDResource, RPOEvent, ReplicationGroupStatus};
 use farshore_manager::monitor::ReplicationMonitor;
 use farshore_runtime::remote::Clusters;
+use farshore_site_recovery_api::replication_group_status::{
+    ReplicationGroupStatusStatus, RpoStatus,
+};
+use farshore_site_recovery_api::rpo_event::RpoEventType;
+use farshore_site_recovery_api::{DRBDResource, RPOEvent, ReplicationGroupStatus};
 use kube::Api;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::json;

@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
-};
 use farshore_apiserver::{ApiBody, ApiServer, ApiService, LogEntry, Options};
 use farshore_manager::{failover, monitor};
 use farshore_runtime::remote::Clusters;
 use farshore_runtime::{CancellationToken, Clock, Connector, Process};
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::{
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
+};
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -81,7 +81,7 @@ impl World {
         let client = admin(&hub);
         for server in std::iter::once(&hub).chain(workload.values()) {
             let crds = Api::all(admin(server));
-            for crd in farshore_api::crds::all() {
+            for crd in farshore_site_recovery_api::crds::all() {
                 crds.create(&PostParams::default(), &crd).await.unwrap();
             }
         }

@@ -5,7 +5,7 @@ mod parts;
 mod warnings;
 mod world;
 
-use farshore_api::testudo::operation::{AutoCancelMode, RetryPolicy, StepName};
+use farshore_testudo_api::operation::{AutoCancelMode, RetryPolicy, StepName};
 use world::{World, source_fenced};
 
 fn active() -> World {

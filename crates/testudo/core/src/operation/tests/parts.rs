@@ -1,12 +1,12 @@
 //! What belongs to an application, where a drill may go, and the order in a group.
 
-use farshore_api::testudo::operation::{DisasterOperation, OperationState};
+use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
 use super::world::{World, object};
-use crate::testudo::application::{Application, WorkloadKind};
-use crate::testudo::operation::{Action, levels, name, rehearsal};
+use crate::application::{Application, WorkloadKind};
+use crate::operation::{Action, levels, name, rehearsal};
 
 #[test]
 fn an_application_is_what_the_selector_selects_and_what_that_makes() {

@@ -1,11 +1,11 @@
 //! Standbys that are not as they should be, and what an operation says of them.
 
-use farshore_api::testudo::meta::labels;
+use farshore_testudo_api::meta::labels;
 use serde_json::{from_value, json};
 
 use super::world::{World, object, source_fenced};
-use crate::testudo::operation::{expiry, levels};
-use crate::testudo::settings::Settings;
+use crate::operation::{expiry, levels};
+use crate::settings::Settings;
 
 #[test]
 fn a_failover_removes_its_own_trafficless_pods_and_passes_those_of_others() {

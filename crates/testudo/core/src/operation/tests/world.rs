@@ -4,19 +4,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::config::DisasterConfig;
-use farshore_api::testudo::instance::DisasterInstance;
-use farshore_api::testudo::operation::{DisasterOperation, DisasterOperationStatus, StepName};
-use farshore_api::testudo::sync::{RunResult, SyncState};
+use farshore_common::{Seen, conditions};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::operation::{DisasterOperation, DisasterOperationStatus, StepName};
+use farshore_testudo_api::sync::{RunResult, SyncState};
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::testudo::application::{Application, WorkloadKind};
-use crate::testudo::instance::{self, Syncs};
-use crate::testudo::operation::{Action, Observed, decide, looks_at, step_at_work, time, turn};
-use crate::{Seen, conditions};
+use crate::application::{Application, WorkloadKind};
+use crate::instance::{self, Syncs};
+use crate::operation::{Action, Observed, decide, looks_at, step_at_work, time, turn};
 
 const MOMENT: Duration = Duration::from_secs(5);
 

@@ -1,0 +1,48 @@
+//! Pure types and functions that more than one engine uses: no I/O, no async, no clock, no client.
+
+pub mod admission;
+pub mod cause;
+pub mod conditions;
+pub mod crds;
+pub mod kind;
+pub mod lease;
+pub mod note;
+pub mod object;
+pub mod pod;
+pub mod problem;
+pub mod quantity;
+pub mod seen;
+pub mod status;
+mod string_enum;
+pub mod text;
+pub mod words;
+
+pub use cause::{Cause, CauseKind, ObjectRef};
+pub use note::Note;
+pub use problem::Problem;
+pub use seen::Seen;
+pub use status::status_differs;
+
+use serde::{Deserialize, Serialize};
+
+/// Maximum length of a label's value. It also limits every name that is put into a label.
+pub const LABEL_LIMIT: usize = 63;
+
+/// A reference to an object of the same namespace by name.
+#[derive(
+    Clone,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    schemars::JsonSchema,
+)]
+pub struct LocalRef {
+    /// Name of the object.
+    #[schemars(length(min = 1))]
+    pub name: String,
+}

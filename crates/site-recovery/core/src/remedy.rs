@@ -1,0 +1,47 @@
+//! The command for a workload cluster that could not be read.
+
+use farshore_common::{Cause, CauseKind};
+
+/// The command that helps with this cause. If the kubeconfig is at fault, that is about its Secret, not the cluster.
+pub fn for_cluster(zone: &str, cluster: &str, cause: &Cause) -> String {
+    match (cause.kind, &cause.object) {
+        (CauseKind::Kubeconfig, Some(secret)) => secret.describe_command(),
+        (CauseKind::Unauthorized, _) => renew_credential(zone, cluster),
+        _ => format!("kubectl --context {cluster} get --raw /readyz"),
+    }
+}
+
+/// The command that replaces a credential. It needs an administrator's context of that cluster.
+pub fn renew_credential(zone: &str, cluster: &str) -> String {
+    format!(
+        "tsrctl zone-credential rotate --zone {zone} --cluster {cluster} --source-context {cluster}"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_common::ObjectRef;
+
+    use super::*;
+
+    #[test]
+    fn the_command_follows_the_kind_of_the_cause_and_not_its_text() {
+        let command = |cause: Cause| for_cluster("m", "east", &cause);
+        let secret = ObjectRef::new("Secret", "dr-m", "east");
+        assert_eq!(
+            command(Cause::new(CauseKind::Kubeconfig, "invalid YAML").about(secret)),
+            "kubectl -n dr-m describe secret east"
+        );
+        assert!(
+            command(Cause::new(CauseKind::Unauthorized, ""))
+                .contains("rotate --zone m --cluster east")
+        );
+        assert_eq!(
+            command(Cause::new(
+                CauseKind::Unreachable,
+                "Secret dr-m/east (401 Unauthorized)"
+            )),
+            "kubectl --context east get --raw /readyz"
+        );
+    }
+}
