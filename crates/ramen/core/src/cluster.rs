@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID, Truth};
-use farshore_common::{Seen, object, words};
+use farshore_common::{Cause, Seen, object, words};
 use farshore_ramen_api::cluster::{
     ClusterMaintenanceMode, DRClusterConfigSpec, DRClusterConfigStatus, DRClusterStatus, Fence,
 };
@@ -29,9 +29,9 @@ pub const ID_CHANGED: &str = "ClusterIDChanged";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unidentified {
     /// It responds, but the TLS handshake fails on a certificate.
-    Certificate(String),
+    Certificate(Cause),
     /// Any other cause.
-    Unreachable(String),
+    Unreachable(Cause),
 }
 
 /// The condition `Validated` of a cluster, while it reports a certificate error.

@@ -108,7 +108,7 @@ impl Store<'_> {
             };
             let Some((at, seen)) = next else { break };
             open.retain(|profile| **profile != names[at]);
-            stores[at].1 = seen.unwrap_or_else(Seen::Unknown);
+            stores[at].1 = seen.unwrap_or_else(|why| Seen::Unknown(why.into()));
             if reading == Reading::Any
                 && stores[at]
                     .1

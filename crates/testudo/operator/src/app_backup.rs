@@ -81,13 +81,10 @@ async fn observe(cx: &Context, remote: &Remote, app: AppBackup) -> Result<Observ
         Some(format!(
             "Cluster {0} is not Ready. Look with: kubectl describe clusters.testudo.softcdata.com {1}",
             remote.name,
-            shell(&remote.name)
-        ))
+            shell(&remote.name)).into())
     } else if backups.present().is_some() && app_backup::needs_location(&app) {
         cx.ensure_location(remote, app_backup::repository_of(&app), &remote.name)
-            .await
-            .err()
-    } else {
+            .await.err().map(Into::into) } else {
         None
     };
     Ok(Observed {

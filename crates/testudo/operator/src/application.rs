@@ -32,7 +32,7 @@ pub(crate) fn look<'a>(
 ) -> BoxFuture<'a, Seen<Application>> {
     Box::pin(async move {
         let read = read(cx, cluster, instance, namespaces, depth).await;
-        read.map_or_else(|error| Seen::Unknown(error.to_string()), Seen::Present)
+        read.map_or_else(|error| Seen::Unknown(error.into()), Seen::Present)
     })
 }
 
@@ -91,7 +91,7 @@ pub(crate) async fn contents(cx: &Context, cluster: &str, namespaces: &[String])
             for &kind in kinds {
                 match remote.json(kind, namespace).list("").await {
                     Ok(objects) => found.extend(objects),
-                    Err(error) => return Seen::Unknown(error.to_string()),
+                    Err(error) => return Seen::Unknown(error.into()),
                 }
             }
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use farshore_common::conditions::CERTIFICATE_INVALID;
-use farshore_runtime::failure;
+use farshore_common::CauseKind;
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
 use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
@@ -88,7 +88,7 @@ async fn observe(cx: &Context, cluster: &Cluster) -> Observed {
             .map_err(unusable)?;
         let answers = probe::confirmed(cluster.is_ready(), || ask(&remote, cluster)).await;
         answers.map_err(|why| {
-            if failure::is_certificate(&why) {
+            if why.0.kind == CauseKind::InvalidCertificate {
                 let advice = "Store a kubeconfig with the cluster's current CA";
                 return Fault::new(CERTIFICATE_INVALID, format!("The API server responds, but the TLS certificate check failed: {why}. {advice}."));
             }

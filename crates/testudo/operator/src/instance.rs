@@ -136,7 +136,7 @@ async fn find_rivals(
     {
         application::contents(cx, own[0], &instance.spec.namespaces).await
     } else {
-        Seen::Unknown(format!("cluster {} has not been read yet", own[0]))
+        Seen::Unknown(format!("cluster {} has not been read yet", own[0]).into())
     };
     Ok(Some(Rivals {
         instances,

@@ -119,8 +119,7 @@ impl Context {
             match read.await {
                 Ok(found) => found.map_or(Seen::Absent, Seen::Present),
                 Err(why) => Seen::Unknown(format!(
-                    "reading {key} from StorageRepository {repository}: {why}"
-                )),
+                    "reading {key} from StorageRepository {repository}: {why}").into()),
             }
         })
     }

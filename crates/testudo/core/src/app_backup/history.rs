@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use farshore_common::{Note, words};
+use farshore_common::{Cause, Note, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
 use farshore_testudo_api::velero;
 use jiff::Timestamp;
@@ -163,10 +163,11 @@ fn update(record: &mut BackupRecord, live: &velero::Status, now: Timestamp) {
 pub(super) fn expire(
     status: &mut AppBackupStatus,
     seen: &Observed,
-    obstacle: Option<&str>,
+    obstacle: Option<&Cause>,
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let stalled = status.stalled_since.as_ref().map(|at| at.0).zip(obstacle);
+    let obstacle = obstacle.map(Cause::to_string);
+ let stalled = status.stalled_since.as_ref().map(|at| at.0).zip(obstacle.as_deref());
     let Observed { settings, .. } = seen;
     let mut deadlines = Vec::new();
     for record in running(status) {

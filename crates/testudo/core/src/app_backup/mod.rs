@@ -8,7 +8,7 @@ mod tests;
 
 use std::time::Duration;
 
-use farshore_common::{Note, Seen};
+use farshore_common::{Cause, Note, Seen};
 use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
     BackupState,
@@ -67,7 +67,7 @@ pub struct Observed {
     /// Its Schedule.
     pub schedule: Seen<Value>,
     /// Why Velero cannot take a backup now: it does not run, or the location cannot be used.
-    pub obstacle: Option<String>,
+    pub obstacle: Option<Cause>,
     /// The operator's limits.
     pub settings: Settings,
 }
@@ -162,7 +162,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         status: app.status.clone().unwrap_or_default(),
         ..Decision::default()
     };
-    let obstacle = seen.backups.unknown().or(seen.obstacle.as_deref());
+    let obstacle = seen.backups.unknown().or(seen.obstacle.as_ref());
     let wanted = manifests::validate(app).and_then(|()| manifests::schedule(seen, now));
 
     let status = &mut decision.status;
@@ -294,7 +294,7 @@ fn summarize(
     status: &mut AppBackupStatus,
     seen: &Observed,
     invalid: Option<&String>,
-    obstacle: Option<&str>,
+    obstacle: Option<&Cause>,
 ) {
     let latest = status.history.first();
     status.has_run_initial_backup |= latest.is_some() || is_scheduled(&seen.app);
@@ -323,7 +323,7 @@ fn summarize(
         (Some(why), _) => (AppBackupPhase::Failed, Some(("InvalidSpec".into(), why))),
         (None, Some(why)) => (
             AppBackupPhase::Pending,
-            Some(("ReconcileError".into(), why.into())),
+            Some(("ReconcileError".into(), why.to_string())),
         ),
         (None, None) => (
             AppBackupPhase::Ready,

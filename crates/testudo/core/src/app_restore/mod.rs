@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use farshore_common::text::shell;
 use farshore_common::words::{self, Wait};
-use farshore_common::{Note, Seen, object};
+use farshore_common::{Cause, Note, Seen, object};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, Part, RestorePhase, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{names, velero};
@@ -50,7 +50,7 @@ pub struct Observed {
     /// Read only before the Velero Restore exists, and None until the target knows of the backup.
     pub plan: Result<Option<Plan>, Fault>,
     /// The target, or why it could not be read.
-    pub target: Result<Target, String>,
+    pub target: Result<Target, Cause>,
 }
 
 /// The cluster that is restored on. Read in the order of the fields, so that what an ended Restore made is seen.
@@ -344,7 +344,7 @@ impl<'a> Pass<'a> {
         self.out.status.message = Some(wait.to_string());
     }
 
-    fn silence(&self, why: &str) -> Fault {
+    fn silence(&self, why: &Cause) -> Fault {
         Fault::new(
             reason::CLUSTER_UNREACHABLE,
             words::unavailable(self.cluster(), why),

@@ -60,7 +60,7 @@ impl Pass<'_> {
         if over && self.volumes(VolumeState::Pending).is_empty() {
             return match &target.results {
                 Some(Seen::Unknown(why)) if !self.is_withdrawn() => self.wait(
-                    Fault::new(reason::STORAGE_UNAVAILABLE, why),
+                    Fault::new(reason::STORAGE_UNAVAILABLE, why.clone()),
                     self.last_progress(),
                     patience,
                 ),

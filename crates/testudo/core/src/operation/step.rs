@@ -45,7 +45,7 @@ pub(super) fn answered<'a, T>(cluster: &str, seen: &'a Seen<T>) -> Outcome<&'a T
     seen.present().ok_or_else(|| Halt::Wait {
         by: format!(
             "cluster {cluster} cannot be read ({})",
-            seen.unknown().unwrap_or("not found")
+            seen.unknown().cloned().unwrap_or("not found".into())
         ),
         command: format!(
             "kubectl describe clusters.testudo.softcdata.com {}",

@@ -20,7 +20,7 @@ pub(super) async fn observe(cx: &Context, restore: AppRestore) -> Observed {
     let mut plan = Ok(None);
     let target = target(cx, &restore, &mut plan)
         .await
-        .map_err(|why| why.to_string());
+        .map_err(Into::into);
     Observed {
         restore,
         settings: cx.settings(),

@@ -86,7 +86,7 @@ pub(super) async fn results(
     let key = format!("{source}/restores/{restore}/restore-{restore}-resource-list.json.gz");
     match cx.stored(repository, &key).await {
         Seen::Present(bytes) => unzip(&bytes).map_or_else(
-            |why| Seen::Unknown(format!("{key} is damaged ({why})")),
+            |why| Seen::Unknown(format!("{key} is damaged ({why})").into()),
             Seen::Present,
         ),
         Seen::Absent => Seen::Absent,

@@ -7,7 +7,7 @@ use farshore_common::object::{label, name, text};
 use farshore_ramen_api::meta::labels::{CLUSTER_ACCESS, CREATED_BY_RAMEN};
 use farshore_ramen_core::cluster::Unidentified;
 use farshore_ramen_core::kinds::{self, Kind};
-use farshore_runtime::failure;
+use farshore_common::CauseKind;
 use farshore_runtime::frame::{Frame, Objects};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
@@ -51,9 +51,9 @@ pub(super) async fn identity(line: &Line<'_>) -> Result<String, Unidentified> {
         .await;
     system
         .map(|system| text(&system["metadata"]["uid"]).into())
-        .map_err(|why| match failure::is_certificate(&why) {
-            true => Unidentified::Certificate(why.to_string()),
-            false => Unidentified::Unreachable(why.to_string()),
+        .map_err(|why| match why.0.kind == CauseKind::InvalidCertificate {
+            true => Unidentified::Certificate(why.into()),
+            false => Unidentified::Unreachable(why.into()),
         })
 }
 

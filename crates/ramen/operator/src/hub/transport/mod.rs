@@ -131,7 +131,7 @@ impl Line<'_> {
     /// Who the cluster is. An error is a clause.
     pub async fn identity(&self) -> Result<String, Unidentified> {
         match self.transport {
-            Transport::Ocm => ocm::identity(self).await.map_err(Unidentified::Unreachable),
+            Transport::Ocm => ocm::identity(self).await.map_err(|why| Unidentified::Unreachable(why.into())),
             Transport::Direct => direct::identity(self).await,
         }
     }
@@ -142,7 +142,7 @@ impl Line<'_> {
             Transport::Ocm => Box::pin(ocm::view(self, parcel))
                 .await
                 .unwrap_or_else(|why| Shown {
-                    seen: Seen::Unknown(why),
+                    seen: Seen::Unknown(why.into()),
                     pending: false,
                 }),
             Transport::Direct => Shown {
@@ -204,7 +204,7 @@ impl Line<'_> {
 pub(super) fn decoded<T: DeserializeOwned>(seen: Seen<Value>) -> Seen<T> {
     match seen.map_into(serde_json::from_value) {
         Seen::Present(Ok(object)) => Seen::Present(object),
-        Seen::Present(Err(why)) => Seen::Unknown(format!("its answer cannot be decoded: {why}")),
+        Seen::Present(Err(why)) => Seen::Unknown(format!("its answer cannot be decoded: {why}").into()),
         Seen::Absent => Seen::Absent,
         Seen::Unknown(why) => Seen::Unknown(why),
     }

@@ -97,9 +97,7 @@ pub(super) async fn view(line: &Line<'_>, parcel: &Parcel) -> Result<Shown, Stri
     let pending = || Shown {
         seen: Seen::Unknown(format!(
             "ManagedClusterView {}/{own} has no result yet",
-            line.cluster
-        )),
-        pending: true,
+            line.cluster).into()), pending: true,
     };
     let Some(mut view) = views.get(&own).await.map_err(|why| why.to_string())? else {
         views
@@ -166,7 +164,7 @@ pub(super) async fn sent(line: &Line<'_>, parcel: &Parcel) -> Seen<Value> {
                     work["metadata"]["deletionTimestamp"].clone();
                 Seen::Present(manifest)
             }
-            _ => Seen::Unknown(taken("ManifestWork", &own)),
+            _ => Seen::Unknown(taken("ManifestWork", &own).into()),
         },
         other => other,
     }
