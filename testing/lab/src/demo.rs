@@ -1,237 +1,184 @@
-//! The story of Site Recovery: protect two VMs, rehearse, move them to the other site and back, lose a site with
-//! everything in it, take it in again, and check every promise.
+//! The live timeline: what changes in a zone, line by line, with progress bars for syncs.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use comfy_table::{Table, presets};
 use console::style;
-use farshore_api::TestFailover;
-use farshore_api::test_failover::TestPhase;
-use futures::future::BoxFuture;
-use kube::api::DeleteParams;
-use serde_json::Value;
+use farshore_api::protection_request::ProtectionPhase;
+use farshore_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
+    TestFailover,
+};
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt};
 use tokio::time::Instant;
 
-use crate::lab::Lab;
-use crate::measure::{Move, measure};
-use crate::story::{User, Vm};
-use crate::timeline::Timeline;
-
-const ZONE: &str = include_str!("../../../examples/site-recovery/1-zone.yaml");
-const VMS: &str = include_str!("../../../examples/site-recovery/2-vms.yaml");
-const PROTECTION: &str = include_str!("../../../examples/site-recovery/3-protection.yaml");
-const GROUP: &str = include_str!("../../../examples/site-recovery/4-group.yaml");
-const REHEARSAL: &str = include_str!("../../../examples/site-recovery/8-rehearsal.yaml");
-
-/// The VMs of `examples/site-recovery`.
-pub fn example_vms() -> Vec<Vm> {
-    vec![
-        Vm {
-            namespace: "shop".into(),
-            name: "db01".into(),
-            disks: vec![("db01-root".into(), 256), ("db01-data".into(), 512)],
-        },
-        Vm {
-            namespace: "shop".into(),
-            name: "web01".into(),
-            disks: vec![("web01-root".into(), 256)],
-        },
-    ]
+/// Prints lines with the time since the start.
+#[derive(Clone)]
+pub struct Timeline {
+    begun: Instant,
+    bars: MultiProgress,
+    said: Arc<Mutex<BTreeMap<String, String>>>,
+    syncs: Arc<Mutex<BTreeMap<String, ProgressBar>>>,
 }
 
-/// Tells the story; true only if every promise held.
-pub fn run<'a>(lab: &'a Lab, dir: &'a Path, begun: Instant) -> BoxFuture<'a, anyhow::Result<bool>> {
-    Box::pin(tell(lab, dir, begun))
-}
-
-async fn tell(lab: &Lab, dir: &Path, begun: Instant) -> anyhow::Result<bool> {
-    let timeline = Timeline::new(begun);
-    let user = User::new(lab, "metro");
-    let vms = example_vms();
-
-    timeline.chapter("Three clusters in this process: hub, east, west");
-    timeline.say(&format!(
-        "lab is ready; look at it with: kubectl --kubeconfig {} get pz,pr,pg,fr,rgs -A",
-        dir.join("kubeconfig").display()
-    ));
-
-    timeline.chapter("A zone of east and west");
-    user.create_credentials().await?;
-    let following = tokio::spawn(
-        timeline
-            .clone()
-            .follow(lab.cluster("hub").admin.clone(), user.zone.clone()),
-    );
-    let outcome = story(lab, &user, &timeline, &vms).await;
-    tokio::time::sleep(Duration::from_millis(200)).await; // let the last line be seen
-    following.abort();
-    let moves = outcome?;
-    report(lab, &moves)
-}
-
-async fn story(
-    lab: &Lab,
-    user: &User<'_>,
-    timeline: &Timeline,
-    vms: &[Vm],
-) -> anyhow::Result<Vec<Move>> {
-    apply_all(user, "hub", ZONE).await?;
-    user.zone_condition("Ready", "True").await?;
-
-    timeline.chapter("Two virtual machines on east, each writing numbered blocks");
-    apply_all(user, "east", VMS).await?;
-    for vm in vms {
-        user.vm_runs("east", vm).await?;
-        timeline.say(&format!(
-            "VM {} runs on east with {} disk(s)",
-            vm.key(),
-            vm.disks.len()
-        ));
-    }
-
-    timeline.chapter("Protect them (db01 offline, web01 online)");
-    apply_all(user, "hub", PROTECTION).await?;
-    for vm in vms {
-        user.protected(vm).await?;
-    }
-    apply_all(user, "hub", GROUP).await?;
-    user.group_ready("shop").await?;
-    for vm in vms {
-        user.vm_runs("east", vm).await?;
-    }
-    tokio::time::sleep(Duration::from_secs(2)).await; // something to lose
-
-    timeline.chapter("Rehearse: copies of both on west, while they go on on east");
-    apply_all(user, "hub", REHEARSAL).await?;
-    let tested = user.test_in_phase("friday", TestPhase::Running).await?;
-    let namespace = tested.test_namespace.unwrap_or_default();
-    for vm in vms {
-        let copy = format!("{namespace}/{}", vm.name);
-        anyhow::ensure!(
-            lab.guests.places(&copy) == ["west"],
-            "the copy {copy} does not run on west"
-        );
-    }
-    alone(lab, "east", vms).await?;
-    user.api::<TestFailover>()
-        .delete("friday", &DeleteParams::default())
-        .await?;
-    user.test_gone("friday").await?;
-    user.group_ready("shop").await?;
-
-    let mut moves = Vec::new();
-    for (title, name, target) in [
-        ("Fail over to west", "shop-to-west", "west"),
-        ("Fail back to east", "shop-to-east", "east"),
-    ] {
-        timeline.chapter(title);
-        let failover = user.fail_over(name, "shop", target);
-        moves.push(measure(user, target, vms, failover).await?);
-        user.group_ready("shop").await?;
-        alone(lab, target, vms).await?;
-    }
-
-    timeline.chapter("Cluster east loses its power: API server, nodes and disks");
-    lab.set_site("east", false).await?;
-    let failover = user.leave("east-is-lost", "shop", "west");
-    moves.push(measure(user, "west", vms, failover).await?);
-    alone(lab, "west", vms).await?;
-
-    timeline.chapter("It has power again, and catches up as the standby");
-    lab.set_site("east", true).await?;
-    for vm in vms {
-        user.protected(vm).await?;
-    }
-    user.group_ready("shop").await?;
-    alone(lab, "west", vms).await?;
-
-    timeline.chapter("Home again");
-    let failover = user.fail_over("shop-home", "shop", "east");
-    moves.push(measure(user, "east", vms, failover).await?);
-    user.group_ready("shop").await?;
-    alone(lab, "east", vms).await?;
-    Ok(moves)
-}
-
-/// Checks that the VMs run here and nowhere else, and lets them write for a while.
-async fn alone(lab: &Lab, cluster: &str, vms: &[Vm]) -> anyhow::Result<()> {
-    for vm in vms {
-        anyhow::ensure!(
-            lab.guests.places(&vm.key()) == [cluster],
-            "VM {} does not run on {cluster} alone",
-            vm.key()
-        );
-    }
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    Ok(())
-}
-
-/// Applies every document of a manifest file.
-pub async fn apply_all(user: &User<'_>, cluster: &str, manifests: &str) -> anyhow::Result<()> {
-    for manifest in serde_saphyr::from_multiple::<Value>(manifests)? {
-        user.apply(cluster, &manifest).await?;
-    }
-    Ok(())
-}
-
-fn report(lab: &Lab, moves: &[Move]) -> anyhow::Result<bool> {
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
-    table.set_header([
-        "VM",
-        "moved to",
-        "downtime",
-        "RPO",
-        "blocks acknowledged",
-        "missing after",
-    ]);
-    for one in moves {
-        for vm in &one.vms {
-            table.add_row([
-                vm.vm.clone(),
-                one.target.clone(),
-                format!("{:.1} s", vm.downtime.as_secs_f64()),
-                vm.rpo(),
-                vm.acknowledged.to_string(),
-                vm.lost(),
-            ]);
+impl Timeline {
+    /// A timeline that counts from `begun`.
+    pub fn new(begun: Instant) -> Self {
+        Self {
+            begun,
+            bars: MultiProgress::new(),
+            said: Arc::default(),
+            syncs: Arc::default(),
         }
     }
-    println!("\n{table}\n");
-    for one in moves {
-        let each = one.writes as f64 / one.vms.len().max(1) as f64;
-        println!(
-            "move to {}: {} s of failover, {} API writes ({each:.1} per VM, fixed ones included)",
-            one.target, one.seconds, one.writes
-        );
+
+    /// A heading.
+    pub fn chapter(&self, title: &str) {
+        self.bars.suspend(|| println!("\n{}", style(title).bold()));
     }
-    let violations = lab.guests.violations();
-    let promises = [
-        (
-            "every acknowledged block is on the target after each move",
-            moves.iter().all(|m| m.vms.iter().all(|v| v.is_whole())),
-        ),
-        (
-            "no VM ever ran on two clusters at once",
-            violations.is_empty(),
-        ),
-        (
-            "each failover completed within its budget of 300 s",
-            moves.len() == 4 && moves.iter().all(|m| m.seconds <= 300),
-        ),
-    ];
-    println!();
-    for (promise, held) in promises {
-        let mark = if held {
-            style("kept  ").green()
-        } else {
-            style("BROKEN").red().bold()
-        };
-        println!("  {mark} {promise}");
+
+    /// A line.
+    pub fn say(&self, line: &str) {
+        let seconds = self.begun.elapsed().as_secs_f64();
+        self.bars
+            .suspend(|| println!("{} {line}", style(format!("{seconds:7.2}s")).dim()));
     }
-    for violation in violations {
-        println!("         {violation}");
+
+    /// A line about a subject, unless it is the last that was said about it.
+    pub fn news(&self, subject: &str, line: String) {
+        let known = self
+            .said
+            .lock()
+            .expect("no panic while held")
+            .insert(subject.into(), line.clone());
+        if known.as_ref() != Some(&line) {
+            self.say(&format!(
+                "{} {line}",
+                style(format!("{subject:<26}")).cyan()
+            ));
+        }
     }
-    Ok(promises.iter().all(|(_, held)| *held))
+
+    /// Tells what happens in a zone until it is aborted.
+    pub async fn follow(self, hub: Client, zone: String) {
+        let namespace = farshore_api::names::zone_namespace(&zone);
+        loop {
+            // A hub that does not answer has no news.
+            let _ = self.look(&hub, &namespace).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn look(&self, hub: &Client, namespace: &str) -> kube::Result<()> {
+        let all = ListParams::default();
+        for zone in Api::<ProtectionZone>::namespaced(hub.clone(), namespace)
+            .list(&all)
+            .await?
+        {
+            let status = zone.status.clone().unwrap_or_default();
+            if let Some(phase) = status.phase {
+                let ready = status.conditions.iter().find(|c| c.type_ == "Ready");
+                let why = ready
+                    .filter(|c| c.status != "True" && !c.message.is_empty())
+                    .map(|c| format!(": {}", first_sentence(&c.message)));
+                self.news(
+                    &format!("zone {}", zone.name_any()),
+                    format!("{phase}{}", why.unwrap_or_default()),
+                );
+            }
+        }
+        for request in Api::<ProtectionRequest>::namespaced(hub.clone(), namespace)
+            .list(&all)
+            .await?
+        {
+            self.protection(&request);
+        }
+        for group in Api::<ProtectionGroup>::namespaced(hub.clone(), namespace)
+            .list(&all)
+            .await?
+        {
+            let status = group.status.clone().unwrap_or_default();
+            if let (Some(state), Some(active)) = (status.current_state, status.active_cluster) {
+                self.news(
+                    &format!("group {}", group.name_any()),
+                    format!("{state} on {active}"),
+                );
+            }
+        }
+        for state in Api::<ReplicationGroupStatus>::namespaced(hub.clone(), namespace)
+            .list(&all)
+            .await?
+        {
+            if let Some(status) = state.status.and_then(|s| s.rpo_status) {
+                self.news("replication", status.to_string());
+            }
+        }
+        for test in Api::<TestFailover>::namespaced(hub.clone(), namespace)
+            .list(&all)
+            .await?
+        {
+            if let Some(phase) = test.status.as_ref().and_then(|s| s.phase) {
+                self.news(&format!("test {}", test.name_any()), phase.to_string());
+            }
+        }
+        for failover in Api::<FailoverRequest>::namespaced(hub.clone(), namespace)
+            .list(&all)
+            .await?
+        {
+            let status = failover.status.clone().unwrap_or_default();
+            let subject = format!("failover {}", failover.name_any());
+            for step in status.steps.iter().filter(|s| s.end_time.is_some()) {
+                let key = format!("{subject}/{}", step.name);
+                let new = self
+                    .said
+                    .lock()
+                    .expect("no panic while held")
+                    .insert(key, String::new())
+                    .is_none();
+                if new && Some(step.name) != status.state {
+                    self.say(&format!(
+                        "{} {} {}",
+                        style(format!("{subject:<26}")).cyan(),
+                        style("✓").green(),
+                        step.name
+                    ));
+                }
+            }
+            if let Some(state) = status.state {
+                self.news(&subject, state.to_string());
+            }
+        }
+        Ok(())
+    }
+
+    fn protection(&self, request: &ProtectionRequest) {
+        let name = request.name_any();
+        let status = request.status.clone().unwrap_or_default();
+        let Some(phase) = status.phase else { return };
+        self.news(&format!("vm {}", request.vm()), phase.to_string());
+        let mut syncs = self.syncs.lock().expect("no panic while held");
+        if phase == ProtectionPhase::Syncing {
+            let percent = status.sync_percent.unwrap_or(0).clamp(0, 100) as u64;
+            let bar = syncs.entry(name.clone()).or_insert_with(|| {
+                let look =
+                    ProgressStyle::with_template("         {prefix:<26} {bar:40.green} {pos:>3} %")
+                        .unwrap_or_else(|_| ProgressStyle::default_bar());
+                self.bars.add(
+                    ProgressBar::new(100)
+                        .with_style(look)
+                        .with_prefix(format!("vm {}", request.vm())),
+                )
+            });
+            bar.set_position(percent);
+        } else if let Some(bar) = syncs.remove(&name) {
+            bar.finish_and_clear();
+        }
+    }
+}
+
+fn first_sentence(text: &str) -> &str {
+    text.split(". ").next().unwrap_or(text)
 }
