@@ -41,7 +41,7 @@ pub struct Hub {
     /// UID of the namespace, once it was read: it stays what it is as long as the process is in it.
     namespace_uid: Arc<OnceCell<String>>,
     /// Clusters that left the last question unanswered, until when they are not asked, and what came of it.
-    silences: Arc<Mutex<BTreeMap<String, (Instant, String)>>>,
+    silences: Arc<Mutex<BTreeMap<String, (Instant, farshore_common::Cause)>>>,
     /// Told when a cluster falls silent and when it answers again: each concerns every protected VM.
     pub turned: Arc<Notify>,
 }
@@ -168,7 +168,7 @@ impl Hub {
     pub async fn reach(&self, cluster: &ZoneCluster) -> Seen<Client> {
         match self.clusters.client(cluster).await {
             Ok(client) => Seen::Present(client),
-            Err(error) => Seen::Unknown(error.to_string()),
+            Err(error) => Seen::Unknown(error.to_string().into()),
         }
     }
 
@@ -193,7 +193,7 @@ impl Hub {
             Seen::Absent => (Seen::Unknown("no client".into()), None),
             Seen::Unknown(why) => (Seen::Unknown(why), None),
         };
-        let Some(why) = answer.unknown().map(str::to_owned) else {
+        let Some(why) = answer.unknown().cloned() else {
             if silences().remove(&cluster.name).is_some() {
                 self.turned.notify_one();
             }

@@ -144,7 +144,7 @@ fn seen<T>(title: &str, answer: kube::Result<Option<T>>) -> Seen<T> {
     match answer {
         Ok(Some(object)) => Seen::Present(object),
         Ok(None) => Seen::Absent,
-        Err(error) => Seen::Unknown(format!("{title}: {error}")),
+        Err(error) => Seen::Unknown(format!("{title}: {error}").into()),
     }
 }
 

@@ -128,9 +128,9 @@ impl Look {
         };
         let failovers = match tokio::time::timeout(FACT_LIMIT, failovers(&self.hub, group)).await {
             Ok(Ok(failovers)) => failovers,
-            Ok(Err(error)) => return Seen::Unknown(error.to_string()),
+            Ok(Err(error)) => return Seen::Unknown(error.0),
             Err(_) => {
-                return Seen::Unknown(format!("no answer within {} s", FACT_LIMIT.as_secs()));
+                return Seen::Unknown(format!("no answer within {} s", FACT_LIMIT.as_secs()).into());
             }
         };
         let now = self.hub.process.clock.now();
@@ -168,7 +168,7 @@ impl Look {
             Seen::Unknown(why) => return Seen::Unknown(why.clone()),
         };
         let Some(cluster) = zone.spec.clusters.iter().find(|c| c.name == cluster) else {
-            return Seen::Unknown(format!("the zone has no cluster {cluster}"));
+            return Seen::Unknown(format!("the zone has no cluster {cluster}").into());
         };
         // Two requests: the Secret, and the cluster's identity.
         let limit = FACT_LIMIT * 2;
@@ -178,7 +178,7 @@ impl Look {
             Ok(Seen::Absent) => return Seen::Unknown("no client".into()),
             Ok(Seen::Unknown(why)) => return Seen::Unknown(why),
             Err(_) => {
-                return Seen::Unknown(format!("no answer within {} s", limit.as_secs()));
+                return Seen::Unknown(format!("no answer within {} s", limit.as_secs()).into());
             }
         };
         let vms = kubevirt::vms(&client, &vm.namespace);

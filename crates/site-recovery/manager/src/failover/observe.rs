@@ -133,7 +133,7 @@ pub(super) async fn look(
                 futures::join!(timeout(patience, of_source), timeout(patience, of_target));
             let late = |cluster: &ZoneCluster| {
                 let why = format!("no answer within {} s", patience.as_secs());
-                Side::unknown(&cluster.name, &why)
+                Side::unknown(&cluster.name, why)
             };
             let of_target = of_target.unwrap_or_else(|_| Target::of(late(target)));
             seen.source = of_source.unwrap_or_else(|_| late(source));
@@ -200,7 +200,7 @@ async fn others(hub: &Client, namespace: &str) -> Result<Vec<FailoverRequest>, R
 async fn side(controller: &FailoverController, cluster: &ZoneCluster, group: &str) -> Side {
     let client = match controller.clusters.client(cluster).await {
         Ok(client) => client,
-        Err(why) => return Side::unknown(&cluster.name, &why.to_string()),
+        Err(why) => return Side::unknown(&cluster.name, why.to_string()),
     };
     let mirrors: Api<ProtectionGroup> = Api::namespaced(client.clone(), &controller.namespace);
     let mirror = look_one(&mirrors, group).await;

@@ -212,7 +212,7 @@ impl ReplicationMonitor {
     async fn resources(&self, cluster: &ZoneCluster) -> Seen<BTreeMap<VmRef, DRBDResource>> {
         let client = match self.remote.client(cluster).await {
             Ok(client) => client,
-            Err(why) => return Seen::Unknown(why.to_string()),
+            Err(why) => return Seen::Unknown(why.to_string().into()),
         };
         let api: Api<DRBDResource> = Api::all(client);
         let of_zone = ListParams::default().labels(&format!("{}={}", labels::ZONE, self.zone));

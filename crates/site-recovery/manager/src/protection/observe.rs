@@ -246,7 +246,7 @@ async fn side(
         })
         .await;
     let Some(client) = client else {
-        let why = machine.unknown().unwrap_or("no client");
+        let why = machine.unknown().cloned().unwrap_or_default();
         return (Side::unreachable(why), None);
     };
     let vmi = look(

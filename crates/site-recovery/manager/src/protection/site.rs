@@ -21,7 +21,7 @@ pub async fn observe(client: &Client, zone: &str, vm: &VmRef, side: &Side) -> Se
     site.map_or_else(Seen::Unknown, Seen::Present)
 }
 
-async fn read(client: &Client, zone: &str, vm: &VmRef, side: &Side) -> Result<Site, String> {
+async fn read(client: &Client, zone: &str, vm: &VmRef, side: &Side) -> Result<Site, farshore_common::Cause> {
     let everything = ListParams::default();
     let of_agents = ListParams::default().labels(&format!(
         "{}={},{}={zone}",
@@ -65,7 +65,7 @@ async fn read(client: &Client, zone: &str, vm: &VmRef, side: &Side) -> Result<Si
     })
 }
 
-fn known<T>(seen: Seen<T>) -> Result<Option<T>, String> {
+fn known<T>(seen: Seen<T>) -> Result<Option<T>, farshore_common::Cause> {
     match seen {
         Seen::Present(found) => Ok(Some(found)),
         Seen::Absent => Ok(None),
