@@ -43,7 +43,7 @@ pub struct Facts {
 pub(super) enum Protection {
     Yes,
     No,
-    Unknown(String),
+    Unknown(farshore_common::Cause),
 }
 
 impl Protection {

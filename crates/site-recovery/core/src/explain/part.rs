@@ -41,7 +41,7 @@ pub(super) enum Part<'a> {
     Test(&'a TestFailover),
     Replication(&'a ReplicationGroupStatus),
     /// A workload cluster that does not answer, why, and since when.
-    Cluster(&'a str, &'a str, Timestamp),
+    Cluster(&'a str, &'a farshore_common::Cause, Timestamp),
     /// One side of a pair, on the cluster that its spec names.
     Resource(&'a DRBDResource),
     /// The node of such a side.

@@ -113,7 +113,7 @@ impl World {
     }
 
     /// Why a cluster could not be read, and the next command.
-    pub(super) fn describe(&self, cluster: &str, why: &str) -> (String, String) {
+    pub(super) fn describe(&self, cluster: &str, why: &farshore_common::Cause) -> (String, String) {
         match self.zones.first() {
             Some(zone) => access::describe(zone, cluster, why),
             None => (
@@ -123,7 +123,7 @@ impl World {
         }
     }
 
-    fn unknown(&self) -> impl Iterator<Item = (&str, &str)> {
+    fn unknown(&self) -> impl Iterator<Item = (&str, &farshore_common::Cause)> {
         let sites = self.sites.iter();
         sites.filter_map(|(name, site)| Some((name.as_str(), site.unknown()?)))
     }

@@ -100,7 +100,8 @@ pub struct Side {
 
 impl Side {
     /// A cluster of which nothing is known.
-    pub fn unknown(cluster: &str, why: &str) -> Self {
+    pub fn unknown(cluster: &str, why: impl Into<farshore_common::Cause>) -> Self {
+        let why = &why.into();
         Self {
             cluster: cluster.into(),
             mirror: Seen::Unknown(why.into()),

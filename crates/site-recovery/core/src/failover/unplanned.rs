@@ -48,7 +48,7 @@ pub fn silent(seen: &Observed) -> Option<String> {
     }
     let source = &seen.source;
     if let Some(why) = source.mirror.unknown().or(source.resources.unknown()) {
-        return Some(why.into());
+        return Some(why.to_string());
     }
     let mut lost = BTreeSet::new();
     for vm in seen.members.iter().map(|m| m.vm()) {

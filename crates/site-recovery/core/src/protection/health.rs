@@ -187,7 +187,7 @@ fn trouble(
         (target, t, source, parted(s)),
     ] {
         if let Some(why) = side.resource.unknown() {
-            let when = match (why.kind == farshore_common::CauseKind::Unauthorized) {
+            let when = match why.kind == farshore_common::CauseKind::Unauthorized {
                 true => "when the credential is renewed",
                 false => "when the cluster answers",
             };

@@ -146,7 +146,8 @@ impl Side {
     }
 
     /// A side that does not answer.
-    pub fn unreachable(why: &str) -> Self {
+    pub fn unreachable(why: impl Into<farshore_common::Cause>) -> Self {
+        let why = &why.into();
         Self {
             vm: Seen::Unknown(why.into()),
             vmi: Seen::Unknown(why.into()),
@@ -165,7 +166,7 @@ impl Side {
     }
 
     /// Why a part of this side is not known, if one is not.
-    pub fn unknown(&self) -> Option<&str> {
+    pub fn unknown(&self) -> Option<&farshore_common::Cause> {
         let parts = [
             self.vm.unknown(),
             self.vmi.unknown(),

@@ -135,7 +135,7 @@ impl<'a> Scene<'a> {
     }
 
     /// The first cluster of which something is not known, with why.
-    pub fn unknown(&self) -> Option<(&'a str, &'a str)> {
+    pub fn unknown(&self) -> Option<(&'a str, &'a farshore_common::Cause)> {
         let source = self.s.unknown().map(|why| (self.source, why));
         source.or_else(|| self.t.unknown().map(|why| (self.target, why)))
     }
@@ -292,7 +292,7 @@ impl<'a> Scene<'a> {
     }
 
     /// The wait for a cluster that does not answer.
-    pub fn unreachable(&self, what: String, cluster: &str, why: &str) -> Wait<'static> {
+    pub fn unreachable(&self, what: String, cluster: &str, why: &farshore_common::Cause) -> Wait<'static> {
         let (by, command) = crate::zone::access::describe(self.zone, cluster, why);
         Wait {
             what,

@@ -20,7 +20,8 @@ const NAMED: usize = 10;
 pub(super) fn decide(scene: &Scene, decision: &mut Decision) {
     decision.steps.extend(snapshots::let_go(scene));
     let Some(made) = scene.seen.target.made.present() else {
-        let why = scene.silence().unwrap_or("it was not looked at");
+        let unread = "it was not read".into();
+        let why = scene.silence().unwrap_or(&unread);
         let zone = scene.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
         decision.requeue = Some(STANDING);
         return waits(

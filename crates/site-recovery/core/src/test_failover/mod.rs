@@ -100,7 +100,8 @@ pub struct Target {
 
 impl Target {
     /// A cluster of which nothing is known.
-    pub fn unknown(why: &str) -> Self {
+    pub fn unknown(why: impl Into<farshore_common::Cause>) -> Self {
+        let why = &why.into();
         Self {
             made: Seen::Unknown(why.into()),
             contents: BTreeMap::new(),
@@ -112,7 +113,7 @@ impl Target {
         }
     }
 
-    fn silence(&self) -> Option<&str> {
+    fn silence(&self) -> Option<&farshore_common::Cause> {
         let parts = [
             self.made.unknown(),
             self.resources.unknown(),
@@ -248,7 +249,7 @@ impl Scene<'_> {
     }
 
     /// Nothing is known of the target, as this says.
-    fn silence(&self) -> Option<&str> {
+    fn silence(&self) -> Option<&farshore_common::Cause> {
         self.seen.target.silence()
     }
 }

@@ -317,7 +317,7 @@ fn flaw(leaf: Option<&Leaf>, service: &Service, now: Timestamp) -> Option<Flaw> 
 pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
     let nothing = Held::default();
     let (held, absent) = match &observed.secret {
-        Seen::Unknown(why) => return Decision::Leave(why.clone()),
+        Seen::Unknown(why) => return Decision::Leave(why.to_string()),
         Seen::Absent => (&nothing, true),
         Seen::Present(held) => (held, false),
     };
@@ -360,7 +360,7 @@ pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
                 until: next.until,
                 keep: both(),
             },
-            (None, Seen::Unknown(why)) => Decision::Leave(why.clone()),
+            (None, Seen::Unknown(why)) => Decision::Leave(why.to_string()),
             (None, configuration) => {
                 let trusted = configuration.present().into_iter().flatten().flatten();
                 let all: Vec<&Authority> = bundle.iter().copied().chain(trusted).collect();

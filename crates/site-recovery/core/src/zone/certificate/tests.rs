@@ -122,11 +122,11 @@ fn where_there_is_no_secret_a_pair_is_issued_and_what_is_trusted_stays_so() {
 #[test]
 fn what_is_unknown_is_not_treated_as_absent() {
     let why = "no answer".to_owned();
-    let silent = observed(Seen::Unknown(why.clone()));
+    let silent = observed(Seen::Unknown(why.clone().into()));
     assert_eq!(decide(&silent, at(5)), Decision::Leave(why.clone()));
     // Who would have to be trusted on is not known either.
     let silent = Observed {
-        configuration: Seen::Unknown(why.clone()),
+        configuration: Seen::Unknown(why.clone().into()),
         ..observed(Seen::Absent)
     };
     assert_eq!(decide(&silent, at(5)), Decision::Leave(why));
