@@ -9,7 +9,7 @@ use farshore_api::{DRBDResource, ProtectionZone};
 use farshore_common::{Seen, lease};
 use farshore_runtime::Connector;
 use farshore_runtime::remote::{Clusters, LOOK_LIMIT, look_list};
-use farshore_site_recovery_core::explain::{Site, World};
+use farshore_site_recovery_core::explain::{ClusterObjects, ZoneObjects};
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::NamespaceResourceScope;
@@ -26,7 +26,7 @@ pub async fn zone(
     connector: Connector,
     namespace: &str,
     now: Timestamp,
-) -> anyhow::Result<World> {
+) -> anyhow::Result<ZoneObjects> {
     let zones: Vec<ProtectionZone> = all(hub, namespace).await?;
     let Some(zone) = zones.first().cloned() else {
         bail!(
@@ -48,8 +48,8 @@ pub async fn zone(
     let leases: Api<Lease> = Api::namespaced(hub.clone(), namespace);
     let lease = leases.get_opt(MANAGER_LEASE).await;
     let lease = lease.with_context(|| format!("reading Lease {namespace}/{MANAGER_LEASE}"))?;
-    Ok(World {
-        manager_silent: lease.and_then(|lease| lease::expired(&lease, now)),
+    Ok(ZoneObjects {
+        manager_down_since: lease.and_then(|lease| lease::expired(&lease, now)),
         zones,
         groups: groups?,
         requests: requests?,
@@ -73,11 +73,11 @@ where
         .items)
 }
 
-async fn site(clusters: &Clusters, cluster: &ZoneCluster, zone: &ProtectionZone) -> Seen<Site> {
+async fn site(clusters: &Clusters, cluster: &ZoneCluster, zone: &ProtectionZone) -> Seen<ClusterObjects> {
     // Nothing is written there, so that one that cannot say who it is may be asked: its answer tells more.
     let client = match clusters.client_to_ask(cluster).await {
         Ok(client) => client,
-        Err(why) => return Seen::Unknown(why.to_string()),
+        Err(why) => return Seen::Unknown(why.to_string().into()),
     };
     let of_zone = ListParams::default().labels(&format!("{}={}", labels::ZONE, zone.name_any()));
     let resources: Api<DRBDResource> = Api::all(client.clone());
@@ -89,7 +89,7 @@ async fn site(clusters: &Clusters, cluster: &ZoneCluster, zone: &ProtectionZone)
     );
     match (resources, nodes) {
         (Seen::Unknown(why), _) | (_, Seen::Unknown(why)) => Seen::Unknown(why),
-        (resources, nodes) => Seen::Present(Site {
+        (resources, nodes) => Seen::Present(ClusterObjects {
             resources: resources.present().cloned().unwrap_or_default(),
             nodes: nodes.present().cloned().unwrap_or_default(),
         }),

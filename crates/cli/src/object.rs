@@ -2,35 +2,35 @@
 
 use std::str::FromStr;
 
-use farshore_site_recovery_core::explain::Asked;
+use farshore_site_recovery_core::explain::ObjectKind;
 
 /// Kinds by the names that kubectl knows them by, in full first.
-const KINDS: [(Asked, &[&str]); 10] = [
-    (Asked::ProtectionZone, &["protectionzone", "pz", "zone"]),
-    (Asked::ProtectionGroup, &["protectiongroup", "pg"]),
+const KINDS: [(ObjectKind, &[&str]); 10] = [
+    (ObjectKind::ProtectionZone, &["protectionzone", "pz", "zone"]),
+    (ObjectKind::ProtectionGroup, &["protectiongroup", "pg"]),
     (
-        Asked::ProtectionRequest,
+        ObjectKind::ProtectionRequest,
         &["protectionrequest", "pr", "protect"],
     ),
     (
-        Asked::FailoverRequest,
+        ObjectKind::FailoverRequest,
         &["failoverrequest", "fr", "failover"],
     ),
-    (Asked::TestFailover, &["testfailover", "tf"]),
+    (ObjectKind::TestFailover, &["testfailover", "tf"]),
     (
-        Asked::ReplicationGroupStatus,
+        ObjectKind::ReplicationGroupStatus,
         &["replicationgroupstatus", "rgs"],
     ),
-    (Asked::VirtualMachine, &["virtualmachine", "vm"]),
-    (Asked::DRBDResource, &["drbdresource", "drbdr"]),
-    (Asked::DRBDVolume, &["drbdvolume", "dv"]),
-    (Asked::Node, &["node", "no"]),
+    (ObjectKind::VirtualMachine, &["virtualmachine", "vm"]),
+    (ObjectKind::DRBDResource, &["drbdresource", "drbdr"]),
+    (ObjectKind::DRBDVolume, &["drbdvolume", "dv"]),
+    (ObjectKind::Node, &["node", "no"]),
 ];
 
 /// An object of a zone's namespace, or a VM that the zone protects.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Object {
-    pub kind: Asked,
+    pub kind: ObjectKind,
     pub name: String,
 }
 
@@ -63,17 +63,17 @@ impl Object {
     /// That there is none, and what shows those that there are.
     pub fn missing(&self, namespace: &str) -> String {
         let (kind, name) = match self.kind {
-            Asked::VirtualMachine => (
-                Asked::ProtectionRequest,
+            ObjectKind::VirtualMachine => (
+                ObjectKind::ProtectionRequest,
                 format!("for VirtualMachine {}", self.name),
             ),
-            Asked::DRBDResource => {
+            ObjectKind::DRBDResource => {
                 return format!(
                     "no workload cluster has a DRBDResource {} of the zone in namespace {namespace}. Look with: kubectl --context CLUSTER get drbdresource -A",
                     self.name
                 );
             }
-            Asked::Node => {
+            ObjectKind::Node => {
                 return format!(
                     "no Node {} holds disks of a VM that is protected from namespace {namespace}, so nothing is known of it here. Look with: kubectl --context CLUSTER describe node {}",
                     self.name, self.name
@@ -95,23 +95,23 @@ mod tests {
     #[test]
     fn every_name_that_kubectl_takes_or_prints_is_understood() {
         for (text, kind, name) in [
-            ("pg/shop", Asked::ProtectionGroup, "shop"),
-            ("zone/metro", Asked::ProtectionZone, "metro"),
-            ("protect/db01", Asked::ProtectionRequest, "db01"),
-            ("failovers/f", Asked::FailoverRequest, "f"),
+            ("pg/shop", ObjectKind::ProtectionGroup, "shop"),
+            ("zone/metro", ObjectKind::ProtectionZone, "metro"),
+            ("protect/db01", ObjectKind::ProtectionRequest, "db01"),
+            ("failovers/f", ObjectKind::FailoverRequest, "f"),
             (
                 "ReplicationGroupStatuses/r",
-                Asked::ReplicationGroupStatus,
+                ObjectKind::ReplicationGroupStatus,
                 "r",
             ),
             (
                 "protectiongroup.siterecovery.trilio.io/shop",
-                Asked::ProtectionGroup,
+                ObjectKind::ProtectionGroup,
                 "shop",
             ),
-            ("vm/shop/db01", Asked::VirtualMachine, "shop/db01"),
-            ("nodes/west-1", Asked::Node, "west-1"),
-            ("drbdr/drbd-a", Asked::DRBDResource, "drbd-a"),
+            ("vm/shop/db01", ObjectKind::VirtualMachine, "shop/db01"),
+            ("nodes/west-1", ObjectKind::Node, "west-1"),
+            ("drbdr/drbd-a", ObjectKind::DRBDResource, "drbd-a"),
         ] {
             let name = name.into();
             assert_eq!(text.parse(), Ok(Object { kind, name }), "{text}");

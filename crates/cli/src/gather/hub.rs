@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use farshore_api::meta::{MANAGER_LEASE, components, labels};
 use farshore_api::names::zone_namespace;
 use farshore_runtime::Connector;
-use farshore_site_recovery_core::explain::World;
+use farshore_site_recovery_core::explain::ZoneObjects;
 use kube::Client;
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ pub struct Zone {
     /// Namespaces of its VMs and of their test copies.
     pub namespaces: BTreeSet<String>,
     /// Its objects, if all of them could be read.
-    pub world: Option<World>,
+    pub world: Option<ZoneObjects>,
 }
 
 /// Collects the hub. Returns its zones by name, and why they are not known if they are not.
@@ -202,10 +202,10 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
 
 fn world(
     read: &BTreeMap<&str, Vec<Value>>,
-    manager_silent: Option<jiff::Timestamp>,
-) -> Option<World> {
-    Some(World {
-        manager_silent,
+    manager_down_since: Option<jiff::Timestamp>,
+) -> Option<ZoneObjects> {
+    Some(ZoneObjects {
+        manager_down_since,
         zones: typed(read.get("protectionzones")?)?,
         groups: typed(read.get("protectiongroups")?)?,
         requests: typed(read.get("protectionrequests")?)?,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_api::conditions::request;
 use farshore_common::words::count;
-use farshore_site_recovery_core::explain::{Asked, Explanation, explain};
+use farshore_site_recovery_core::explain::{ObjectKind, Explanation, explain};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
@@ -149,27 +149,27 @@ pub fn causes(bundle: &Bundle, name: &str, zone: &Zone) {
     let asked = (world
         .zones
         .iter()
-        .map(|o| (Asked::ProtectionZone, o.name_any())))
+        .map(|o| (ObjectKind::ProtectionZone, o.name_any())))
     .chain(
         world
             .groups
             .iter()
-            .map(|o| (Asked::ProtectionGroup, o.name_any())),
+            .map(|o| (ObjectKind::ProtectionGroup, o.name_any())),
     )
     .chain(
         world
             .replication
             .iter()
-            .map(|o| (Asked::ReplicationGroupStatus, o.name_any())),
+            .map(|o| (ObjectKind::ReplicationGroupStatus, o.name_any())),
     )
     .chain(
         world
             .requests
             .iter()
-            .map(|o| (Asked::ProtectionRequest, o.name_any())),
+            .map(|o| (ObjectKind::ProtectionRequest, o.name_any())),
     );
     for (kind, object) in asked {
-        if let Explanation::Ails(chains) = explain(world, kind, &object) {
+        if let Explanation::Unhealthy(chains) = explain(world, kind, &object) {
             for cause in chains.iter().filter_map(|chain| chain.last()) {
                 bundle.found(
                     Topic::Cause,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
 use farshore_common::Seen;
-use farshore_site_recovery_core::explain::Site;
+use farshore_site_recovery_core::explain::ClusterObjects;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use serde_json::{Value, json};
@@ -49,12 +49,12 @@ pub async fn collect(zone_name: &str, zone: &mut Zone, bundle: &Bundle, options:
                 let reader = Reader::new(client.clone(), folder, bundle, options);
                 match reader.version(&advice).await {
                     Ok(()) => site(&reader, namespaces.clone()).await,
-                    Err(error) => Seen::Unknown(why(&error)),
+                    Err(error) => Seen::Unknown(why(&error).into()),
                 }
             }
             Err(why) => {
                 bundle.found(Topic::Unread, &format!("{folder}: {why}. {advice}"));
-                Seen::Unknown(why.clone())
+                Seen::Unknown(why.clone().into())
             }
         };
         (cluster.clone(), site)
@@ -65,7 +65,7 @@ pub async fn collect(zone_name: &str, zone: &mut Zone, bundle: &Bundle, options:
     }
 }
 
-async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Site> {
+async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<ClusterObjects> {
     let resources = site
         .copy_each(&format!("{OURS}/drbdresources"), "crs/drbdresources")
         .await;
@@ -86,7 +86,7 @@ async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Site>
         resources.as_deref().and_then(typed),
         nodes.as_deref().and_then(typed),
     ) {
-        (Some(resources), Some(nodes)) => Seen::Present(Site { resources, nodes }),
+        (Some(resources), Some(nodes)) => Seen::Present(ClusterObjects { resources, nodes }),
         _ => Seen::Unknown("its nodes or DRBDResources could not be read".into()),
     }
 }

@@ -20,8 +20,8 @@ pub async fn run(session: &Session<'_>, object: &Object) -> anyhow::Result<()> {
     let mut found = explain(&world, object.kind, &object.name);
     let causes = match &mut found {
         Explanation::NotFound => anyhow::bail!(object.missing(namespace)),
-        Explanation::Well => Vec::new(),
-        Explanation::Ails(chains) => {
+        Explanation::Healthy => Vec::new(),
+        Explanation::Unhealthy(chains) => {
             for link in chains.iter_mut().flatten() {
                 link.look = hub.in_context(&link.look);
             }

@@ -6,7 +6,7 @@ use farshore_api::conditions::failover::TARGET_RUNNING;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
-use farshore_common::{conditions, words};
+use farshore_common::conditions;
 use farshore_site_recovery_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
 use kube::ResourceExt;
@@ -263,7 +263,7 @@ fn judge(
         }
     };
     let says = |words| lines.iter().any(|line| line.starts_with(words));
-    let lost = if lines.iter().any(|line| words::is_refused(line)) {
+    let lost = if lines.iter().any(|line| line.contains("(401 ")) {
         " A cluster that refuses the zone's credential is not lost, and its VMs still run. Renew the credential first (tsrctl zone-credential rotate)."
     } else if kubeconfig_fault {
         " The hub cannot use a cluster's kubeconfig or certificate, so its VMs may still run. Fix that first; `pgctl status` shows how."

@@ -1,12 +1,12 @@
 //! Failovers and relocations of Ramen. A global group moves only when all of its members ask, so they are asked together.
 
+use farshore_common::meta::{self, path};
 use farshore_api::ramen::conditions::{FENCED, PEER_READY, PROTECTED};
 use farshore_api::ramen::meta::labels;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRCluster, DRPlacementControl, DRPolicy};
 use farshore_common::conditions;
 use farshore_common::words::{list, moment};
-use farshore_ramen_core::{path, place};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Method, StatusCode};
 use schemars::JsonSchema;
@@ -234,7 +234,7 @@ pub async fn start(call: Call, asked: Moves) -> Result<Written> {
     let prepared: Vec<(DRPlacementControl, Value)> =
         prepared.buffered(ABREAST).try_collect().await?;
     let write = |(drpc, patch): (DRPlacementControl, Value)| async move {
-        let (namespace, name) = place(&drpc.metadata);
+        let (namespace, name) = meta::namespace_and_name(&drpc.metadata);
         call.hub()
             .patch::<DRPlacementControl>(namespace, name, &patch)
             .await

@@ -6,7 +6,7 @@ use farshore_api::testudo::instance::FsmState;
 use farshore_api::testudo::operation::{OperationType, StepName};
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_common::words::moment;
-use farshore_testudo_core::operation::{self, turn};
+use farshore_testudo_core::{operation, queue};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -81,7 +81,7 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
         destructive: asked.force || matches!(what, Undo | Reprotect | Reset | Cancel),
         ..Plan::default()
     };
-    if !turn::allows(&status, what) {
+    if !queue::allows(&status, what) {
         plan.blockers.push(format!(
             "An instance that is {} allows no {what}. {}",
             instance.state(),

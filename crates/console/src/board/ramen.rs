@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::meta::{label, path};
 use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED, VALIDATED};
 use farshore_api::ramen::drpc::{Phase, Progression};
 use farshore_api::ramen::meta::{UNSCHEDULED, labels};
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_common::{conditions, words};
 use farshore_ramen_core::cluster::certificate_fault;
-use farshore_ramen_core::drpc::wish_in_words;
-use farshore_ramen_core::{label, path};
+use farshore_ramen_core::drpc::describe_action;
 use kube::ResourceExt;
 
 use super::rows::{Application, Camp, Engine, Exposure, GlobalGroup, Pair, Site, Subject};
@@ -153,7 +153,7 @@ fn global_group(name: &str, members: &[(&DRPlacementControl, Verdict)]) -> Globa
     {
         let progression = drpc.status.as_ref().and_then(|status| status.progression);
         let waiting = progression == Some(Progression::WaitOnGlobalAction);
-        let wish = wish_in_words(drpc.spec.action, drpc.spec.target());
+        let wish = describe_action(drpc.spec.action, drpc.spec.target());
         camps
             .entry((waiting, wish))
             .or_default()

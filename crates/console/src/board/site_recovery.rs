@@ -16,7 +16,7 @@ use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
 use farshore_common::words::{self, Wait};
-use farshore_site_recovery_core::explain::{missed_since, trouble};
+use farshore_site_recovery_core::explain::{symptom, unreachable_since};
 use farshore_site_recovery_core::zone::access::kubeconfig_fault;
 use kube::ResourceExt;
 
@@ -73,7 +73,7 @@ fn zone_row(zone: &ProtectionZone) -> Zone {
         id: id_of(zone),
         namespace: namespace_of(zone).into(),
         name: zone.name_any(),
-        verdict: trouble::zone(zone).map_or(health.is(phase), |why| health.is(phase).by(why)),
+        verdict: symptom::zone(zone).map_or(health.is(phase), |why| health.is(phase).by(why)),
         clusters: zone.spec.clusters.iter().map(|c| c.name.clone()).collect(),
         ports_in_use: status.ports_in_use,
         ports: zone.spec.ports.end - zone.spec.ports.start + 1,
@@ -98,7 +98,7 @@ fn site(world: &World, zone: &ProtectionZone, name: &str) -> Site {
         .find(|probe| probe.name == name)
         .cloned()
         .unwrap_or_default();
-    let missed = missed_since(
+    let missed = unreachable_since(
         name,
         [zone],
         world.within(namespace),
@@ -289,7 +289,7 @@ impl<'a> Scene<'a> {
         let harm = harm.map(|c| Health::Critical.is(&c.type_).by(c));
         let lost_node =
             || met(conditions, &[NODE_LOST]).map(|c| Health::Warning.is(NODE_LOST).by(c));
-        let own = || match (phase, trouble::request(request)) {
+        let own = || match (phase, symptom::request(request)) {
             (Protected, None) => Health::Ok.is(phase),
             (Protected | Degraded | Failed, why) => {
                 let state = if phase == Protected {
@@ -458,7 +458,7 @@ fn own_trouble(
         .status
         .as_ref()
         .and_then(|status| status.current_state);
-    let told = trouble::group(group);
+    let told = symptom::group(group);
     let verdict = match (group.spec.desired_state, state) {
         (DesiredState::Running, Some(CurrentState::Stopped | CurrentState::Mixed)) => {
             Health::Critical.is("Not all running")
@@ -475,7 +475,7 @@ fn own_trouble(
                 Some(RpoStatus::AtRisk) => Health::Warning.is("RPO at risk"),
                 _ => Health::Unknown.is("RPO not known"),
             };
-            return trouble::replication(monitor).map(|why| verdict.by(why));
+            return symptom::replication(monitor).map(|why| verdict.by(why));
         }
     };
     Some(told.map_or(verdict.clone(), |why| verdict.by(why)))

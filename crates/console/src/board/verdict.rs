@@ -1,7 +1,7 @@
 //! How something is, in one word and one sentence. The sentence is the operator's own: there is no second wording.
 
 use farshore_common::conditions;
-use farshore_site_recovery_core::explain::trouble::Trouble;
+use farshore_site_recovery_core::explain::symptom::Symptom;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -59,7 +59,7 @@ impl Verdict {
         }
     }
 
-    pub(crate) fn by(self, trouble: impl Into<Trouble>) -> Self {
+    pub(crate) fn by(self, trouble: impl Into<Symptom>) -> Self {
         let trouble = trouble.into();
         self.because(trouble.what).since(trouble.since)
     }

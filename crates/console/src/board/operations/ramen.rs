@@ -1,11 +1,11 @@
 //! The last action of a DRPlacementControl: it keeps no record of earlier ones.
 
+use farshore_common::meta::{annotation, path};
 use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
 use farshore_api::ramen::drpc::{Phase, Progression, Stage};
 use farshore_api::ramen::{Action, DRPlacementControl};
 use farshore_common::conditions;
 use farshore_common::words::moment;
-use farshore_ramen_core::{annotation, path};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
