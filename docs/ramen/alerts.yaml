@@ -20,7 +20,7 @@ spec:
   groups:
     - name: ramen
       rules:
-        # Each replica of the hub tells the same.
+        # Each replica of the hub reports the same values.
         - record: ramen_sync_duration_seconds
           expr: time() - max without (instance, pod) (ramen_last_sync_timestamp_seconds)
         - record: ramen_rpo_difference
@@ -38,28 +38,28 @@ spec:
           labels: { severity: critical }
           annotations:
             alert_type: DisasterRecovery
-            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is not protected. status.conditions[Protected] says why."
+            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is not protected. status.conditions[Protected] has the cause."
         - alert: VolumeSynchronizationDelay
           expr: ramen_rpo_difference >= 3
           for: 5s
           labels: { severity: critical }
           annotations:
             alert_type: DisasterRecovery
-            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is three or more intervals behind. Look at the replication of its storage."
+            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is three or more intervals behind. Check the replication of its storage."
         - alert: VolumeSynchronizationDelay
           expr: ramen_rpo_difference > 2 and ramen_rpo_difference < 3
           for: 5s
           labels: { severity: warning }
           annotations:
             alert_type: DisasterRecovery
-            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is more than two intervals behind. Look at the replication of its storage."
+            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} is more than two intervals behind. Check the replication of its storage."
         - alert: DRActionStalled
           expr: ramen_action_stalled == 1
           for: 5m
           labels: { severity: warning }
           annotations:
             alert_type: DisasterRecovery
-            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its action. Its conditions Available and PeerReady say what it waits for."
+            description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its action. Its conditions Available and PeerReady have the cause."
         - alert: ApplicationCleanupPending
           expr: ramen_progression_state{state="WaitOnUserToCleanUp"} == 1
           for: 15m

@@ -30,32 +30,32 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.vm }}: disk {{ $labels.volume }} is not replicated"
-            description: "What is written now exists on one site only. See the ProtectionRequest's condition Connected."
+            description: "New writes are on one site only. See the ProtectionRequest's condition Connected."
         - alert: SiteRecoveryRPOViolated
           expr: siterecovery_rpo_violated == 1
           for: 30s
           labels: { severity: critical }
           annotations:
-            summary: "ProtectionGroup {{ $labels.group }}: a disaster would cost more data than it may"
+            summary: "ProtectionGroup {{ $labels.group }}: the RPO is violated"
             description: "See status.vms of its ReplicationGroupStatus for the VM that is behind."
         - alert: SiteRecoverySplitBrain
           expr: siterecovery_drbd_split_brain == 1
           labels: { severity: critical }
           annotations:
             summary: "{{ $labels.namespace }}/{{ $labels.vm }}: both sites wrote to its disks"
-            description: "Nothing is replicated until you choose which side's data stays. See the runbook, \"Split brain\"."
+            description: "Replication has stopped until you choose the side to keep. See docs/site-recovery/troubleshooting.md#split-brain."
         - alert: SiteRecoveryFailoverStuck
           expr: siterecovery_failover_budget_left_seconds < 0
           labels: { severity: critical }
           annotations:
-            summary: "FailoverRequest {{ $labels.failover }} is over its budget"
-            description: "Its status.message says what it waits for and the way out."
+            summary: "FailoverRequest {{ $labels.failover }} has exceeded its timeout"
+            description: "Its status.message has the cause. See docs/site-recovery/troubleshooting.md#a-failover-is-stuck."
         - alert: SiteRecoveryFailoverFailed
           expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
           labels: { severity: critical }
           annotations:
             summary: "A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}"
-            description: "Its FailoverRequest says why, and where the VMs are."
+            description: "The FailoverRequest has the cause. See docs/site-recovery/troubleshooting.md#a-failover-is-stuck."
         - alert: SiteRecoveryZoneNotValidated
           expr: siterecovery_zone_clusters_validated == 0
           for: 10m
@@ -68,14 +68,14 @@ spec:
           for: 5m
           labels: { severity: critical }
           annotations:
-            summary: "The manager of ProtectionZone {{ $labels.zone }} tells nothing"
-            description: "Nothing fails over, and what the zone's objects say is old. See the pods of its namespace."
+            summary: "The manager of ProtectionZone {{ $labels.zone }} is down"
+            description: "Failover is unavailable and all statuses are stale. Check the pods in the zone's namespace."
         - alert: SiteRecoveryZoneControllerSilent
           expr: siterecovery_ports_total unless on (zone) siterecovery_zone_ready
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: "Nobody looks after ProtectionZone {{ $labels.zone }}"
+            summary: "The zone controller does not report on ProtectionZone {{ $labels.zone }}"
             description: "See the pod of the protectionzone controller on the hub."
         - alert: SiteRecoveryZoneNotReady
           expr: siterecovery_zone_ready == 0
@@ -83,7 +83,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "ProtectionZone {{ $labels.zone }} is not ready"
-            description: "A cluster does not answer, or something of the zone is not installed. See the zone's condition Ready."
+            description: "A cluster is unreachable, or a component is not installed. See the zone's condition Ready."
         - alert: SiteRecoveryPortsNearlyExhausted
           expr: siterecovery_ports_in_use / siterecovery_ports_total > 0.9
           labels: { severity: warning }
@@ -95,19 +95,19 @@ spec:
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: "The agent does not let VMs run on node {{ $labels.node }}"
+            summary: "Node {{ $labels.node }} is not ready for protected VMs"
             description: "See the events of the node and the log of its drbd-node-agent."
         - alert: SiteRecoveryCredentialExpiring
           expr: siterecovery_credential_expiry_timestamp_seconds - time() < 15 * 24 * 3600
           labels: { severity: warning }
           annotations:
-            summary: "The credential of cluster {{ $labels.cluster }} in zone {{ $labels.zone }} ends within 15 days"
-            description: "Renew the kubeconfig in its Secret; nothing fails over to a cluster that cannot be reached."
+            summary: "The credential of cluster {{ $labels.cluster }} in zone {{ $labels.zone }} expires within 15 days"
+            description: "Failover needs it. Run: tsrctl zone-credential rotate --zone {{ $labels.zone }} --cluster {{ $labels.cluster }}"
         - alert: SiteRecoveryCertificateExpiring
           expr: siterecovery_webhook_certificate_expiry_timestamp_seconds - time() < 15 * 24 * 3600
           labels: { severity: warning }
           annotations:
-            summary: "A webhook certificate of zone {{ $labels.zone }} ends within 15 days"
+            summary: "A webhook certificate of zone {{ $labels.zone }} expires within 15 days"
             description: "It should have been renewed 15 days ago. See the zone's condition WebhookCertificatesReady."
         - alert: SiteRecoveryAgentDown
           expr: siterecovery_agent_ready == 0
@@ -115,4 +115,4 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: "The drbd-node-agent on node {{ $labels.node }} does not run"
-            description: "Replication goes on, but nothing tells of it, and no failover can change a role there."
+            description: "Replication continues, but its status is stale and a failover cannot change roles on that node."
