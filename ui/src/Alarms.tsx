@@ -1,4 +1,4 @@
-// What stands above every page: what is lost, and what the console cannot see.
+// The alerts above every page: lost sites, operators that are down, and data that the console cannot read.
 
 import { Alert, type AlertProps, Button, Form } from "@patternfly/react-core";
 import { type ReactNode, useState } from "react";
@@ -11,9 +11,9 @@ import { Age } from "./parts/Time";
 import { moment } from "./units";
 
 const GAPS: Record<Schema["Cause"], [AlertProps["variant"], string]> = {
-  unreachable: ["danger", "The hub does not answer"],
-  forbidden: ["warning", "You lack permissions"],
-  partial: ["info", "You see a part"],
+  unreachable: ["danger", "The hub is unreachable"],
+  forbidden: ["warning", "Missing permissions"],
+  partial: ["info", "Partial view"],
   unreadable: ["warning", "Some objects cannot be read"],
 };
 
@@ -26,8 +26,8 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
     <div className={lostAt ? "alarms old" : "alarms"} role="alert">
       {lostAt && (
         <Alarm variant="danger" title="This page is not live">
-          The console has not answered since {moment(lostAt)}, and what is shown is as old. The page keeps asking.
-          Protection does not depend on it.
+          The console has been unreachable since {moment(lostAt)}, so this page is stale. It keeps retrying. Protection
+          is not affected.
         </Alarm>
       )}
       {board?.gaps.map((gap) => (
@@ -57,7 +57,7 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
       {board?.components
         .filter((component) => component.verdict.health === "critical")
         .map((component) => (
-          <Alarm key={component.id} variant="danger" title={`${component.name} in ${component.namespace} is silent`}>
+          <Alarm key={component.id} variant="danger" title={`${component.name} in ${component.namespace} is down`}>
             <Message text={component.verdict.message} />
           </Alarm>
         ))}
@@ -84,7 +84,7 @@ function Namespaces({ known }: { known: string[] }) {
     >
       <Field label="Namespaces" value={text} onChange={setText} placeholder="dr-metro" />
       <Button type="submit" variant="secondary">
-        Look there
+        Show
       </Button>
       <Failure error={change.error} />
     </Form>

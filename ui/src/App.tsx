@@ -22,8 +22,8 @@ export function App() {
     return (
       <Bullseye component="main">
         {error ? (
-          <EmptyState status="danger" titleText="The console does not answer" headingLevel="h1">
-            <EmptyStateBody>Protection does not depend on it. Everything can be done with kubectl.</EmptyStateBody>
+          <EmptyState status="danger" titleText="The console is unreachable" headingLevel="h1">
+            <EmptyStateBody>Protection is not affected. You can do everything with kubectl.</EmptyStateBody>
             <EmptyStateFooter>
               <Button onClick={() => refetch()}>Try again</Button>
             </EmptyStateFooter>

@@ -6,10 +6,10 @@ import { useSessionChange } from "./api/session";
 import { Field } from "./parts/Field";
 import { Failure } from "./parts/Message";
 
-/** By the code with which the back end turns a login back. */
+/** By the status code with which the back end refuses a login. */
 const REFUSALS: Record<string, string> = {
-  401: "The hub does not accept the provider's token. Its API server must trust that issuer and client.",
-  403: "The provider has refused the login, or it was begun in another browser. Try again.",
+  401: "The hub rejects the provider's token. Its API server must trust that issuer and client.",
+  403: "The provider refused the login, or the login was started in another browser. Try again.",
 };
 
 export function Login({ provider }: { provider: string | null }) {
@@ -17,9 +17,9 @@ export function Login({ provider }: { provider: string | null }) {
   const [search, setSearch] = useSearchParams();
   const refusal = search.get("login");
   const login = useSessionChange(async () => {
-    const standing = await answer(api.POST("/session", { body: { token } }));
+    const session = await answer(api.POST("/session", { body: { token } }));
     if (refusal) setSearch({});
-    return standing;
+    return session;
   });
   return (
     <Bullseye component="main" className="login">
@@ -40,7 +40,7 @@ export function Login({ provider }: { provider: string | null }) {
                 component="h2"
                 title={
                   (Object.hasOwn(REFUSALS, refusal) && REFUSALS[refusal]) ||
-                  "The login provider or the hub does not answer. The console's log says why. A token works without the provider."
+                  "The login provider or the hub is unavailable. See the console's log for the cause. A token works without the provider."
                 }
               />
             )}
@@ -54,7 +54,7 @@ export function Login({ provider }: { provider: string | null }) {
               type="password"
               value={token}
               onChange={setToken}
-              help="A bearer token of the hub. You can do here what it may do there."
+              help="A bearer token for the hub. Its permissions apply in the console."
             />
             <Failure error={login.error} />
             <Button

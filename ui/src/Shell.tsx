@@ -1,4 +1,4 @@
-// What is around every page: the navigation, who is logged in, and what must not be missed.
+// The frame of every page: navigation, user and alerts.
 
 import {
   Button,
@@ -90,7 +90,7 @@ export function Shell({ session, children }: { session: Schema["Standing"]; chil
           onClick={switchTheme}
         />
         <Button variant="link" onClick={() => logout.mutate()}>
-          {logout.error ? "Not logged out; try again" : "Log out"}
+          {logout.error ? "Logout failed; try again" : "Log out"}
         </Button>
       </MastheadContent>
     </Masthead>
@@ -120,10 +120,10 @@ export function Shell({ session, children }: { session: Schema["Standing"]; chil
         isContentFilled
         mainContainerId="main"
         mainTabIndex={0}
-        skipToContent={<SkipToContent href="#main">Skip to the content</SkipToContent>}
+        skipToContent={<SkipToContent href="#main">Skip to content</SkipToContent>}
       >
         <Alarms namespaces={session.namespaces} />
-        {board ? children : <EmptyState icon={Spinner} titleText="Reading the hub" headingLevel="h1" />}
+        {board ? children : <EmptyState icon={Spinner} titleText="Loading from the hub" headingLevel="h1" />}
       </Page>
     </Dialogs>
   );

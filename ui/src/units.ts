@@ -14,7 +14,7 @@ export function duration(seconds: number): string {
 }
 
 export function bytes(count: number | null): string {
-  if (count === null) return "not known";
+  if (count === null) return "unknown";
   const unit = Math.min(5, Math.floor(Math.log2(Math.max(count, 1)) / 10));
   return `${Number((count / 1024 ** unit).toFixed(1))}\u00a0${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][unit]}`;
 }

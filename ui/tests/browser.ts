@@ -55,7 +55,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
 /** Nothing that would change something can be clicked, and there are so many such buttons at least. */
 export async function isReadOnly(page: Page, buttons = 0) {
   const all = page.getByRole("button", {
-    name: /^(Fail|Test|Protect|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Move|Ask)/,
+    name: /^(Fail|Test|Protect|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request)/,
   });
   await expect.poll(() => all.count()).toBeGreaterThanOrEqual(buttons);
   for (const button of await all.all()) await expect(button).toBeDisabled();
@@ -78,7 +78,7 @@ export async function look(page: Page, name: string) {
     await page.screenshot({ path, animations: "disabled", caret: "initial" });
     await test.info().attach(picture, { path });
     if (process.env.UPDATE_DOCS && IN_DOCS.includes(picture))
-      copyFileSync(path, join(ROOT, `docs/console/${picture}.png`));
+      copyFileSync(path, join(ROOT, `docs/images/${picture}.png`));
     const { violations } = await new AxeBuilder({ page }).setLegacyMode().analyze();
     const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
     expect

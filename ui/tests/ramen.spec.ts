@@ -20,10 +20,10 @@ test.afterAll(() => lab.stop());
 test("the page says who waits for whom, and asks the rest of the group", async ({ page }) => {
   await logIn(page, lab, token);
   await go(page, "Groups and applications");
-  await expect(row(page, "applications", "Not told by the storage")).toHaveCount(2);
+  await expect(row(page, "applications", "Not reported by the storage")).toHaveCount(2);
   const died = Date.now();
   await lab.fault("east down");
-  await page.getByText("Cluster east is unreachable").waitFor({ timeout: 180_000 });
+  await page.getByText("Cluster east is unreachable").first().waitFor({ timeout: 180_000 });
   figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
   await lab.run(
     `kubectl -n app-1-ns patch drpc app-1 --type merge -p '{"spec":{"action":"Failover","failoverCluster":"west"}}'`,
@@ -32,8 +32,8 @@ test("the page says who waits for whom, and asks the rest of the group", async (
     /Failover to westapp-1-ns\/app-1.*waits for.*no actionapp-2-ns\/app-2/,
   );
   await look(page, "ramen-waiting");
-  await page.getByRole("button", { name: "Ask all for Failover to west" }).click();
-  await expect(row(page, "workloads", "Make its volumes primary on west")).toHaveCount(2);
+  await page.getByRole("button", { name: "Request Failover to west for all" }).click();
+  await expect(row(page, "workloads", "Promote its volumes on west")).toHaveCount(2);
   await look(page, "ramen-plan");
   await confirm(page, "Fail over", "global-replication-group-01");
   await expect(row(page, "applications", "Cleaning Up")).toHaveCount(2);
@@ -45,7 +45,7 @@ test("the page says who waits for whom, and asks the rest of the group", async (
 test("the group is relocated back in three clicks, with a report", async ({ page }) => {
   await logIn(page, lab, token);
   await expect(page.getByRole("button", { name: "2 Protected" })).toBeVisible();
-  await page.getByRole("button", { name: "Move: app-2" }).click();
+  await page.getByRole("button", { name: "Relocate: app-2" }).click();
   await expect(page.getByRole("dialog")).toContainText("the last writes are sent");
   await confirm(page, "Relocate");
   const first = row(page, "applications", "app-1").filter({ has: page.getByRole("link", { name: "app-1" }) });
@@ -78,8 +78,8 @@ test("a relocation whose target dies is called off", async ({ page }) => {
   await lab.run(
     `for app in app-1 app-2; do kubectl -n $app-ns patch drpc $app --type merge -p '{"spec":{"action":"Relocate","preferredCluster":"west"}}'; done`,
   );
-  await page.getByRole("button", { name: "Go back: app-1" }).click();
-  await expect(row(page, "workloads", "where it was placed last")).toHaveCount(2);
+  await page.getByRole("button", { name: "Fail back: app-1" }).click();
+  await expect(row(page, "workloads", "where it was last placed")).toHaveCount(2);
   await confirm(page, "Fail over", "global-replication-group-01");
   await expect(row(page, "applications", "Cleaning Up")).toHaveCount(2);
   expect(await placed()).toBe("east east");

@@ -136,8 +136,8 @@ test("a hub that stops answering is told, and nothing is called protected meanwh
   await logIn(page, lab);
   await expect(page.getByRole("button", { name: "199 Protected" })).toBeVisible();
   await lab.fault("slow hub 8000");
-  await expect(page.getByRole("alert")).toContainText("The hub does not answer");
-  await expect(page.getByRole("button", { name: "199 Not known" })).toBeVisible();
+  await expect(page.getByRole("alert")).toContainText("The hub is unreachable");
+  await expect(page.getByRole("button", { name: "199 Unknown" })).toBeVisible();
   await look(page, "hub-silent");
   await lab.fault("slow hub 0");
   await expect(page.getByRole("button", { name: "199 Protected" })).toBeVisible();

@@ -48,7 +48,7 @@ test("VMs are protected with the wizard and put into a group", SMOKE, async ({ p
   await page.getByRole("button", { name: "Next" }).click();
   await expect(page.getByText("Protecting a VM restarts it")).toBeVisible();
   await confirm(page, "Protect 2 VMs");
-  await expect(row(page, "protected VMs", "In no group")).toHaveCount(2);
+  await expect(row(page, "protected VMs", "No group")).toHaveCount(2);
 
   await go(page, "Protection groups");
   await page.getByRole("button", { name: "Create a group in metro" }).click();
@@ -167,7 +167,7 @@ test("a read-only user sees every page and can break nothing", async ({ page }) 
     ["Replication", "UpToDate"],
     ["Operations", "Failback"],
     ["Test failovers", "Completed"],
-    ["Events", "asked for this"],
+    ["Events", "requested by"],
     ["Health", "tsr-manager"],
   ];
   const judge = async (name: string) => {
@@ -185,7 +185,9 @@ test("a read-only user sees every page and can break nothing", async ({ page }) 
   }
   await go(page, "Overview");
   await page.getByRole("button", { name: "Fail over: shop" }).focus();
-  await expect(page.getByRole("tooltip")).toHaveText("You may not create failoverrequests in the namespace dr-metro.");
+  await expect(page.getByRole("tooltip")).toHaveText(
+    "You lack the permission to create failoverrequests in namespace dr-metro.",
+  );
   const forged = await page.request.post(`${lab.url}/api/v1/zones/metro/groups/shop/failover`, {
     headers: { authorization: `Bearer ${token}` },
     data: { targetCluster: "west", failoverType: "unplanned" },
@@ -195,13 +197,13 @@ test("a read-only user sees every page and can break nothing", async ({ page }) 
 
 test("a user without rights sees why, and one with rights in a zone finds it", async ({ page }) => {
   await logIn(page, lab, await lab.user("tenant", "site-recovery-viewer", "dr-metro"));
-  await expect(page.getByRole("alert")).toContainText("You may not list and watch protectionzones");
+  await expect(page.getByRole("alert")).toContainText("You lack the permission to list and watch protectionzones");
   await expect(page.getByText("No protected workloads can be shown")).toBeVisible();
   await look(page, "no-permission");
   await page.getByLabel("Namespaces").fill("dr-metro");
-  await page.getByRole("button", { name: "Look there" }).click();
+  await page.getByRole("button", { name: "Show", exact: true }).click();
   await expect(row(page, "protected workloads", "shop")).toContainText("Protected");
-  await expect(page.getByRole("alert")).toContainText("Only what is in dr-metro is shown");
+  await expect(page.getByRole("alert")).toContainText("only dr-metro is shown");
 });
 
 test("an open page tells that a site has died, and moves the group away", async ({ page }) => {
@@ -210,7 +212,7 @@ test("an open page tells that a site has died, and moves the group away", async 
   await expect(shop).toContainText("Protected");
   const died = Date.now();
   await lab.fault("east down");
-  await page.getByText("Cluster east is unreachable").waitFor({ timeout: 180_000 });
+  await page.getByText("Cluster east is unreachable").first().waitFor({ timeout: 180_000 });
   figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
   await expect(shop).toContainText("Site unreachable");
   await expect(page.getByRole("img", { name: /east: Unreachable.*0 of 3 disks connected/ })).toBeVisible();
@@ -235,7 +237,7 @@ test("an open page tells that a site has died, and moves the group away", async 
   await go(page, "Overview");
   await expect(shop).toContainText("Protected");
   await go(page, "Replication");
-  await expect(page.getByRole("img", { name: /RPO of shop over time. At worst [1-9]/ })).toBeVisible();
+  await expect(page.getByRole("img", { name: /RPO of shop over time. Peak of [1-9]/ })).toBeVisible();
   await look(page, "rpo-after-a-loss");
 });
 
@@ -247,11 +249,11 @@ test("a failover that would wait says so, and can be aborted", async ({ page }) 
   await expect(page.getByText("This would not complete now")).toBeVisible();
   await expect(page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true })).toBeDisabled();
   await look(page, "plan-blocked");
-  await page.getByLabel("Ask all the same").check();
+  await page.getByLabel("Start anyway").check();
   await confirm(page, "Fail back", "shop");
   await page.getByRole("button", { name: "Abort" }).click();
   await confirm(page, "Abort");
-  await expect(state(page)).toHaveText("Failed");
+  await expect(state(page)).toHaveText("Aborted");
   expect(await runningOn("west")).toMatch(BOTH);
   await lab.fault("link heal");
 });

@@ -29,10 +29,10 @@ test.afterAll(() => lab.stop());
 
 test("an instance is drilled, and the drill cleaned up", async ({ page }) => {
   await logIn(page, lab, token);
-  await expect(row(page, "protected workloads", "shop")).toContainText(/Protected.*Writes of the last \d/);
+  await expect(row(page, "protected workloads", "shop")).toContainText(/Protected.*Writes from the last \d/);
   await expect(page.getByRole("alert")).toBeEmpty();
   await page.getByRole("link", { name: "shop", exact: true }).click();
-  await expect(page.getByRole("img", { name: /RPO of shop over time. At worst/ })).toBeVisible();
+  await expect(page.getByRole("img", { name: /RPO of shop over time. Peak of/ })).toBeVisible();
   await look(page, "instance");
   await page.getByRole("button", { name: "Drill: shop" }).click();
   await confirm(page, "Start the drill");
@@ -63,7 +63,7 @@ test("it is failed over and reprotected", async ({ page }) => {
   await expect(row(page, "workloads", "shop")).toContainText(/Completed\d+\ss\d+\ss/);
   expect([await pods("east", "shop"), await pods("west", "shop")]).toEqual(["", expect.stringContaining("db-0")]);
   await go(page, "Overview");
-  await expect(row(page, "protected workloads", "shop")).toContainText("No usable copy");
+  await expect(row(page, "protected workloads", "shop")).toContainText("No usable replica");
   await page.getByRole("button", { name: "Reprotect: shop" }).click();
   await expect(page.getByRole("dialog")).toContainText("is overwritten");
   await confirm(page, "Reprotect", "shop");
@@ -77,11 +77,11 @@ test("the loss of its site is told to a user who may not read Clusters, and the 
   await expect(row(page, "protected workloads", "shop")).toContainText("Protected");
   const died = Date.now();
   await lab.fault("west down");
-  await page.getByText("Cluster west is unreachable").waitFor({ timeout: 180_000 });
+  await page.getByText("Cluster west is unreachable").first().waitFor({ timeout: 180_000 });
   figure("from the loss of a site to the alarm", `${((Date.now() - died) / 1000).toFixed(1)} s`);
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   await expect(page.getByLabel("Force")).toBeChecked();
-  await expect(page.getByRole("dialog")).toContainText("all that was written there after");
+  await expect(page.getByRole("dialog")).toContainText("all writes after");
   await look(page, "testudo-plan");
   await confirm(page, "Fail over", "shop");
   await expect(state(page)).toHaveText("Completed");
@@ -94,5 +94,5 @@ test("when the new primary dies as well, the way back is offered and not a repro
   await lab.fault("east down");
   await page.getByRole("button", { name: "Undo the failover: shop" }).click();
   await expect(page.getByLabel("Force")).toBeChecked();
-  await expect(page.getByRole("dialog")).toContainText("All that was written on east since the failover is lost");
+  await expect(page.getByRole("dialog")).toContainText("All writes on east since the failover are lost");
 });

@@ -1,9 +1,11 @@
-//! A cluster as the person at the terminal reaches it, and its errors as sentences.
+//! The connection to one cluster, and its errors with their exit codes.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
+use farshore_common::text::is_name;
 use farshore_runtime::kubeconfig::local;
+use farshore_runtime::rejection::{Rejection, classify};
 use farshore_runtime::{ConnectError, failure};
 use http::{Request, StatusCode};
 use http_body_util::BodyExt;
@@ -11,7 +13,7 @@ use kube::client::Body;
 use kube::config::Kubeconfig;
 use kube::{Client, Config};
 
-use crate::exit::Exit;
+use crate::exit::{Exit, certificate_error};
 
 /// Where a cluster's address and credential are found. As flags, they name the hub.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -24,10 +26,10 @@ pub struct Access {
     pub context: Option<String>,
 }
 
-/// A client, with what an error needs to say whose it is.
+/// A client, with the name of its cluster for error messages.
 #[derive(Clone)]
 pub struct Cluster {
-    /// What sentences call it: `the hub`, `cluster east`.
+    /// Its name in messages: `the hub`, `cluster east`.
     pub name: String,
     pub client: Client,
     pub config: Config,
@@ -51,7 +53,7 @@ impl Access {
         Ok(Cluster {
             name: name.into(),
             client: farshore_runtime::client(config.clone(), "farshore-cli")
-                .map(obliging)
+                .map(retry_throttled)
                 .map_err(|why| Exit::Usage.because(format!("{name}: {why}")))?,
             config,
         })
@@ -65,7 +67,7 @@ impl Access {
 
 /// Asks again when the server says "too many requests", as it does while it fills the cache of a kind. Such a request
 /// was not carried out, so a write is safe to repeat too.
-fn obliging(client: Client) -> Client {
+fn retry_throttled(client: Client) -> Client {
     let namespace = client.default_namespace().to_owned();
     let service = tower::service_fn(move |request: Request<Body>| {
         let client = client.clone();
@@ -93,7 +95,7 @@ fn obliging(client: Client) -> Client {
 
 fn unusable(name: &str, why: &ConnectError) -> anyhow::Error {
     Exit::Usage.because(format!(
-        "there is no usable kubeconfig for {name}: {why}. KUBECONFIG names the files to use (that of a lab is .farshore/kubeconfig)"
+        "no usable kubeconfig for {name}: {why}. Set KUBECONFIG or --kubeconfig (a lab's file is .farshore/kubeconfig)"
     ))
 }
 
@@ -104,57 +106,30 @@ impl Cluster {
         url.trim_end_matches('/').into()
     }
 
-    /// Turns an error of a request to this cluster into a sentence that says what to do, with its exit code. Other
-    /// errors stay as they are.
+    /// Adds the next step and the exit code to the error of a request to this cluster. Other errors stay as they are.
     pub fn failed(&self, error: impl Into<anyhow::Error>) -> anyhow::Error {
         let error = error.into();
-        let Some(cause) = error.downcast_ref::<kube::Error>() else {
+        let Some(cause) = error.downcast_ref() else {
             return error;
         };
-        let who = format!("{} ({})", self.name, self.server());
-        let why = reason(cause);
-        let why = why.trim_end_matches('.');
-        match cause {
-            kube::Error::Api(status) if status.code == 401 => Exit::Refused.because(format!(
-                "{who} does not accept your credential: it has expired, was revoked, or is for another cluster. Log in again, or choose another context"
+        let (rejection, message) = classify(cause, &format!("{} ({})", self.name, self.server()));
+        match rejection {
+            Rejection::Unauthorized | Rejection::Forbidden => Exit::Refused.because(format!("{message}, or use another context")),
+            Rejection::Denied | Rejection::Invalid(_) => Exit::Refused.because(message),
+            Rejection::InvalidCertificate => certificate_error(format!(
+                "{message}. Check the CA, the server name and the client certificate in the kubeconfig"
             )),
-            kube::Error::Auth(_) => Exit::Refused.because(format!(
-                "your credential for {who} cannot be obtained: {why}. Log in again"
+            Rejection::Unavailable if matches!(cause, kube::Error::Api(_)) => Exit::Unreachable.because(format!("{message}. Try again later")),
+            Rejection::Unavailable => Exit::Unreachable.because(format!(
+                "{message}. Check the network and the address in your kubeconfig, then try again"
             )),
-            kube::Error::Api(_) if why.contains("failed calling webhook") => Exit::Unreachable.because(format!(
-                "{who} cannot check the request: {why}. See whether the zone's manager runs, then try again"
+            Rejection::NotServed => Exit::Error.because(format!(
+                "the Site Recovery hub is not installed on {}. Select the hub with --context. Run: kubectl config get-contexts",
+                self.server()
             )),
-            _ if failure::is_certificate(cause) => crate::exit::certificate_error(format!(
-                "{who} responds, but the TLS certificate check failed: {why}. Check the CA, the server name and the client certificate in the kubeconfig"
-            )),
-            _ if is_silence(cause) => Exit::Unreachable.because(format!(
-                "{who} cannot be reached: {why}. Check the network, and the address and certificate in your kubeconfig, then try again"
-            )),
-            kube::Error::Api(status) => match (status.code, why.split_once("denied the request: ")) {
-                (_, Some((_, why))) => Exit::Refused.because(why),
-                (403, _) => Exit::Refused.because(format!(
-                    "{why}. Ask an administrator of {} for that right, or use a context that has it",
-                    self.name
-                )),
-                (400 | 409 | 422, _) => Exit::Refused.because(why),
-                // What is not found and has no name is a whole kind.
-                (404, _) if status.details.as_ref().is_none_or(|d| d.name.is_empty()) => Exit::Error.because(format!(
-                    "Site Recovery's hub is not installed on {}. Choose the hub's context with --context; list them with: kubectl config get-contexts",
-                    self.server()
-                )),
-                _ => Exit::Error.because(format!("{who} answered: {why}")),
-            },
-            _ => Exit::Error.because(format!("the answer of {who} cannot be read: {cause}. Use the version of this tool that is installed there")),
+            Rejection::NotFound => Exit::Error.because(format!("{}: {message}", self.name)),
+            Rejection::Other => Exit::Error.because(format!("{message}. Check that this tool has the version installed there")),
         }
-    }
-}
-
-/// Whether the server gave no answer to the question, so that it is worth asking again.
-pub fn is_silence(error: &kube::Error) -> bool {
-    match error {
-        kube::Error::Api(status) => matches!(status.code, 429 | 500..),
-        kube::Error::HyperError(_) | kube::Error::Service(_) | kube::Error::ReadEvents(_) => true,
-        _ => false,
     }
 }
 
@@ -168,12 +143,8 @@ pub fn reason(error: &kube::Error) -> String {
 
 /// Checks the name of an object on the command line: it becomes part of a URL.
 pub fn name(text: &str) -> Result<String, String> {
-    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-    let fits = text.starts_with(plain)
-        && text.ends_with(plain)
-        && text.chars().all(|c| plain(c) || "-.".contains(c));
-    fits.then(|| text.into()).ok_or_else(|| {
-        "a name has lower-case letters and digits, with '-' or '.' between them".into()
+    is_name(text).then(|| text.into()).ok_or_else(|| {
+        "a name consists of lower-case letters and digits, with '-' or '.' between them".into()
     })
 }
 
@@ -193,7 +164,7 @@ mod tests {
                 )
             });
             let write = Request::post("/").body(b"spec".to_vec().into()).unwrap();
-            let answer = obliging(Client::new(echo, "default"))
+            let answer = retry_throttled(Client::new(echo, "default"))
                 .send(write)
                 .await
                 .unwrap();

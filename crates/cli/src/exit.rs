@@ -1,8 +1,4 @@
-//! How a tool ends: a sentence for the person, an exit code for the script.
-
-use std::process::ExitCode;
-
-use crate::output;
+//! Exit codes, and errors that carry one.
 
 /// The exit codes of failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,13 +7,13 @@ pub enum Exit {
     Error = 1,
     /// The command line is wrong or incomplete.
     Usage = 2,
-    /// A cluster did not answer.
+    /// A cluster is unreachable.
     Unreachable = 3,
-    /// A cluster, a safety check or the person who was asked said no.
+    /// A cluster, a safety check or the user refused.
     Refused = 4,
-    /// The time to wait is over; the operation goes on.
+    /// The wait timed out; the operation continues.
     Timeout = 5,
-    /// Ctrl-C ended a wait; the operation goes on.
+    /// Ctrl-C ended the wait; the operation continues.
     Interrupted = 130,
 }
 
@@ -64,25 +60,14 @@ pub fn is_certificate(error: &anyhow::Error) -> bool {
         .is_some_and(|failure| failure.is_certificate)
 }
 
-/// Prints the error, if there is one, and returns the exit code.
-pub fn finish(result: anyhow::Result<()>) -> ExitCode {
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            output::note(&format!("error: {error:#}"));
-            ExitCode::from(Exit::of(&error) as u8)
-        }
-    }
-}
-
 /// The exit codes, as `--help` lists them.
 pub const HELP: &str = "Exit codes:
   0  success
   1  error, or the operation failed
   2  wrong usage
-  3  a cluster cannot be reached
+  3  a cluster is unreachable
   4  refused
-  5  timeout; the operation goes on";
+  5  the wait timed out; the operation continues";
 
 /// The same error and exit code, followed by one more sentence.
 pub fn advise(error: &anyhow::Error, advice: &str) -> anyhow::Error {

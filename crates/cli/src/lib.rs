@@ -1,15 +1,15 @@
-//! The operator's tools. They work with the rights of who runs them.
+//! The command-line tools `pgctl`, `tsrctl` and `gather`. They act with the permissions of the user who runs them.
 
-mod arguments;
-pub mod cluster;
+mod cluster;
+mod command_line;
 pub mod exit;
 pub mod gather;
-pub mod look;
-pub mod object;
-pub mod output;
+mod output;
 pub mod pgctl;
 pub mod plan;
-pub mod table;
-pub mod time;
+mod rest;
+mod table;
+mod time;
 pub mod tsrctl;
-pub mod wait;
+mod wait;
+pub mod zone_state;

@@ -13,13 +13,13 @@ use crate::exit::Exit;
 pub fn print(text: &str) -> anyhow::Result<()> {
     match writeln!(std::io::stdout(), "{}", lines(text)) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            anyhow::bail!("the output cannot be written: {error}")
+            anyhow::bail!("cannot write the output: {error}")
         }
         _ => Ok(()),
     }
 }
 
-/// Tells the person something that is not the result.
+/// Prints a warning, a question or progress.
 pub fn note(text: &str) {
     // There is nowhere left to report that this failed.
     let _ = writeln!(std::io::stderr(), "{}", fitted(text, &Term::stderr()));
@@ -129,20 +129,20 @@ pub fn version(tool: &str, format: Format) -> anyhow::Result<()> {
 
 // The flag of a command that asks before it acts.
 #[derive(Clone, Copy, Debug, clap::Args)]
-pub struct Consent {
+pub struct Confirmation {
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
 }
 
-impl Consent {
+impl Confirmation {
     /// Fails with [`Exit::Refused`] unless the answer is yes, and with [`Exit::Usage`] where nobody can be asked.
     pub fn ask(self, question: &str) -> anyhow::Result<()> {
         if self.yes {
             return Ok(());
         }
         if !std::io::stdin().is_terminal() {
-            return Err(Exit::Usage.because(format!("there is no terminal to ask on: \"{question}\" Nothing was changed. Confirm with --yes")));
+            return Err(Exit::Usage.because(format!("cannot ask \"{question}\" without a terminal. Nothing was changed. To confirm, add --yes")));
         }
         write!(
             std::io::stderr(),

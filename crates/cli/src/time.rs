@@ -5,6 +5,8 @@ use std::time::Duration;
 use farshore_runtime::Clock;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
+use crate::exit::Exit;
+
 /// Reads `90s`, `1h30m`, `365d` or `0`.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let read = || {
@@ -14,7 +16,18 @@ pub fn duration(text: &str) -> Result<Duration, String> {
             .try_into()
             .ok()
     };
-    read().ok_or_else(|| "write a duration with its unit, such as 90s, 10m, 1h30m or 365d".into())
+    read().ok_or_else(|| {
+        "expected a number with the unit s, m, h, d or w, such as 90s, 1h30m or 365d".into()
+    })
+}
+
+/// The seconds of a flag that the API limits. Its exit code is that of the API server's own refusal.
+pub fn within(flag: &str, value: Duration, min: &str, max: &str) -> anyhow::Result<i32> {
+    let limit = |text| duration(text).map_err(anyhow::Error::msg);
+    if !(limit(min)?..=limit(max)?).contains(&value) {
+        return Err(Exit::Refused.because(format!("{flag} must be between {min} and {max}")));
+    }
+    Ok(value.as_secs().try_into()?)
 }
 
 /// Seconds in the largest unit of which there are two, as kubectl shows ages.
@@ -39,6 +52,16 @@ pub fn since(moment: Timestamp) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_duration_out_of_range_is_refused_with_its_flag_and_the_range() {
+        let budget = |seconds| within("--budget", Duration::from_secs(seconds), "1m", "1h");
+        assert_eq!([budget(60).unwrap(), budget(3600).unwrap()], [60, 3600]);
+        for error in [59, 3601].map(|seconds| budget(seconds).unwrap_err()) {
+            assert_eq!(error.to_string(), "--budget must be between 1m and 1h");
+            assert_eq!(Exit::of(&error), Exit::Refused);
+        }
+    }
 
     #[test]
     fn a_duration_has_a_unit_and_is_not_negative() {

@@ -1,7 +1,7 @@
 //! Following an operation to its end: redrawn in place on a terminal, a line for each change elsewhere.
 //!
-//! It asks again and again instead of watching: a watch on a hub that has gone silent looks like one on which nothing
-//! happens, and that difference is what the person needs to know.
+//! It polls instead of watching: a watch on an unreachable hub looks like one on which nothing
+//! happens, and the user needs to know the difference.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,15 +12,15 @@ use farshore_runtime::Clock;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::Cluster;
-use crate::exit::{Exit, advise};
+use crate::exit::{Exit, advise, is_certificate};
 use crate::{output, time};
 
-const PACE: Duration = Duration::from_millis(500);
-/// After so long without an answer the hub counts as unreachable. A look is several requests in a row.
-const LOOK_LIMIT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout of one poll, which is several requests in a row.
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// So long a state stands before its reason is shown: while things move, reasons only bury the states.
-const QUIET: Duration = Duration::from_secs(5);
+const REASON_DELAY: Duration = Duration::from_secs(5);
 /// The reasons on a screen, and the states that leave room for them.
 const REASONS_SHOWN: usize = 3;
 const STATES_SHOWN: usize = 12;
@@ -81,16 +81,16 @@ fn overview(lines: &[Line]) -> String {
 }
 
 /// Takes the reasons off states that are new. `since` remembers when each was first seen.
-fn hush(lines: &mut [Line], since: &mut BTreeMap<String, Instant>, now: Instant) {
+fn hide_new_reasons(lines: &mut [Line], since: &mut BTreeMap<String, Instant>, now: Instant) {
     let before = std::mem::take(since);
     for line in lines {
         let first = before.get(&line.state).copied().unwrap_or(now);
-        line.why.take_if(|_| now - first < QUIET);
+        line.why.take_if(|_| now - first < REASON_DELAY);
         since.insert(line.state.clone(), first);
     }
 }
 
-/// One look at an operation.
+/// The result of one poll.
 pub struct Progress<T> {
     /// Where it stands, the most important first.
     pub lines: Vec<Line>,
@@ -98,60 +98,56 @@ pub struct Progress<T> {
     pub end: Option<T>,
 }
 
-/// One look at the hub, bounded in time, with its error as a sentence.
+/// One poll of the hub, with a timeout.
 pub async fn bounded<T>(
     hub: &Cluster,
-    look: impl Future<Output = anyhow::Result<T>>,
+    poll: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<T> {
     let late =
-        || kube::Error::Service(format!("no answer within {} s", LOOK_LIMIT.as_secs()).into());
-    let seen = timeout(LOOK_LIMIT, look)
+        || kube::Error::Service(format!("timed out after {} s", POLL_TIMEOUT.as_secs()).into());
+    let seen = timeout(POLL_TIMEOUT, poll)
         .await
         .unwrap_or_else(|_| Err(late().into()));
     seen.map_err(|error| hub.failed(error))
 }
 
-/// Looks until the operation has ended. A hub that does not answer is asked again until `limit` is over. Where the end
+/// The line to show while a poll that ended with [`Exit::Unreachable`] is retried.
+pub fn retrying(hub: &Cluster, error: &anyhow::Error) -> String {
+    match is_certificate(error) {
+        true => format!("warning: {error}. Retrying."),
+        false => format!("The hub ({}) is unreachable. Retrying.", hub.server()),
+    }
+}
+
+/// Polls until the operation has ended. An unreachable hub is retried until `limit` is over. Where the end
 /// was not seen, the error closes with `next`, and its code is [`Exit::Timeout`], [`Exit::Unreachable`] or
 /// [`Exit::Interrupted`].
 pub async fn until<T>(
     hub: &Cluster,
     limit: Duration,
     next: &str,
-    look: impl AsyncFn() -> anyhow::Result<Progress<T>>,
+    poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
 ) -> anyhow::Result<T> {
     let follow = async {
         let began = Instant::now();
         let mut screen = Screen::on(Term::stderr());
         let (mut told, mut since) = (Vec::new(), BTreeMap::new());
         loop {
-            let seen = bounded(hub, look()).await;
+            let seen = bounded(hub, poll()).await;
             let over = began.elapsed() >= limit;
             let Progress { mut lines, end } = match seen {
                 Ok(progress) => progress,
                 Err(error) if Exit::of(&error) != Exit::Unreachable => return Err(error),
                 Err(error) if over => {
-                    return Err(advise(&error, &format!("The outcome is not known. {next}")));
+                    return Err(advise(&error, &format!("The outcome is unknown. {next}")));
                 }
-                Err(error) if crate::exit::is_certificate(&error) => Progress {
-                    lines: vec![
-                        format!("warning: {error}. Trying again until the timeout.").into(),
-                    ],
-                    end: None,
-                },
-                Err(_) => Progress {
-                    lines: vec![
-                        format!(
-                            "The hub ({}) does not answer; trying again until the timeout.",
-                            hub.server()
-                        )
-                        .into(),
-                    ],
+                Err(error) => Progress {
+                    lines: vec![retrying(hub, &error).into()],
                     end: None,
                 },
             };
             if !over {
-                hush(&mut lines, &mut since, Instant::now());
+                hide_new_reasons(&mut lines, &mut since, Instant::now());
             }
             match &mut screen {
                 // The result says all that the progress did.
@@ -170,11 +166,11 @@ pub async fn until<T>(
             }
             if over {
                 return Err(Exit::Timeout.because(format!(
-                    "it has not ended within {}. {next}",
+                    "timed out after {}. {next}",
                     time::short(limit.as_secs())
                 )));
             }
-            sleep(PACE).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     tokio::select! {
@@ -262,7 +258,7 @@ mod tests {
         let (began, mut since) = (Instant::now(), BTreeMap::new());
         let mut at = |seconds, state| {
             let mut lines = [line("db01", state, Some("why".into()))];
-            hush(&mut lines, &mut since, began + Duration::from_secs(seconds));
+            hide_new_reasons(&mut lines, &mut since, began + Duration::from_secs(seconds));
             text(lines)
         };
         assert_eq!(at(0, "Stopping"), "db01  Stopping");

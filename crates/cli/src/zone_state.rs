@@ -1,53 +1,61 @@
-//! Reads a zone and its workload clusters, for `explain`.
+//! Reads a zone and its workload clusters, for `pgctl explain`.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::meta::{MANAGER_LEASE, labels};
 use farshore_api::zone::ZoneCluster;
 use farshore_api::{DRBDResource, ProtectionZone};
-use farshore_common::{Seen, lease};
+use farshore_common::object::text;
+use farshore_common::{Cause, CauseKind, ObjectRef, Seen, lease};
 use farshore_runtime::Connector;
-use farshore_runtime::remote::{Clusters, LOOK_LIMIT, look_list};
+use farshore_runtime::failure::{cause_of, timed_out};
 use farshore_site_recovery_core::explain::{ClusterObjects, ZoneObjects};
 use futures::future::join_all;
 use jiff::Timestamp;
-use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Node;
-use kube::api::ListParams;
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
-/// The zone of a namespace of the hub, with everything that can be a cause. The workload clusters are read with the
-/// zone's own kubeconfigs; one that does not answer is Unknown. `now` tells how old the manager's word is.
-pub async fn zone(
+use crate::rest;
+
+/// Timeout of a request to a workload cluster.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The zone in a namespace of the hub, with every object that can be a cause. The workload clusters are read with the
+/// zone's own kubeconfigs; one that cannot be read is Unknown. `now` decides whether the manager's Lease has expired.
+pub async fn read(
     hub: &Client,
     connector: Connector,
     namespace: &str,
     now: Timestamp,
 ) -> anyhow::Result<ZoneObjects> {
     let zones: Vec<ProtectionZone> = all(hub, namespace).await?;
-    let Some(zone) = zones.first().cloned() else {
+    let Some(zone) = zones.first() else {
         bail!(
-            "there is no ProtectionZone in namespace {namespace}; name its namespace with -n. Look with: kubectl get protectionzones -A"
+            "no ProtectionZone found in namespace {namespace}. Select its namespace with -n. Run: kubectl get protectionzones -A"
         );
     };
-    let clusters = Clusters::of(hub.clone(), connector, "pgctl", namespace);
-    clusters.know(&zone);
-    let looks = zone.spec.clusters.iter().map(|c| site(&clusters, c, &zone));
+    let sites = zone.spec.clusters.iter().map(|cluster| async {
+        let site = site(hub, &connector, zone, cluster).await;
+        (
+            cluster.name.clone(),
+            site.map_or_else(Seen::Unknown, Seen::Present),
+        )
+    });
     let (groups, requests, failovers, tests, replication, sites) = futures::join!(
         all(hub, namespace),
         all(hub, namespace),
         all(hub, namespace),
         all(hub, namespace),
         all(hub, namespace),
-        join_all(looks),
+        join_all(sites),
     );
-    let names = zone.spec.clusters.iter().map(|c| c.name.clone());
-    let leases: Api<Lease> = Api::namespaced(hub.clone(), namespace);
-    let lease = leases.get_opt(MANAGER_LEASE).await;
+    let lease = rest::get_opt(hub, &rest::path::<Lease>(namespace, MANAGER_LEASE)).await;
     let lease = lease.with_context(|| format!("reading Lease {namespace}/{MANAGER_LEASE}"))?;
+    let lease = lease.map(rest::typed).transpose()?;
     Ok(ZoneObjects {
         manager_down_since: lease.and_then(|lease| lease::expired(&lease, now)),
         zones,
@@ -56,42 +64,85 @@ pub async fn zone(
         failovers: failovers?,
         tests: tests?,
         replication: replication?,
-        sites: BTreeMap::from_iter(names.zip(sites)),
+        sites: sites.into_iter().collect(),
     })
 }
 
-async fn all<K>(hub: &Client, namespace: &str) -> anyhow::Result<Vec<K>>
-where
-    K: Resource<Scope = NamespaceResourceScope> + Clone + std::fmt::Debug + DeserializeOwned,
-    K::DynamicType: Default,
-{
-    let api: Api<K> = Api::namespaced(hub.clone(), namespace);
-    let list = api.list(&ListParams::default()).await;
-    let kind = K::kind(&K::DynamicType::default()).into_owned();
-    Ok(list
-        .with_context(|| format!("listing {kind} objects of {namespace}"))?
-        .items)
+async fn all<K: Resource<DynamicType = ()> + DeserializeOwned>(
+    hub: &Client,
+    namespace: &str,
+) -> anyhow::Result<Vec<K>> {
+    let listed = rest::list(hub, &rest::collection::<K>(namespace)).await;
+    listed
+        .and_then(rest::all_typed)
+        .with_context(|| format!("listing {} in {namespace}", K::plural(&())))
 }
 
-async fn site(clusters: &Clusters, cluster: &ZoneCluster, zone: &ProtectionZone) -> Seen<ClusterObjects> {
-    // Nothing is written there, so that one that cannot say who it is may be asked: its answer tells more.
-    let client = match clusters.client_to_ask(cluster).await {
-        Ok(client) => client,
-        Err(why) => return Seen::Unknown(why.to_string().into()),
-    };
-    let of_zone = ListParams::default().labels(&format!("{}={}", labels::ZONE, zone.name_any()));
-    let resources: Api<DRBDResource> = Api::all(client.clone());
-    let nodes: Api<Node> = Api::all(client);
-    let any = ListParams::default();
-    let (resources, nodes) = futures::join!(
-        look_list(resources.list(&of_zone), LOOK_LIMIT),
-        look_list(nodes.list(&any), LOOK_LIMIT),
+/// The value of a key of a Secret.
+pub(crate) fn secret_value(secret: &Value, key: &str) -> Option<Vec<u8>> {
+    BASE64_STANDARD.decode(secret["data"][key].as_str()?).ok()
+}
+
+async fn site(
+    hub: &Client,
+    connector: &Connector,
+    zone: &ProtectionZone,
+    cluster: &ZoneCluster,
+) -> Result<ClusterObjects, Cause> {
+    let (namespace, reference) = (
+        zone.namespace().unwrap_or_default(),
+        &cluster.kubeconfig_secret_ref,
     );
-    match (resources, nodes) {
-        (Seen::Unknown(why), _) | (_, Seen::Unknown(why)) => Seen::Unknown(why),
-        (resources, nodes) => Seen::Present(ClusterObjects {
-            resources: resources.present().cloned().unwrap_or_default(),
-            nodes: nodes.present().cloned().unwrap_or_default(),
-        }),
+    let unusable = |why: String| {
+        let secret = ObjectRef::new("Secret", &namespace, &reference.name);
+        Cause::new(CauseKind::Kubeconfig, why)
+            .during(&secret)
+            .about(secret)
+    };
+    let path = format!(
+        "{}/{namespace}/secrets/{}",
+        rest::NAMESPACES,
+        reference.name
+    );
+    let secret = rest::get(hub, &path)
+        .await
+        .map_err(|error| unusable(cause_of(&error).into()))?;
+    let kubeconfig = secret_value(&secret, &reference.key)
+        .ok_or_else(|| unusable(format!("key {} is missing", reference.key)))?;
+    let client = connector
+        .connect(&kubeconfig, "pgctl")
+        .await
+        .map_err(|why| unusable(why.to_string()))?;
+
+    // A cluster that does not return its identity is read anyway: nothing is written, and its errors show the cause.
+    let mut probes = zone.status.iter().flat_map(|status| &status.clusters);
+    if let Some(known) = probes
+        .find(|probe| probe.name == cluster.name)
+        .and_then(|probe| probe.cluster_uid.as_ref())
+        && let Ok(system) = bounded(rest::get(&client, "/api/v1/namespaces/kube-system")).await
+        && text(&system["metadata"]["uid"]) != known
+    {
+        return Err(unusable(format!(
+            "the kubeconfig opens another cluster than {}",
+            cluster.name
+        )));
     }
+    let of_zone = format!(
+        "{}?labelSelector={}%3D{}",
+        DRBDResource::url_path(&(), None),
+        labels::ZONE,
+        zone.name_any()
+    );
+    let (resources, nodes) = futures::try_join!(
+        bounded(async { rest::all_typed(rest::list(&client, &of_zone).await?) }),
+        bounded(async { rest::all_typed(rest::list(&client, "/api/v1/nodes").await?) }),
+    )?;
+    Ok(ClusterObjects { resources, nodes })
+}
+
+async fn bounded<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Cause> {
+    let response = tokio::time::timeout(TIMEOUT, request).await;
+    response
+        .map_err(|_| timed_out(TIMEOUT))?
+        .map_err(|error| cause_of(&error))
 }

@@ -43,6 +43,15 @@ pub fn shell(word: &str) -> String {
     }
 }
 
+/// Whether this can be the name of an object. A name becomes part of a URL, where other text could address another resource.
+pub fn is_name(text: &str) -> bool {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    text.len() <= 253
+        && text.starts_with(plain)
+        && text.ends_with(plain)
+        && text.chars().all(|c| plain(c) || "-.".contains(c))
+}
+
 /// One line of Markdown without HTML, links, images or emphasis. Code spans are kept: they are inert.
 pub fn markdown(text: &str) -> String {
     let has_spans = text.matches('`').count().is_multiple_of(2) && !text.contains("``");

@@ -11,11 +11,11 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, VARY};
 
+use crate::error::{ApiError, Result};
 use crate::headers::takes_gzip;
-use crate::problem::{Problem, Result};
 
 /// What to say when [`has_front_end`] is false.
-pub const BUILD_FRONT_END: &str = "this program was built without the console's pages. Build them with `npm --prefix ui ci && npm --prefix ui run build` (Node.js 20.19 or newer), then build the program again";
+pub const BUILD_FRONT_END: &str = "this program was built without the console's pages. Build them (Node.js 20.19 or newer), then rebuild the program. Run: npm --prefix ui ci && npm --prefix ui run build";
 const INDEX: &str = "index.html";
 
 #[derive(rust_embed::RustEmbed)]
@@ -40,19 +40,16 @@ pub fn has_front_end() -> bool {
 
 pub async fn serve(request: Request) -> Result<Response> {
     let path = request.uri().path().trim_start_matches('/');
-    let unknown = || {
-        Problem::not_found(
-            "There is nothing at this path. The API is described at /api/v1/openapi.json.",
-        )
-    };
+    let unknown =
+        || ApiError::not_found("Not found. The API is described at /api/v1/openapi.json.");
     let name = match path {
         _ if path.starts_with("api/") || !request.method().is_safe() => return Err(unknown()),
         _ if path.starts_with("assets/") => path,
         // The page knows its own routes.
         _ if has_front_end() => INDEX,
         _ => {
-            return Err(Problem::unavailable(format!(
-                "Only the API is served: {BUILD_FRONT_END}."
+            return Err(ApiError::unavailable(format!(
+                "Only the API is served: {BUILD_FRONT_END}"
             )));
         }
     };

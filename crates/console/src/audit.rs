@@ -1,12 +1,12 @@
-//! Who asked for what. Every attempt is a line in the log, under the target `audit`; one that the hub took is also an Event
+//! The audit trail. Every attempt is a log line with the target `audit`; one that the hub accepted is also an Event
 //! on the object.
 
 use farshore_common::object::{name, namespace};
 use k8s_openapi::api::core::v1::Event;
 use serde_json::{Value, json};
 
+use crate::error::ApiError;
 use crate::hub::Hub;
-use crate::problem::Problem;
 use crate::{Console, NAME};
 
 /// Reason of the Events.
@@ -20,20 +20,20 @@ fn cut(text: &str) -> &str {
 }
 
 /// `terms` is the body of the request. `outcome` has the id of what was written, if anything.
-pub fn log(user: &str, action: &str, path: &str, terms: &str, outcome: Result<&str, &Problem>) {
+pub fn log(user: &str, action: &str, path: &str, terms: &str, outcome: Result<&str, &ApiError>) {
     let (outcome, object, why) = match outcome {
         Ok(object) => ("done", object, ""),
         // Nobody has heard whether it arrived, or only a part did.
-        Err(problem) if problem.code >= 500 => ("unknown", "", &*problem.message),
-        Err(problem) => ("refused", "", &*problem.message),
+        Err(error) if error.code >= 500 => ("unknown", "", &*error.message),
+        Err(error) => ("refused", "", &*error.message),
     };
     tracing::info!(target: "audit", user, action, path = cut(path), outcome, object, terms = cut(terms), why = cut(why));
 }
 
-/// An attempt of somebody unknown. They share one rate limit, or they could push everybody else out of the log.
-pub fn stranger(console: &Console, action: &str, path: &str, problem: &Problem) {
+/// An unauthenticated attempt. These share one rate limit, so that they cannot flood the log.
+pub fn unauthenticated(console: &Console, action: &str, path: &str, error: &ApiError) {
     if console.limit.admit("").is_ok() {
-        log("", action, path, "", Err(problem));
+        log("", action, path, "", Err(error));
     }
 }
 
@@ -46,10 +46,10 @@ pub async fn event(console: &Console, hub: &Hub, action: &str, object: &Value) {
             "apiVersion": object["apiVersion"], "kind": object["kind"], "uid": object["metadata"]["uid"],
             "namespace": namespace(object), "name": name(object),
         },
-        "type": "Normal", "reason": REASON, "message": format!("{} asked for this: {action}.", hub.user),
+        "type": "Normal", "reason": REASON, "message": format!("{action}: requested by {}.", hub.user),
         "source": {"component": NAME}, "count": 1, "firstTimestamp": now, "lastTimestamp": now,
     });
-    if let Err(problem) = hub.create::<Event>(namespace(object), event).await {
-        tracing::warn!(target: "audit", user = &*hub.user, action, why = problem.message, "no Event was made");
+    if let Err(error) = hub.create::<Event>(namespace(object), event).await {
+        tracing::warn!(target: "audit", user = &*hub.user, action, why = error.message, "cannot create the Event");
     }
 }

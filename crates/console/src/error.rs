@@ -1,24 +1,25 @@
-//! Why a request was not done: a status code, and a sentence that says what to do.
+//! The errors of the API: a status code, and a message with the next step.
 
 use axum::response::{IntoResponse, Response};
-use farshore_runtime::failure;
+use farshore_runtime::rejection::{Rejection, classify};
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-pub type Result<T, E = Problem> = std::result::Result<T, E>;
+pub type Result<T, E = ApiError> = std::result::Result<T, E>;
 
-/// Why a request was not done.
+/// Why a request failed.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
-pub struct Problem {
+#[schemars(rename = "Problem")]
+pub struct ApiError {
     /// The HTTP status.
     pub code: u16,
     /// What is wrong, and what to do.
     pub message: String,
 }
 
-impl Problem {
+impl ApiError {
     pub fn new(code: StatusCode, message: impl Into<String>) -> Self {
         Self {
             code: code.as_u16(),
@@ -55,35 +56,27 @@ impl Problem {
     }
 }
 
-impl From<kube::Error> for Problem {
+impl From<kube::Error> for ApiError {
     fn from(error: kube::Error) -> Self {
-        let kube::Error::Api(status) = &error else {
-            let cause = failure::cause(&error);
-            return Self::unavailable(if failure::is_certificate(&error) {
-                format!("The hub responds, but the TLS certificate check failed ({cause}).")
-            } else {
-                format!("The hub does not answer ({cause}).")
-            });
+        let (rejection, message) = classify(&error, "the hub");
+        let code = match rejection {
+            Rejection::Unauthorized => 401,
+            Rejection::Forbidden => 403,
+            Rejection::NotFound | Rejection::NotServed => 404,
+            Rejection::Denied => 422,
+            Rejection::Invalid(code) => code,
+            Rejection::InvalidCertificate | Rejection::Unavailable | Rejection::Other => 503,
         };
-        let why = status.message.trim_end_matches('.');
-        match (status.code, why.split_once("denied the request: ")) {
-            (401, _) => Self::logged_out(
-                "The hub does not accept this token: it has expired, was revoked, or is for another cluster. Log in again.",
-            ),
-            (_, Some((_, why))) => Self::new(StatusCode::UNPROCESSABLE_ENTITY, format!("{why}.")),
-            (403, _) => Self::forbidden(format!(
-                "{why}. Ask an administrator of the hub for that right."
-            )),
-            (code @ (400 | 404 | 409 | 422), _) => Self {
-                code,
-                message: format!("{why}."),
-            },
-            _ => Self::unavailable(format!("The hub cannot answer now ({why}).")),
-        }
+        // Other messages may begin with a name, which keeps its case.
+        let message = match message.strip_prefix("the ") {
+            Some(rest) => format!("The {rest}."),
+            None => message + ".",
+        };
+        Self { code, message }
     }
 }
 
-impl IntoResponse for Problem {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let retry = self
             .is(StatusCode::TOO_MANY_REQUESTS)
@@ -101,10 +94,6 @@ impl IntoResponse for Problem {
 
 /// An answer in JSON.
 pub fn json(code: StatusCode, value: &impl Serialize) -> Response {
-    (code, [(CONTENT_TYPE, "application/json")], text(value)).into_response()
-}
-
-/// JSON of one of our own types.
-pub fn text(value: &impl Serialize) -> String {
-    serde_json::to_string(value).expect("our maps have strings as keys")
+    let text = serde_json::to_string(value).expect("our maps have strings as keys");
+    (code, [(CONTENT_TYPE, "application/json")], text).into_response()
 }

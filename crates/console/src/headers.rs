@@ -1,4 +1,4 @@
-//! What holds for every request and answer, whatever its path.
+//! The cross-site check, the security headers of every response, and header parsing.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use http::header::{
 use http::{HeaderMap, HeaderValue};
 
 use crate::Console;
-use crate::problem::Problem;
+use crate::error::ApiError;
 
 /// Nothing from other hosts, no script or style in the page itself, and no page around it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
@@ -22,7 +22,7 @@ pub async fn guard(State(console): State<Arc<Console>>, request: Request, next: 
     let site = request.headers().get("sec-fetch-site");
     let mut response =
         if !request.method().is_safe() && site.is_some_and(|site| site != "same-origin") {
-            Problem::forbidden("This request comes from another site. Use the console's own page.")
+            ApiError::forbidden("Cross-site requests are refused. Use the console's own page.")
                 .into_response()
         } else {
             next.run(request).await

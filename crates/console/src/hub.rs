@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::text::is_name;
 use farshore_runtime::frame::kubeconfig;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request};
@@ -11,12 +12,12 @@ use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::problem::{Problem, Result};
+use crate::error::{ApiError, Result};
 use crate::settings::Server;
 use crate::{Console, NAME};
 
-/// Time for the hub to say who somebody is, and so how soon its silence is noticed.
-const GREETING: Duration = Duration::from_secs(5);
+/// Timeout of a SelfSubjectReview, and so how soon an unreachable hub is noticed.
+const REVIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A kind that has a Rust type.
 pub trait Kind: Resource<DynamicType = ()> + DeserializeOwned {}
@@ -29,15 +30,6 @@ pub struct Hub {
     pub user: Arc<str>,
     /// SHA-256 of the token: what it may see is kept under this.
     pub fingerprint: Vec<u8>,
-}
-
-/// Whether this can be the name of an object. It becomes part of a URL, where anything else could name another resource.
-pub fn is_name(text: &str) -> bool {
-    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-    text.len() <= 253
-        && text.starts_with(plain)
-        && text.ends_with(plain)
-        && text.chars().all(|c| plain(c) || "-.".contains(c))
 }
 
 pub fn sha256(bytes: impl AsRef<[u8]>) -> Vec<u8> {
@@ -63,7 +55,9 @@ pub fn path<K: Kind>(namespace: &str, name: &str) -> Result<String> {
 
 fn checked(name: &str) -> Result<&str> {
     let refusal = || {
-        Problem::invalid("A name has lower-case letters and digits, with '-' or '.' between them.")
+        ApiError::invalid(
+            "A name consists of lower-case letters and digits, with '-' or '.' between them.",
+        )
     };
     Some(name).filter(|name| is_name(name)).ok_or_else(refusal)
 }
@@ -71,7 +65,7 @@ fn checked(name: &str) -> Result<&str> {
 /// An object of the hub as its type.
 pub fn parse<T: DeserializeOwned>(object: Value) -> Result<T> {
     serde_json::from_value(object).map_err(|why| {
-        Problem::new(http::StatusCode::BAD_GATEWAY, format!("An answer of the hub cannot be read ({why}). Run the console in the version of the operators."))
+        ApiError::new(http::StatusCode::BAD_GATEWAY, format!("The hub sent an unreadable response: {why}. Use the same version for the console and the operators."))
     })
 }
 
@@ -86,8 +80,8 @@ impl Console {
         let file = kubeconfig(&cluster, &json!({"token": token}));
         let made = self.connector.connect(&file, NAME).await;
         made.map_err(|why| {
-            Problem::unavailable(format!(
-                "The console's settings for {} cannot be used: {why}.",
+            ApiError::unavailable(format!(
+                "The console's settings for {} are invalid: {why}.",
                 server.url
             ))
         })
@@ -100,12 +94,12 @@ impl Console {
         Ok(hub)
     }
 
-    /// Asks nobody whether the token is this user's.
+    /// Does not check that the token is this user's.
     pub async fn hub_of(&self, user: Arc<str>, token: &str) -> Result<Hub> {
         // Without a token the hub would take the console for its anonymous user.
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(Problem::logged_out(
-                "That is no token: it is one word of plain characters.",
+            return Err(ApiError::logged_out(
+                "The token is invalid: it must be one word of printable ASCII characters.",
             ));
         }
         let client = self.client(&self.settings.hub, Some(token)).await?;
@@ -127,17 +121,17 @@ impl Hub {
             Some(&review),
         );
         let late = |_| {
-            Problem::unavailable(format!(
-                "The hub does not answer (nothing within {} s).",
-                GREETING.as_secs()
+            ApiError::unavailable(format!(
+                "The hub is unreachable: timed out after {} s.",
+                REVIEW_TIMEOUT.as_secs()
             ))
         };
-        let answer = tokio::time::timeout(GREETING, asked)
+        let answer = tokio::time::timeout(REVIEW_TIMEOUT, asked)
             .await
             .map_err(late)??;
         let name = answer["status"]["userInfo"]["username"].as_str();
         name.map(Into::into)
-            .ok_or_else(|| Problem::logged_out("The hub names no user for this token."))
+            .ok_or_else(|| ApiError::logged_out("The hub returned no user for this token."))
     }
 
     /// One request. A PATCH is a merge patch.
@@ -220,9 +214,9 @@ pub fn typed<K: Kind>(mut object: Value) -> Value {
 }
 
 /// A write without an answer is not known to have failed.
-fn may_have_arrived(mut problem: Problem) -> Problem {
-    if problem.is(http::StatusCode::SERVICE_UNAVAILABLE) {
-        problem.message += " The request may have arrived all the same: look before you ask again.";
+fn may_have_arrived(mut error: ApiError) -> ApiError {
+    if error.is(http::StatusCode::SERVICE_UNAVAILABLE) {
+        error.message += " The change may still have been applied. Check before you retry.";
     }
-    problem
+    error
 }

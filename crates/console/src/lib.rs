@@ -1,9 +1,9 @@
-//! `site-recovery-backend` (S1): the web console of all three engines, with its front end inside.
+//! `site-recovery-backend`: the web console of all three engines, with its front end inside.
 //!
 //! It has no credential of its own. Each request goes to the hub with the token of the user, so the hub's RBAC decides.
 //!
 //! ```text
-//! hub ──watches of one user──► live ──World──► board ──rows──► api ──JSON, server-sent events──► browser
+//! hub ──watches of one user──► live ─objects─► board ──rows──► api ──JSON, server-sent events──► browser
 //! hub ◄───────────────── one write for each operation ──────── api ◄── login: who asks
 //! ```
 
@@ -11,13 +11,15 @@ mod api;
 mod assets;
 mod audit;
 pub mod board;
+mod error;
 mod headers;
 mod hub;
-mod limit;
+
 mod live;
 mod login;
-mod problem;
-mod report;
+mod rate_limit;
+mod request;
+mod schema;
 mod settings;
 
 use std::collections::BTreeMap;
@@ -47,7 +49,7 @@ struct Console {
     clock: Clock,
     sessions: login::Sessions,
     live: live::Live,
-    limit: limit::Limit,
+    limit: rate_limit::RateLimit,
 }
 
 /// Serves the console until `shutdown`. Fails if the environment is not usable, or the address is taken.
@@ -111,7 +113,7 @@ async fn metrics(State(console): State<Arc<Console>>) -> String {
     let one = |count: usize| [(Vec::new(), count as i64)];
     figures.gauge(
         "siterecovery_console_sessions",
-        "Sessions of people who are logged in",
+        "Active login sessions",
         one(console.sessions.count()),
     );
     figures.gauge(

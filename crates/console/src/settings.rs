@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use aws_lc_rs::signature::Ed25519KeyPair;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::text::is_name;
 use farshore_runtime::ProcessError;
 
 use crate::NAME;
-use crate::hub::is_name;
 
 pub const ADDRESS: &str = "CONSOLE_ADDRESS";
 
@@ -29,7 +29,7 @@ pub struct Settings {
 #[derive(Clone)]
 pub struct Server {
     pub url: String,
-    /// PEM of the authorities that are trusted for it; those of the system without.
+    /// PEM of its trusted CAs; the system's if absent.
     pub authority: Option<String>,
 }
 
@@ -48,7 +48,7 @@ impl Settings {
         let get =
             |name: &str| Some(env.get(name)?.trim().to_owned()).filter(|value| !value.is_empty());
         let url = |name: &str| get(name).map(|url| url.trim_end_matches('/').to_owned());
-        let bad = |why: &str| ProcessError::new(format!("{NAME} does not start: {why}"));
+        let bad = |why: &str| ProcessError::new(format!("{NAME} cannot start: {why}"));
         let provider = |issuer, scopes: &str| {
             let both = url("CONSOLE_URL").and(get("LOGIN_CLIENT_ID"));
             Ok::<_, ProcessError>(Provider {
@@ -87,18 +87,18 @@ impl Settings {
             .collect();
         if let Some(odd) = namespaces.iter().find(|name| !is_name(name)) {
             return Err(bad(&format!(
-                "{odd:?} in CONSOLE_NAMESPACES is no name of a namespace"
+                "{odd:?} in CONSOLE_NAMESPACES is not a valid namespace name"
             )));
         }
         let public = url("CONSOLE_URL");
         if public.as_ref().is_some_and(|url| !is_origin(url)) {
             return Err(bad(
-                "write CONSOLE_URL like https://console.example.com, without a path",
+                "CONSOLE_URL must be an origin without a path, such as https://console.example.com",
             ));
         }
         let unusable = || {
             bad(
-                "REPORT_KEY is no Ed25519 key in PEM; make one with: openssl genpkey -algorithm ed25519",
+                "REPORT_KEY is not an Ed25519 key in PEM. To create one, run: openssl genpkey -algorithm ed25519",
             )
         };
         Ok(Self {

@@ -34,13 +34,13 @@ export class Problem extends Error {
   }
 }
 
-const SILENT =
-  "The console does not answer. If you asked for a change, it may have arrived: look before you ask again.";
+const UNREACHABLE =
+  "The console is unreachable. A change that you requested may still have been applied. Check before you retry.";
 
 /** The answer to a request, or a Problem. */
 export async function answer<T>(request: Promise<{ data?: T; error?: Schema["Problem"]; response: Response }>) {
-  const { data, error, response } = await request.catch(() => Promise.reject(new Problem(0, SILENT)));
+  const { data, error, response } = await request.catch(() => Promise.reject(new Problem(0, UNREACHABLE)));
   if (data !== undefined) return visible(data);
   if (response.status === 401) void queries.invalidateQueries({ queryKey: SESSION });
-  throw new Problem(response.status, visible(error?.message ?? SILENT));
+  throw new Problem(response.status, visible(error?.message ?? UNREACHABLE));
 }

@@ -13,21 +13,21 @@ export function useSessionChange<T = void>(change: (value: T) => Promise<Schema[
   return useMutation({
     mutationFn: change,
     gcTime: 0,
-    onSuccess(standing) {
+    onSuccess(session) {
       queries.removeQueries({ predicate: (query) => query.queryKey[0] !== SESSION[0] });
-      queries.setQueryData(SESSION, standing);
+      queries.setQueryData(SESSION, session);
     },
   });
 }
 
-export type Right = keyof Schema["Rights"];
+export type Permission = keyof Schema["Rights"];
 
-/** Why the user lacks a right. While that is not known, nothing is withheld: the hub decides at the click. */
-export function useLack(namespace: string, right: Right) {
+/** The permission that the user lacks, if any. Until that is known nothing is disabled: the hub authorizes each request. */
+export function useMissingPermission(namespace: string, permission: Permission) {
   const { data } = useQuery({
     queryKey: ["rights", useSession().data?.user, namespace],
     queryFn: () => answer(api.GET("/rights/{namespace}", { params: { path: { namespace } } })),
     staleTime: 60_000,
   });
-  return data?.[right] ?? undefined;
+  return data?.[permission] ?? undefined;
 }

@@ -13,7 +13,7 @@ import {
 import { useMutation } from "@tanstack/react-query";
 import { createContext, type ReactNode, useContext, useId, useState } from "react";
 import { useNavigate } from "react-router";
-import { type Right, useLack } from "../api/session";
+import { type Permission, useMissingPermission } from "../api/session";
 import { Field } from "../parts/Field";
 import { Failure } from "../parts/Message";
 
@@ -36,14 +36,20 @@ export function useClose() {
 
 interface OpenerProps extends Pick<ButtonProps, "variant" | "children" | "aria-label"> {
   dialog: ReactNode;
-  /** What it takes, and in which namespace. */
-  needs: [Right, string];
+  /** The required permission, and its namespace. */
+  needs: [Permission, string];
   isSmall?: boolean;
 }
 
-/** Opens a dialog; for somebody who lacks the right, it says which. */
-export function Opener({ dialog, needs: [right, namespace], isSmall, variant = "secondary", ...rest }: OpenerProps) {
-  const [show, lack] = [useContext(Show), useLack(namespace, right)];
+/** Opens a dialog. It is disabled, with the reason, if the user lacks the permission. */
+export function Opener({
+  dialog,
+  needs: [permission, namespace],
+  isSmall,
+  variant = "secondary",
+  ...rest
+}: OpenerProps) {
+  const [show, lack] = [useContext(Show), useMissingPermission(namespace, permission)];
   const button = (
     <Button
       {...rest}
@@ -113,7 +119,7 @@ export function Dialog({ title, verb, submit, confirm, terms, isReady = true, is
               {verb}
             </Button>
             <Button variant="link" onClick={close}>
-              {change.isPending ? "Close; it has been sent" : "Cancel"}
+              {change.isPending ? "Close (already sent)" : "Cancel"}
             </Button>
           </div>
         </Form>

@@ -3,10 +3,10 @@ import { lostSites, type Subject } from "../subjects";
 import { Opener } from "./Dialog";
 import { GroupFailover } from "./GroupFailover";
 import { firstOperation, InstanceOperation, VERBS } from "./InstanceOperation";
-import { RamenMove } from "./RamenMove";
+import { RamenAction } from "./RamenAction";
 
-/** The first of three clicks. The dialog keeps the direction that the button had. */
-export function MoveButton({ subject, isSmall }: { subject: Subject; isSmall?: boolean }) {
+/** Opens the failover, failback or relocation of a subject. The dialog keeps the direction that the button had. */
+export function FailoverButton({ subject, isSmall }: { subject: Subject; isSmall?: boolean }) {
   const lost = lostSites(useBoard(), subject);
   const { namespace, activeCluster: from, standbyCluster: to } = subject;
   if (!from || "vm" in subject) return null;
@@ -19,18 +19,18 @@ export function MoveButton({ subject, isSmall }: { subject: Subject; isSmall?: b
       children: verb,
     }) as const;
   if ("progression" in subject) {
-    // A move whose target has died is called off by a failover to where it came from.
+    // A relocation or failover whose target is lost is cancelled by a failover to where it came from.
     const isStranded = !!subject.action && subject.target !== from && lost.includes(subject.target);
     const dialog = (
-      <RamenMove
+      <RamenAction
         application={subject}
         to={isStranded ? from : (to ?? "")}
-        wish={isLost || isStranded ? "Failover" : "Relocate"}
+        initialAction={isLost || isStranded ? "Failover" : "Relocate"}
       />
     );
     return (
       <Opener
-        {...looks(isStranded ? "Go back" : isLost ? "Fail over" : "Move")}
+        {...looks(isStranded ? "Fail back" : isLost ? "Fail over" : "Relocate")}
         needs={["place", namespace]}
         dialog={dialog}
       />

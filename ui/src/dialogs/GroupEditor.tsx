@@ -62,7 +62,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
   return (
     <Dialog
       isWide
-      title={group ? `Edit the group ${group.name}` : `Create a group in ${zone}`}
+      title={group ? `Edit group ${group.name}` : `Create a group in ${zone}`}
       verb={group ? "Save" : "Create"}
       isReady={members.length > 0 && (!!group || name !== "")}
       submit={() => answer(send()).then(({ id }) => pageOf(id) ?? "/groups")}
@@ -74,7 +74,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       }
     >
       {!group && <Field label="Name" value={name} onChange={setName} />}
-      <Field label="RPO objective in seconds" type="number" min={0} value={objective} onChange={setObjective} />
+      <Field label="RPO target in seconds" type="number" min={0} value={objective} onChange={setObjective} />
       <div>
         <p className="subtle">Lower waves start first and stop last.</p>
         <Listing

@@ -1,6 +1,6 @@
 import { useState } from "react";
 import { answer, api, type Schema } from "../api/client";
-import { useLack } from "../api/session";
+import { useMissingPermission } from "../api/session";
 import { Choice, Field, Tick } from "../parts/Field";
 import { toOperation } from "./Dialog";
 import { PlanDialog } from "./PlanDialog";
@@ -20,7 +20,7 @@ export function GroupFailover({
   const [force, setForce] = useState(false);
   const [queue, setQueue] = useState(false);
   const [reason, setReason] = useState("");
-  const noForce = useLack(group.namespace, "force");
+  const noForce = useMissingPermission(group.namespace, "force");
   const params = { path: { zone: group.zone, group: group.name } };
   const terms = { targetCluster: to, failoverType, force, queue, failback };
   const verb = failback ? "Fail back" : "Fail over";
@@ -36,30 +36,30 @@ export function GroupFailover({
           api.POST("/zones/{zone}/groups/{group}/failover", { params, body: { ...terms, reason: reason || null } }),
         ).then(toOperation)
       }
-      after={<Field label="Reason, for the report" value={reason} onChange={setReason} />}
+      after={<Field label="Reason (shown in the report)" value={reason} onChange={setReason} />}
     >
       <Choice
-        label="Kind of failover"
+        label="Failover type"
         value={failoverType}
         onChange={setType}
         options={{
-          planned: ["Planned", "Needs both sites, and loses nothing."],
+          planned: ["Planned", "Needs both sites and loses no data."],
           unplanned: [
             "Unplanned",
-            `Goes on without ${group.activeCluster}. If that is only cut off, its VMs run on, and both sides write.`,
+            `Continues without ${group.activeCluster}. If that site is only disconnected, its VMs keep running and both sites write.`,
           ],
         }}
       />
       <div className="pair">
         <Tick
           label="Queue"
-          help="Wait, and do not end, if another group is in the way."
+          help="If another group blocks this failover, wait for it."
           value={queue}
           onChange={setQueue}
         />
         <Tick
           label="Force"
-          help={noForce ?? "Override the safety check. If unplanned, also start on disks that are out of date."}
+          help={noForce ?? "Override the safety check. If unplanned, also accept outdated or inconsistent disks."}
           isDisabled={!!noForce}
           value={force}
           onChange={setForce}

@@ -53,7 +53,7 @@ export function InstanceOperation({
       {FORCIBLE.includes(type) && (
         <Tick
           label="Force"
-          help="Go on if the cluster that the application leaves cannot be synced or stopped. If that is only cut off, both sides run."
+          help="Continue if the cluster that the application leaves cannot be synced or stopped. If it is only disconnected, the application runs on both."
           value={force}
           onChange={setForce}
         />

@@ -1,4 +1,4 @@
-// Nothing is moved before its plan has been shown.
+// Shows the plan of an operation before it can be started.
 
 import { Alert, List, ListItem, Spinner, Title } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
@@ -34,7 +34,7 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
   const key = JSON.stringify([terms, plan?.blockers.length, plan?.workloads.length]);
   // In a disaster, a plan that is late or missing must not keep a failover out.
   const isDoubtful = !isRefusal(error) && (!plan || plan.blockers.length > 0);
-  const doubt = isPending ? "Do not wait for the plan" : plan ? "Ask all the same" : "Ask without a plan";
+  const doubt = isPending ? "Start without waiting for the plan" : plan ? "Start anyway" : "Start without a plan";
   return (
     <Dialog
       {...rest}
@@ -53,7 +53,7 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
       <div className="plan" aria-live="polite" aria-busy={isPending}>
         {isPending && (
           <p>
-            <Spinner size="md" aria-label="Planning" /> Planning. A site that does not answer takes some seconds.
+            <Spinner size="md" aria-label="Planning" /> Planning. This takes a few seconds if a site is unreachable.
           </p>
         )}
         <Failure error={error} />
@@ -70,13 +70,16 @@ const isRefusal = (error: Error | null) => error instanceof Problem && error.cod
 function Sentences({ of }: { of: string[] }) {
   return [...new Set(of)].map((text) => (
     <p key={text}>
-      <Message text={text.charAt(0).toUpperCase() + text.slice(1)} />
+      <Message text={text} />
     </p>
   ));
 }
 
+/** Only for text whose label was removed. Other lines may begin with a name. */
+const capitalized = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
+
 function Plan({ plan }: { plan: Schema["Plan"] }) {
-  const risks = plan.dataAtRisk.map((text) => text.replace(/^Data at risk: /, ""));
+  const risks = plan.dataAtRisk.map((text) => text.replace(/^Data at risk: (.*)/s, (_, rest) => capitalized(rest)));
   return (
     <>
       {plan.blockers.length > 0 && (
@@ -85,13 +88,13 @@ function Plan({ plan }: { plan: Schema["Plan"] }) {
         </Alert>
       )}
       {plan.cautions.length > 0 && (
-        <Alert isInline variant="warning" component="h2" title="Before you go on">
+        <Alert isInline variant="warning" component="h2" title="Before you continue">
           <Sentences of={plan.cautions} />
         </Alert>
       )}
       <Facts
         of={{
-          "Expected downtime": plan.downtime && <Sentences of={[plan.downtime]} />,
+          "Expected downtime": plan.downtime && <Sentences of={[capitalized(plan.downtime)]} />,
           "Data at risk": risks.length ? <Sentences of={risks} /> : null,
         }}
       />
@@ -113,7 +116,7 @@ function Plan({ plan }: { plan: Schema["Plan"] }) {
           perPage={10}
           rows={plan.workloads}
           id={byName}
-          columns={{ Workload: byName, "What happens to it": (row) => row.steps.join(" ") }}
+          columns={{ Workload: byName, Steps: (row) => row.steps.join(" ") }}
         />
       )}
     </>

@@ -10,8 +10,8 @@ import { count, few } from "../units";
 import { useClose } from "./Dialog";
 
 const MODES: Record<Schema["SyncMode"], [string, string]> = {
-  Offline: ["Offline", "A VM is stopped until all of its disks are copied."],
-  Online: ["Online", "A VM is stopped only while its disks are swapped, and runs during the copy."],
+  Offline: ["Offline", "Each VM is stopped until its first sync ends."],
+  Online: ["Online", "Each VM keeps running during its first sync, and stops only to swap its disks."],
 };
 
 /** The back end takes 30 operations in a row. */
@@ -58,7 +58,7 @@ export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
         <WizardStep id="vms" name="VMs" footer={{ isNextDisabled: !isValid }}>
           <div className="pf-v6-c-form">
             <Select
-              label="Cluster that runs them"
+              label="Source cluster"
               value={sourceCluster}
               options={zone.clusters.map((name) => [name, name])}
               onChange={(name) => {
@@ -75,11 +75,11 @@ export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
             <Field label="VMs" value={names} onChange={setNames} help={`Each as namespace/name, up to ${MOST}.`} />
           </div>
         </WizardStep>
-        <WizardStep id="copy" name="First copy">
+        <WizardStep id="copy" name="First sync">
           <div className="pf-v6-c-form">
             <Choice label="Mode" value={syncMode} onChange={setMode} options={MODES} />
             <Tick
-              label="Copy what they depend on"
+              label="Copy dependencies"
               help="Secrets, ConfigMaps and instance types that a VM refers to."
               value={copyDependencies}
               onChange={setCopy}
@@ -101,8 +101,8 @@ export function ProtectWizard({ zone }: { zone: Schema["Zone"] }) {
             <Facts
               of={{
                 VMs: few(vms),
-                "Run on": sourceCluster,
-                "Copied to": zone.clusters.find((name) => name !== sourceCluster),
+                Primary: sourceCluster,
+                Standby: zone.clusters.find((name) => name !== sourceCluster),
               }}
             />
             <Failure error={protect.error} />
@@ -131,7 +131,7 @@ function Candidates({
   });
   if (error) {
     return (
-      <Alert isInline variant="info" component="p" title={`The VMs of ${cluster} cannot be listed. Type their names.`}>
+      <Alert isInline variant="info" component="p" title={`Cannot list the VMs of ${cluster}. Type their names.`}>
         {error.message}
       </Alert>
     );

@@ -6,17 +6,17 @@ import { sitesOf } from "../subjects";
 import { toOperation } from "./Dialog";
 import { PlanDialog } from "./PlanDialog";
 
-export function RamenMove({
+export function RamenAction({
   application,
   to,
-  wish,
+  initialAction,
 }: {
   application: Schema["Application"];
   to: string;
-  wish: Schema["Action"];
+  initialAction: Schema["Action"];
 }) {
   const board = useBoard();
-  const [action, setAction] = useState(wish);
+  const [action, setAction] = useState(initialAction);
   const [targetCluster, setTarget] = useState(to);
   const body = { action, targetCluster };
   const { group } = application;
@@ -26,7 +26,7 @@ export function RamenMove({
   const target = { label: "Target cluster", value: targetCluster, onChange: setTarget };
   return (
     <PlanDialog
-      title={`${verb} ${group ? "the group " : ""}${name} to ${targetCluster || "…"}`}
+      title={`${verb} ${group ? "group " : ""}${name} to ${targetCluster || "…"}`}
       verb={verb}
       name={name}
       terms={[application.id, body]}
@@ -45,8 +45,8 @@ export function RamenMove({
         value={action}
         onChange={setAction}
         options={{
-          Relocate: ["Relocate", "Needs both sites, and loses nothing."],
-          Failover: ["Failover", "Does not wait for the old site. What was not replicated is lost."],
+          Relocate: ["Relocate", "Needs both sites and loses no data."],
+          Failover: ["Failover", "Does not wait for the old site. Unreplicated writes are lost."],
         }}
       />
       {sites.length > 0 ? (

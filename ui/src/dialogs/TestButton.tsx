@@ -6,13 +6,7 @@ import { Field, Select, Tick } from "../parts/Field";
 import { duration } from "../units";
 import { Dialog, Opener, toOperation } from "./Dialog";
 
-export function RehearseButton({
-  subject,
-  isSmall,
-}: {
-  subject: Schema["Group"] | Schema["Instance"];
-  isSmall?: boolean;
-}) {
+export function TestButton({ subject, isSmall }: { subject: Schema["Group"] | Schema["Instance"]; isSmall?: boolean }) {
   const [verb, right, dialog] =
     "members" in subject
       ? (["Test failover", "test", <TestFailover key="test" group={subject} />] as const)
@@ -44,18 +38,18 @@ function TestFailover({ group }: { group: Schema["Group"] }) {
       submit={() => answer(api.POST("/zones/{zone}/groups/{group}/test-failover", request)).then(toOperation)}
     >
       <p>
-        Copies of its {group.contents} start on {group.standbyCluster}, from snapshots, in a namespace of their own.
-        Production goes on.
+        Test VMs for the group's {group.contents} start from snapshots on {group.standbyCluster}, in a separate
+        namespace. Production keeps running.
       </p>
       <Select
-        label="Clean up by itself after"
+        label="Clean up automatically after"
         value={ttl}
         onChange={setTtl}
         options={[900, 3600, 14_400, 86_400].map((seconds) => [String(seconds), duration(seconds)])}
       />
       <Tick
-        label="Cut the copies off from the network"
-        help="Without this, they can reach production with the originals' identities."
+        label="Isolate the test VMs from the network"
+        help="Without isolation they can reach production, with the identities of the original VMs."
         value={isolated}
         onChange={setIsolated}
       />
@@ -81,13 +75,13 @@ function Drill({ instance }: { instance: Schema["Instance"] }) {
       }
     >
       <p>
-        The last backups are restored into new namespaces on {instance.standbyCluster} and started there. The copy is
-        not cut off from the network, and runs until you clean it up.
+        The latest backups are restored into new namespaces on {instance.standbyCluster} and started there. The drill is
+        not isolated from the network, and runs until you clean it up.
       </p>
       {Object.entries(namespaceMapping).map(([from, to]) => (
         <Field
           key={from}
-          label={`Namespace for the copy of ${from}`}
+          label={`Drill namespace for ${from}`}
           value={to}
           onChange={(name) => setMapping({ ...namespaceMapping, [from]: name })}
         />

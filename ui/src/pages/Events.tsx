@@ -14,7 +14,7 @@ export function Events() {
   return (
     <Screen
       title="Events"
-      about="The newest 300 on the hub. Kubernetes keeps an event for about an hour."
+      about="The 300 most recent events on the hub. Kubernetes keeps an event for about an hour."
       actions={<Tick label="Only warnings" value={warnings} onChange={setWarnings} />}
     >
       <div>

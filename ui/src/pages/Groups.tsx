@@ -1,9 +1,9 @@
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { Dialog, Opener } from "../dialogs/Dialog";
+import { FailoverButton } from "../dialogs/FailoverButton";
 import { GroupEditor } from "../dialogs/GroupEditor";
-import { MoveButton } from "../dialogs/MoveButton";
-import { RehearseButton } from "../dialogs/Rehearsal";
+import { TestButton } from "../dialogs/TestButton";
 import { Listing } from "../parts/Listing";
 import { OperationsOf } from "../parts/OperationList";
 import { RpoChart } from "../parts/RpoChart";
@@ -28,7 +28,7 @@ export function Groups() {
           of="groups"
           rows={groups}
           hint={zones.length ? "A protected VM can fail over only in a group." : NO_ZONE}
-          more={{ Tested: (group) => <Ago time={group.tested} otherwise="never" /> }}
+          more={{ "Last tested": (group) => <Ago time={group.tested} otherwise="never" /> }}
         />
       </div>
     </Screen>
@@ -41,21 +41,21 @@ export function GroupPage() {
   const params = { path: { zone: group.zone, group: group.name } };
   const deletion = (
     <Dialog
-      title={`Delete the group ${group.name}`}
+      title={`Delete group ${group.name}`}
       verb="Delete"
       confirm={group.name}
       submit={() => answer(api.DELETE("/zones/{zone}/groups/{group}", { params })).then(() => "/groups")}
     >
       <p>
-        The disks of its {group.contents} are still copied, but they cannot fail over until they are in a group again.
-        Its order and its hooks are lost.
+        Replication of its {group.contents} continues, but a VM cannot fail over until it is in a group again. The start
+        order and the hooks are lost.
       </p>
     </Dialog>
   );
   const actions = (
     <>
-      <MoveButton subject={group} />
-      <RehearseButton subject={group} />
+      <FailoverButton subject={group} />
+      <TestButton subject={group} />
       <Opener needs={["group", group.namespace]} dialog={<GroupEditor zone={group.zone} group={group} />}>
         Edit
       </Opener>
@@ -69,7 +69,7 @@ export function GroupPage() {
       title={group.name}
       about={
         <>
-          ProtectionGroup of the zone <Named id={group.pair} />
+          ProtectionGroup in zone <Named id={group.pair} />
         </>
       }
       actions={actions}
@@ -78,18 +78,18 @@ export function GroupPage() {
         of={group}
         more={{
           VMs: group.state,
-          "RPO objective": `${duration(group.rpoTargetSeconds)} (${group.rpoStatus ?? "not judged yet"})`,
+          "RPO target": `${duration(group.rpoTargetSeconds)} (${group.rpoStatus ?? "not evaluated yet"})`,
           "Out of sync": bytes(group.outOfSyncBytes),
-          Tested: <Ago time={group.tested} otherwise="never" />,
+          "Last tested": <Ago time={group.tested} otherwise="never" />,
         }}
       />
-      <Section title="Members, in the order of their start">
+      <Section title="Members in start order">
         <Members of={group} />
       </Section>
       <Section title="Hooks">
         <Listing
           of="hooks"
-          hint="Jobs that run before or after a failover are written in spec.hooks."
+          hint="Define Jobs that run before or after a failover in spec.hooks."
           rows={group.hooks}
           id={(hook) => `${hook.before}/${hook.name}`}
           columns={{
@@ -97,7 +97,7 @@ export function GroupPage() {
             Runs: (hook) => (hook.before ? "before the VMs stop" : "after the VMs run"),
             Namespace: (hook) => hook.namespace,
             Timeout: (hook) => duration(hook.timeoutSeconds),
-            "If it fails": (hook) => (hook.aborts ? "the failover fails" : "the failover goes on"),
+            "If it fails": (hook) => (hook.aborts ? "the failover fails" : "the failover continues"),
           }}
         />
       </Section>

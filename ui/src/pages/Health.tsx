@@ -16,8 +16,8 @@ export function Clusters({ of }: { of: Schema["Pair"][] }) {
       columns={{
         Cluster: (site) => site.name,
         State: (site) => <Verdict verdict={site.verdict} />,
-        In: (site) => <Named id={site.pair.id} />,
-        Facts: (site) => site.facts.join(", ") || null,
+        "Zone or policy": (site) => <Named id={site.pair.id} />,
+        Details: (site) => site.facts.join(", ") || null,
       }}
     />
   );
@@ -27,7 +27,7 @@ export function Health() {
   const { board, engines } = useLive();
   const pairs = board?.pairs ?? [];
   return (
-    <Screen title="Health" about="Whether the means of a recovery work.">
+    <Screen title="Health" about="The clusters, links and operators that a failover depends on.">
       <Facts of={{ "Engines on this hub": engines.map((engine) => ENGINES[engine]).join(", ") || "None found" }} />
       <Section title="Clusters">
         <Clusters of={pairs} />
@@ -40,7 +40,7 @@ export function Health() {
           columns={{
             Between: (pair) => pair.sites.map((site) => site.name).join(" and "),
             State: (pair) => <Verdict verdict={pair.link} />,
-            In: (pair) => <Named id={pair.id} />,
+            "Zone or policy": (pair) => <Named id={pair.id} />,
             Engine: (pair) => ENGINES[pair.engine],
           }}
         />
@@ -48,11 +48,11 @@ export function Health() {
       <Section title="Operators on the hub">
         <Listing
           of="operators"
-          hint="None holds a Lease, so none has ever run."
+          hint="No operator has run yet: none holds a Lease."
           rows={worstFirst(board?.components ?? [])}
           id={byId}
           columns={{
-            Process: (row) => row.name,
+            Operator: (row) => row.name,
             State: (row) => <Verdict verdict={row.verdict} />,
             Namespace: (row) => row.namespace,
             Engine: (row) => ENGINES[row.engine],

@@ -85,12 +85,12 @@ export function OperationPage() {
           {data.workloads.length > 0 && <Workloads of={data} />}
           <Facts
             of={{
-              Of: <Named id={data.subject} />,
+              Workload: <Named id={data.subject} />,
               From: data.sourceCluster,
               To: data.targetCluster,
-              "Asked by": data.requestedBy,
-              Began: data.startTime && moment(data.startTime),
-              Took: <Took of={data} />,
+              "Requested by": data.requestedBy,
+              Started: data.startTime && moment(data.startTime),
+              Duration: <Took of={data} />,
               ...Object.fromEntries(data.facts.map((fact) => [fact.name, fact.value])),
             }}
           />
@@ -150,7 +150,7 @@ function Workloads({ of }: { of: Schema["Details"] }) {
           label={`${there} of ${all}`}
           valueText={`${there} of ${all}`}
           measureLocation="outside"
-          aria-label="Arrived on the target"
+          aria-label="Running on the target"
         />
       )}
       <Listing

@@ -1,5 +1,5 @@
 import { useBoard } from "../api/board";
-import { RehearseButton } from "../dialogs/Rehearsal";
+import { TestButton } from "../dialogs/TestButton";
 import { byId, Listing } from "../parts/Listing";
 import { OperationList } from "../parts/OperationList";
 import { Screen, Section } from "../parts/Screen";
@@ -10,7 +10,7 @@ import { ENGINES } from "../subjects";
 export function Operations() {
   const { operations } = useBoard();
   return (
-    <Screen title="Operations" about="They go on when this page is closed.">
+    <Screen title="Operations" about="Operations continue when you close this page.">
       <Section title="Running">
         <OperationList of="running operations" rows={operations.filter((row) => !row.ended)} />
       </Section>
@@ -27,12 +27,12 @@ export function Tests() {
   return (
     <Screen
       title="Test failovers"
-      about="Copies that start on the standby site while production goes on. Testudo calls them drills."
+      about="Test workloads start on the standby site while production keeps running. Testudo calls them drills."
     >
       <Section title="Tests and drills">
         <OperationList of="tests" rows={operations.filter((row) => row.sort === "test")} />
       </Section>
-      <Section title="What has gone longest without one">
+      <Section title="Least recently tested">
         <Listing
           of="groups or instances"
           hint="Ramen has no test failover."
@@ -43,7 +43,7 @@ export function Tests() {
             Name: (row) => <Named id={row.id} />,
             Engine: (row) => ENGINES[row.engine],
             "Last passed": (row) => <Ago time={row.tested} otherwise="never" />,
-            Action: (row) => <RehearseButton subject={row} isSmall />,
+            Action: (row) => <TestButton subject={row} isSmall />,
           }}
         />
       </Section>

@@ -9,9 +9,9 @@ import { HEALTHS, subjects } from "../subjects";
 
 const TILES: Record<Schema["Health"], string> = {
   critical: "Critical",
-  unknown: "Not known",
+  unknown: "Unknown",
   warning: "At risk",
-  busy: "In operation",
+  busy: "In progress",
   ok: "Protected",
 };
 
@@ -19,7 +19,7 @@ export function Overview() {
   const board = useBoard();
   const [only, setOnly] = useState<Schema["Health"]>();
   const all = subjects(board);
-  const moves = board.operations.filter((operation) => operation.sort === "failover" && !operation.ended);
+  const failovers = board.operations.filter((operation) => operation.sort === "failover" && !operation.ended);
   return (
     <Screen title="Overview">
       {all.length > 0 && (
@@ -45,7 +45,7 @@ export function Overview() {
           of={only ? `workloads that are “${TILES[only]}”` : "protected workloads"}
           perPage={10}
           rows={all.filter((subject) => !only || subject.verdict.health === only)}
-          hint={!only && "Groups of VMs, Testudo's instances and Ramen's applications appear here, the worst first."}
+          hint={!only && "VM groups, Testudo instances and Ramen applications appear here, worst first."}
         />
       </div>
       {board.pairs.length > 0 && (
@@ -53,9 +53,9 @@ export function Overview() {
           <SiteMap pairs={board.pairs} subjects={all} />
         </Section>
       )}
-      {moves.length > 0 && (
-        <Section title="Under way">
-          <OperationList of="failovers" rows={moves} />
+      {failovers.length > 0 && (
+        <Section title="Running failovers">
+          <OperationList of="failovers" rows={failovers} />
         </Section>
       )}
     </Screen>

@@ -3,8 +3,8 @@ import { Link } from "react-router";
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
 import { Opener } from "../dialogs/Dialog";
-import { MoveButton } from "../dialogs/MoveButton";
-import { RamenMove } from "../dialogs/RamenMove";
+import { FailoverButton } from "../dialogs/FailoverButton";
+import { RamenAction } from "../dialogs/RamenAction";
 import { OperationsOf } from "../parts/OperationList";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Subjects, Summary } from "../parts/Subjects";
@@ -12,7 +12,7 @@ import { State } from "../parts/Verdict";
 import { worstFirst } from "../subjects";
 import { count, few } from "../units";
 
-const wish = (row: Schema["Application"]) => (row.action ? `${row.action} to ${row.target}` : null);
+const requested = (row: Schema["Application"]) => (row.action ? `${row.action} to ${row.target}` : null);
 const path = (row: Schema["Application"]) => `${row.namespace}/${row.name}`;
 
 export function Ramen() {
@@ -20,14 +20,14 @@ export function Ramen() {
   const step = (row: Schema["Application"]) =>
     row.action && (
       <>
-        <Link to={`/operations/${row.id}`}>{wish(row)}</Link>
+        <Link to={`/operations/${row.id}`}>{requested(row)}</Link>
         <div className="subtle">{row.progression}</div>
       </>
     );
   return (
     <Screen
       title="Groups and applications"
-      about="Applications that share a storage replication group move together, when all of them ask for the same."
+      about="Applications that share a storage replication group fail over or relocate together, once all of them request the same action."
     >
       {worstFirst(globalGroups).map((group) => (
         <GlobalGroup key={group.id} group={group} />
@@ -37,14 +37,14 @@ export function Ramen() {
           of="applications"
           rows={applications}
           hint="A DRPlacementControl on the hub protects one application."
-          more={{ "Asks for": step }}
+          more={{ "Requested action": step }}
         />
       </Section>
     </Screen>
   );
 }
 
-/** Who waits, for whom, and the way to end the wait. */
+/** Which members wait for which, and a button that ends the wait. */
 function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
   const { applications } = useBoard();
   const refused = applications.filter((row) => row.refusedBy === group.id);
@@ -70,9 +70,7 @@ function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
             <div className="camps">
               {box(camp)}
               <span>
-                {others.length
-                  ? "waits for →"
-                  : "All agree, and wait for a member that cannot move yet. Its row says why."}
+                {others.length ? "waits for →" : "All members agree, but one is not ready. Its row shows the cause."}
               </span>
               {others.map(box)}
             </div>
@@ -80,16 +78,18 @@ function GlobalGroup({ group }: { group: Schema["GlobalGroup"] }) {
               <div>
                 <Opener
                   needs={["place", first.namespace]}
-                  dialog={<RamenMove application={first} to={first.target} wish={first.action} />}
+                  dialog={<RamenAction application={first} to={first.target} initialAction={first.action} />}
                 >
-                  Ask all for {camp.wish}
+                  Request {camp.wish} for all
                 </Opener>
               </div>
             )}
           </Fragment>
         );
       })}
-      {refused.length > 0 && <p>Not let in, because the group runs on the other cluster: {few(refused.map(path))}.</p>}
+      {refused.length > 0 && (
+        <p>Not admitted, because the group runs on the other cluster: {few(refused.map(path))}.</p>
+      )}
     </Section>
   );
 }
@@ -103,11 +103,15 @@ export function ApplicationPage() {
     <Screen
       title={application.name}
       about={`DRPlacementControl in ${application.namespace}`}
-      actions={<MoveButton subject={application} />}
+      actions={<FailoverButton subject={application} />}
     >
       <Summary
         of={application}
-        more={{ Protects: application.contents, "Asks for": wish(application), Step: application.progression }}
+        more={{
+          Protects: application.contents,
+          "Requested action": requested(application),
+          Step: application.progression,
+        }}
       />
       {group && <GlobalGroup group={group} />}
       <OperationsOf subject={application.id} />

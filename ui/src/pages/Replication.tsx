@@ -18,13 +18,13 @@ export function Replication() {
   return (
     <Screen
       title="Replication"
-      about="How far the copies are behind. The RPO is the time whose writes a disaster would lose."
+      about="How far the replicas lag. The RPO is the span of writes that a disaster would lose."
     >
       {shown && (
         <Section title="RPO over time">
           <div className="inline-form">
             <Select
-              label="Of"
+              label="Workload"
               value={shown.id}
               onChange={choose}
               options={charted.map((one) => [one.id, `${one.name} (${one.namespace})`])}
@@ -33,7 +33,7 @@ export function Replication() {
           <RpoChart key={shown.id} of={shown} />
         </Section>
       )}
-      <Section title="Now">
+      <Section title="Current state">
         <Listing
           of="protected workloads"
           perPage={10}
@@ -44,7 +44,7 @@ export function Replication() {
             Engine: (row) => ENGINES[row.engine],
             State: (row) => <State verdict={row.verdict} />,
             "Data at risk": (row) => <Exposure of={row} />,
-            Objective: (row) => ("members" in row ? duration(row.rpoTargetSeconds) : null),
+            "RPO target": (row) => ("members" in row ? duration(row.rpoTargetSeconds) : null),
             "Out of sync": (row) => ("members" in row ? bytes(row.outOfSyncBytes) : null),
           }}
         />

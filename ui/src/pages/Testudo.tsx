@@ -1,8 +1,8 @@
 import { useBoard } from "../api/board";
 import { Opener } from "../dialogs/Dialog";
+import { FailoverButton } from "../dialogs/FailoverButton";
 import { firstOperation, InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
-import { MoveButton } from "../dialogs/MoveButton";
-import { RehearseButton } from "../dialogs/Rehearsal";
+import { TestButton } from "../dialogs/TestButton";
 import { OperationList, OperationsOf } from "../parts/OperationList";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
@@ -13,19 +13,19 @@ import { lostSites } from "../subjects";
 export function Testudo() {
   const { instances, operations } = useBoard();
   return (
-    <Screen title="Instances and drills" about="Namespaces of which Testudo keeps a standby.">
+    <Screen title="Instances and drills" about="Namespaces for which Testudo keeps a standby.">
       <div>
         <Subjects
           of="instances"
           rows={instances}
           hint="A DisasterInstance on the hub protects the namespaces of one application."
-          more={{ Drilled: (row) => <Ago time={row.tested} otherwise="never" /> }}
+          more={{ "Last drill": (row) => <Ago time={row.tested} otherwise="never" /> }}
         />
       </div>
       <Section title="Drills">
         <OperationList
           of="drills"
-          hint="Start one on the page of an instance."
+          hint="Start a drill from an instance's page."
           rows={operations.filter((row) => row.engine === "testudo" && row.sort === "test")}
         />
       </Section>
@@ -41,8 +41,8 @@ export function InstancePage() {
   const others = instance.operations.filter((type) => VERBS[type] && type !== first);
   const actions = (
     <>
-      <MoveButton subject={instance} />
-      <RehearseButton subject={instance} />
+      <FailoverButton subject={instance} />
+      <TestButton subject={instance} />
       {others.map((type) => (
         <Opener
           key={type}
@@ -62,7 +62,7 @@ export function InstancePage() {
           Namespaces: instance.namespaces.join(", "),
           "Data synced": <Ago time={instance.lastDataSync} otherwise="never" />,
           "Resources synced": <Ago time={instance.lastResourceSync} otherwise="never" />,
-          Drilled: <Ago time={instance.tested} otherwise="never" />,
+          "Last drill": <Ago time={instance.tested} otherwise="never" />,
         }}
       />
       <Section title="RPO over time">

@@ -20,11 +20,11 @@ export function Vms() {
     </Opener>
   ));
   return (
-    <Screen title="Virtual machines" about="Those whose disks are copied to the other site." actions={actions}>
+    <Screen title="Virtual machines" about="VMs whose disks are replicated to the standby site." actions={actions}>
       <div>
         <Listing
           of="protected VMs"
-          hint={zones.length ? "Protect the first with the button above." : NO_ZONE}
+          hint={zones.length ? "Use the button above to protect a VM." : NO_ZONE}
           rows={worstFirst(vms)}
           id={byId}
           text={(vm) => [vm.vm, vm.group, vm.verdict.state, vm.activeCluster, vm.node]}
@@ -52,9 +52,7 @@ export function VmPage() {
       confirm={vm.name}
       submit={() => answer(api.DELETE("/zones/{zone}/vms/{name}", { params: { path: vm } })).then(() => "/vms")}
     >
-      <p>
-        The VM is restarted, and its copy on {vm.standbyCluster} is deleted. Protecting it again takes a whole new copy.
-      </p>
+      <p>The VM restarts, and its replica on {vm.standbyCluster} is deleted. Protecting it again needs a full sync.</p>
     </Dialog>
   );
   return (

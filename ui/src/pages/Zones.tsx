@@ -10,13 +10,13 @@ import { duration, moment } from "../units";
 import { Clusters } from "./Health";
 
 export const NO_ZONE = (
-  <Message text="A zone pairs two clusters. Make one with: pgctl zone create NAME --primary CLUSTER --dr CLUSTER" />
+  <Message text="A zone pairs two clusters. To create one, run: pgctl zone create NAME --primary CLUSTER --dr CLUSTER" />
 );
 
 export function Zones() {
   const { zones, groups, vms } = useBoard();
   return (
-    <Screen title="Zones" about="Pairs of clusters that stand in for each other.">
+    <Screen title="Zones" about="Pairs of clusters between which VMs can fail over.">
       <Listing
         of="zones"
         hint={NO_ZONE}
@@ -45,16 +45,16 @@ export function ZonePage() {
       <Verdict verdict={zone.verdict} />
       <Facts
         of={{
-          "Budget of a failover": duration(zone.budgetSeconds),
+          "Failover timeout": duration(zone.budgetSeconds),
           "DRBD ports in use": `${zone.portsInUse ?? 0} of ${zone.ports}`,
-          ...Object.fromEntries(zone.expiries.map(({ what, time }) => [what, `until ${moment(time)}`])),
+          ...Object.fromEntries(zone.expiries.map(({ what, time }) => [what, `expires ${moment(time)}`])),
         }}
       />
       <Section title="Sites">
         <SiteMap pairs={pairs} subjects={own} />
         <Clusters of={pairs} />
       </Section>
-      <Section title="Protected here">
+      <Section title="Protected workloads">
         <Subjects of="protected workloads" perPage={10} rows={own} />
       </Section>
       <Conditions of={zone.conditions} />

@@ -17,11 +17,13 @@ export function Synced({ percent, of }: { percent: number | null; of: string }) 
 /** The disks of these VMs; those that are furthest behind come first. */
 export function Disks({ of }: { of: Schema["Vm"][] }) {
   const disks = of.flatMap((vm) => vm.disks.map((disk) => ({ ...disk, vm })));
-  const apart = (disk: Schema["Disk"]) => Number(disk.connection !== "Connected");
+  const disconnected = (disk: Schema["Disk"]) => Number(disk.connection !== "Connected");
   return (
     <Listing
       of="disks"
-      rows={disks.sort((a, b) => (b.outOfSyncBytes ?? 0) - (a.outOfSyncBytes ?? 0) || apart(b) - apart(a))}
+      rows={disks.sort(
+        (a, b) => (b.outOfSyncBytes ?? 0) - (a.outOfSyncBytes ?? 0) || disconnected(b) - disconnected(a),
+      )}
       id={(disk) => `${disk.vm.id}/${disk.name}`}
       text={(disk) => [disk.vm.vm, disk.connection, disk.standbyState]}
       columns={{

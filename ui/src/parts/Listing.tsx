@@ -90,7 +90,7 @@ function Nothing({ of, hint }: { of: string; hint?: ReactNode }) {
   return (
     <EmptyState variant="xs" headingLevel="h2" titleText={blind ? `No ${of} can be shown` : `No ${of}`}>
       <EmptyStateBody>
-        {blind ? "There may be some: the notice at the top says what the console cannot see." : hint}
+        {blind ? "Some may exist. The notice above explains what the console cannot read." : hint}
       </EmptyStateBody>
     </EmptyState>
   );

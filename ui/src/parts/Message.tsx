@@ -1,8 +1,8 @@
 import { Alert } from "@patternfly/react-core";
 
-/** A sentence of an operator. The command at its end is selected by one click. */
+/** An operator's message. The command at its end is selected by one click. */
 export function Message({ text }: { text: string | null | undefined }) {
-  const [, words, command] = text?.match(/^(.*with: )((?:kubectl|pgctl|tsrctl) .*)$/s) ?? [];
+  const [, words, command] = text?.match(/^(.*(?:[Rr]un|with): )((?:kubectl|pgctl|tsrctl) .*)$/s) ?? [];
   if (!text) return null;
   return (
     <span className="message">
@@ -12,7 +12,7 @@ export function Message({ text }: { text: string | null | undefined }) {
   );
 }
 
-/** Why a request was not done. */
+/** The error of a request. */
 export function Failure({ error }: { error: Error | null }) {
   return (
     error && <Alert isInline role="alert" component="p" variant="danger" title={<Message text={error.message} />} />

@@ -33,16 +33,16 @@ export function OperationList({ of, rows, hint }: { of: string; rows: Schema["Op
             <div className="subtle">{row.name}</div>
           </>
         ),
-        Of: (row) => <Named id={row.subject} />,
+        Workload: (row) => <Named id={row.subject} />,
         To: (row) => row.targetCluster,
         State: (row) => <Verdict verdict={row.verdict} brief />,
-        Asked: (row) => (
+        Requested: (row) => (
           <>
             <Ago time={row.creationTime} />
             <div className="subtle message">{row.requestedBy}</div>
           </>
         ),
-        Took: (row) => <Took of={row} />,
+        Duration: (row) => <Took of={row} />,
         ...(rows.some((row) => row.stoppable) && {
           Action: (row: Schema["Operation"]) => <StopButton operation={row} isSmall />,
         }),

@@ -50,13 +50,13 @@ export function RpoChart({ of }: { of: Charted }) {
   const top = Math.ceil(Math.max(10, peak * 1.1, (objective ?? 0) * 1.1) / 10) * 10;
   const y = (seconds: number) => 100 - (100 * seconds) / top;
   const summary = drawn.length
-    ? `At worst ${duration(peak)} in the last ${duration(span)}.`
-    : "Nothing is on record for this time.";
+    ? `Peak of ${duration(peak)} in the last ${duration(span)}.`
+    : "No data for this period.";
   return (
     <>
       <div className="listing-tools">
         <p>
-          {summary} {objective !== undefined && `The objective, dashed, is ${duration(objective)}.`}
+          {summary} {objective !== undefined && `The dashed line is the target of ${duration(objective)}.`}
         </p>
         <ToggleGroup isCompact aria-label="Time span">
           {Object.entries(SPANS).map(([name, seconds]) => (
@@ -89,7 +89,7 @@ export function RpoChart({ of }: { of: Charted }) {
           <span>now</span>
         </div>
       </div>
-      <ExpandableSection toggleText="The records behind the chart">
+      <ExpandableSection toggleText="Chart data">
         <Listing
           of="records"
           perPage={10}
@@ -98,8 +98,8 @@ export function RpoChart({ of }: { of: Charted }) {
           text={(stretch) => [stretch.note]}
           columns={{
             Time: (stretch) => moment(stretch.time),
-            RPO: (stretch) => (stretch.seconds === null ? "not known" : duration(stretch.seconds)),
-            "What happened": (stretch) => <Message text={stretch.note} />,
+            RPO: (stretch) => (stretch.seconds === null ? "unknown" : duration(stretch.seconds)),
+            Event: (stretch) => <Message text={stretch.note} />,
           }}
         />
       </ExpandableSection>

@@ -113,7 +113,7 @@ export function useNamed<T extends { namespace: string; name: string }>(rows: T[
 export function Missing({ what }: { what: string }) {
   const blind = useBoard().gaps.length > 0;
   return (
-    <Screen title={blind ? `This ${what} cannot be shown` : `There is no such ${what}`}>
+    <Screen title={blind ? `This ${what} cannot be shown` : `No such ${what}`}>
       <Link to="/">Go to the overview</Link>
     </Screen>
   );

@@ -1,4 +1,4 @@
-// Each pair of sites with the hub above it: who is heard, where things run, and whether data gets across.
+// Each pair of sites below the hub: reachability, active workloads and the replication link.
 
 import { useLive } from "../api/board";
 import type { Schema } from "../api/client";

@@ -2,7 +2,7 @@
 
 import type { ReactNode } from "react";
 import { Link } from "react-router";
-import { MoveButton } from "../dialogs/MoveButton";
+import { FailoverButton } from "../dialogs/FailoverButton";
 import { ENGINES, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
 import { byId, Listing } from "./Listing";
 import { Facts } from "./Screen";
@@ -50,7 +50,7 @@ export function Subjects<T extends Subject>({ rows, more, ...rest }: Props<T>) {
         "Active on": (row) => row.activeCluster,
         "Data at risk": (row) => <Exposure of={row} />,
         ...more,
-        Action: (row) => <MoveButton subject={row} isSmall />,
+        Action: (row) => <FailoverButton subject={row} isSmall />,
       }}
     />
   );

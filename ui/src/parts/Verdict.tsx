@@ -1,4 +1,4 @@
-// How something is. Colour is never all: there is an icon and a word.
+// The health of a row. Colour is never the only signal: there is also an icon and a word.
 
 import { Label, type LabelProps } from "@patternfly/react-core";
 import { InProgressIcon, QuestionCircleIcon } from "@patternfly/react-icons";
@@ -41,10 +41,10 @@ export function Verdict({ verdict, brief }: { verdict: Schema["Verdict"]; brief?
 
 const LOSSES = {
   nothing: "None",
-  moments: "Writes of the last moments",
-  everything: "No usable copy",
-  untold: "Not told by the storage",
-  unknown: "Not known",
+  moments: "Writes in flight",
+  everything: "No usable replica",
+  untold: "Not reported by the storage",
+  unknown: "Unknown",
 };
 
 /** What a loss of the active cluster would cost. */
@@ -55,7 +55,7 @@ export function Exposure({ of: { exposure, verdict } }: { of: Schema["Subject"] 
     `Any writes after ${moment(exposure.time)}`
   ) : (
     <span>
-      Writes of the last <Age of={exposure.time} />
+      Writes from the last <Age of={exposure.time} />
     </span>
   );
 }

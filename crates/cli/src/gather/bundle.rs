@@ -9,10 +9,37 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::redact;
-use super::summary::Topic;
 
 /// Bytes at the end of a log that are worth as much as any other file.
 const LOG_END: usize = 16 << 10;
+
+/// The sections of the summary, in the order in which they are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Topic {
+    Unread,
+    SplitBrain,
+    Cause,
+    Unfinished,
+    Unprotected,
+    Process,
+    Failed,
+    Gap,
+}
+
+impl Topic {
+    pub fn heading(self) -> &'static str {
+        match self {
+            Self::Unread => "Clusters that could not be read",
+            Self::SplitBrain => "Split brain",
+            Self::Cause => "Likely causes",
+            Self::Unfinished => "Unfinished failovers",
+            Self::Unprotected => "VMs that are not fully protected",
+            Self::Process => "Nodes and processes",
+            Self::Failed => "Failed or blocked failovers and tests",
+            Self::Gap => "Missing from this bundle (errors.txt has the full list)",
+        }
+    }
+}
 
 /// What was collected, and what was noticed on the way.
 pub struct Bundle {
@@ -70,7 +97,9 @@ impl Bundle {
             && let Some(lost) = content.shrink()
         {
             let gaps = content.findings.entry(Topic::Gap).or_default();
-            gaps.insert(format!("{lost} to keep the bundle within its size; raise --max-size, or use --zone or --since"));
+            gaps.insert(format!(
+                "{lost} because of the size limit. Raise --max-size, or use --zone or --since"
+            ));
         }
     }
 
@@ -120,7 +149,7 @@ impl Bundle {
 }
 
 impl Content {
-    /// Gives up the older half of the longest log or, when all logs are short, the largest file. Says which.
+    /// Drops the older half of the longest log or, when all logs are short, the largest file. Returns which.
     fn shrink(&mut self) -> Option<String> {
         let long_log = |path: &str, text: &str| path.ends_with(".log") && text.len() > LOG_END;
         let (path, text) = self
@@ -176,21 +205,6 @@ mod tests {
         assert!(!files.contains_key("events.yaml"));
         assert!(files["errors.txt"].contains("a.log: older lines were cut"));
         assert!(files["errors.txt"].contains("events.yaml: left out"));
-    }
-
-    #[test]
-    fn no_text_of_a_bundle_acts_on_a_terminal_or_a_markdown_viewer() {
-        let (bundle, hostile) = (Bundle::new(100_000, Clock::system()), "\x1b[2J\n# <img>");
-        bundle.text("a.log", hostile);
-        bundle.gap(hostile);
-        bundle.journal(hostile);
-        let summary = super::super::summary::render(&bundle, &BTreeMap::new(), bundle.now());
-        bundle.close(bundle.now(), &summary);
-        let files = bundle.into_files();
-        assert!(files.values().all(|text| !text.contains('\x1b')));
-        assert_eq!(files["errors.txt"].lines().count(), 1);
-        assert_eq!(files["gather.log"].lines().count(), 1);
-        assert!(summary.contains(r"\\u001b\[2J\\n# \<img>"), "{summary}");
     }
 
     #[test]

@@ -18,13 +18,14 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{Options, collect};
 use crate::cluster::Access;
-use crate::exit::{Exit, finish};
+use crate::command_line::{finish, parse};
+use crate::exit::Exit;
 use crate::output;
 use crate::time::duration;
 
-/// Collect a support bundle from the hub and the workload clusters of its zones. Only reads; credentials are masked.
+/// Collect a support bundle from the hub and its workload clusters. It only reads, and masks credentials
 #[derive(Parser)]
-#[command(name = "gather", version)]
+#[command(name = "gather", version, after_help = EXAMPLES)]
 struct Cli {
     /// Folder for the bundle [default: must-gather-<time>]
     #[arg(long, env = "GATHER_DEST_DIR", value_name = "DIR")]
@@ -32,16 +33,16 @@ struct Cli {
     /// Also pack the bundle into this .tar.gz
     #[arg(long, value_name = "FILE")]
     archive: Option<PathBuf>,
-    /// Only this zone; can be repeated [default: all]
+    /// Collect only this zone; can be repeated [default: all]
     #[arg(long, value_name = "NAME")]
     zone: Vec<String>,
-    /// Read a workload cluster through a context of your kubeconfig, not with the zone's credential; can be repeated
+    /// Read a workload cluster with a context of your kubeconfig instead of the zone's credential; can be repeated
     #[arg(long, value_name = "ZONE/CLUSTER=CONTEXT", value_parser = own_context)]
     cluster: Vec<((String, String), String)>,
-    /// Only log lines newer than this, such as 30m or 2d
+    /// Keep only log lines newer than this, such as 30m or 2d
     #[arg(long, env = "MUST_GATHER_SINCE", value_name = "DURATION", value_parser = duration)]
     since: Option<Duration>,
-    /// Only log lines after this time (RFC 3339)
+    /// Keep only log lines after this time (RFC 3339)
     #[arg(
         long,
         env = "MUST_GATHER_SINCE_TIME",
@@ -49,7 +50,7 @@ struct Cli {
         conflicts_with = "since"
     )]
     since_time: Option<Timestamp>,
-    /// Time limit for each cluster
+    /// Timeout for each cluster
     #[arg(long, env = "GATHER_TIMEOUT", default_value = "10m", value_name = "DURATION", value_parser = duration)]
     timeout: Duration,
     /// Size limit of the collected files in MiB, before compression
@@ -59,17 +60,23 @@ struct Cli {
     hub: Access,
 }
 
+const EXAMPLES: &str = "Examples:
+  gather --archive bundle.tar.gz
+  gather --zone metro --since 2h
+  gather --cluster metro/west=west";
+
 fn own_context(text: &str) -> Result<((String, String), String), &'static str> {
     let parts = text
         .split_once('=')
         .and_then(|(place, context)| Some((place.split_once('/')?, context)));
-    let ((zone, cluster), context) = parts.ok_or("write it as in metro/east=my-context")?;
+    let ((zone, cluster), context) =
+        parts.ok_or("expected ZONE/CLUSTER=CONTEXT, such as metro/east=my-context")?;
     Ok(((zone.into(), cluster.into()), context.into()))
 }
 
 /// Runs `gather` with the arguments of this process.
 pub async fn main() -> ExitCode {
-    finish(run(crate::arguments::parse(Cli::command())).await)
+    finish(run(parse(Cli::command())).await)
 }
 
 async fn run(cli: Cli) -> anyhow::Result<()> {
@@ -98,7 +105,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         stop: on_signal()?,
     };
     output::note(&format!(
-        "Reading the hub ({}) and its workload clusters. Ctrl-C keeps what was read so far.",
+        "Reading the hub ({}) and its workload clusters. Press Ctrl-C to stop and keep what was read.",
         hub.server()
     ));
     let gathered = collect(hub.client.clone(), Connector::network(), clock, &options).await;
@@ -117,7 +124,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
     }
     output::print(&told)?;
     if options.stop.is_cancelled() {
-        return Err(Exit::Interrupted.because("interrupted: the bundle is not complete"));
+        return Err(Exit::Interrupted.because("interrupted: the bundle is incomplete"));
     }
     gathered
         .failure
@@ -138,7 +145,7 @@ fn on_signal() -> std::io::Result<CancellationToken> {
 
 fn unwritable(path: &Path, flag: &str) -> String {
     format!(
-        "{} cannot be written (choose another place with {flag})",
+        "cannot write {} (choose another path with {flag})",
         path.display()
     )
 }
@@ -152,7 +159,7 @@ fn prepare(folder: &Path, archive: Option<&Path>) -> anyhow::Result<()> {
     ] {
         if let Some(path) = path.filter(|path| path.exists()) {
             return Err(Exit::Usage.because(format!(
-                "{} exists already. Choose another place with {flag}",
+                "{} already exists. Choose another path with {flag}",
                 path.display()
             )));
         }
@@ -185,4 +192,14 @@ fn pack(archive: &Path, files: &BTreeMap<String, String>, now: Timestamp) -> std
         tar.append_data(&mut header, format!("must-gather/{path}"), text.as_bytes())?;
     }
     tar.into_inner()?.finish()?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_examples_are_valid() {
+        crate::command_line::check_examples(&Cli::command(), &Cli::command());
+    }
 }

@@ -3,19 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+
 use farshore_api::meta::{MANAGER_LEASE, components, labels};
 use farshore_api::names::zone_namespace;
+use farshore_common::object::{items, name, namespace, text};
 use farshore_runtime::Connector;
 use farshore_site_recovery_core::explain::ZoneObjects;
 use kube::Client;
 use serde_json::{Value, json};
 
-use super::reader::{APPS, CORE, OURS, Reader, WEBHOOKS, typed, why};
-use super::summary::Topic;
-use super::{items, logs, name, namespace, text};
+use super::bundle::Topic;
+use super::logs;
+use super::reader::{APPS, CORE, OURS, Reader, WEBHOOKS, why};
 use crate::exit::Exit;
+use crate::rest::all_typed;
+use crate::zone_state::secret_value;
 
 const KINDS: [&str; 8] = [
     "protectionzones",
@@ -38,7 +40,7 @@ pub struct Zone {
     /// Namespaces of its VMs and of their test copies.
     pub namespaces: BTreeSet<String>,
     /// Its objects, if all of them could be read.
-    pub world: Option<ZoneObjects>,
+    pub objects: Option<ZoneObjects>,
 }
 
 /// Collects the hub. Returns its zones by name, and why they are not known if they are not.
@@ -52,7 +54,7 @@ pub async fn collect(
     }
     let listed = list_zones(hub).await.inspect_err(|error| {
         let what = format!(
-            "{}: its zones are not known: {}. With rights in one zone only, add --zone NAME",
+            "{}: cannot list the zones: {}. If you have permissions in one zone only, add --zone NAME",
             hub.folder,
             why(error)
         );
@@ -71,7 +73,7 @@ pub async fn collect(
     let controller = components::PROTECTIONZONE_CONTROLLER;
     let deployments = process(hub, "", controller, controller).await;
     if deployments.is_empty() && listed.as_ref().is_ok_and(Vec::is_empty) {
-        let what = "it has no zone and no zone controller. If it is not the hub, name the hub with --context";
+        let what = "this cluster has no zone and no zone controller. If it is not the hub, select the hub with --context";
         hub.bundle
             .found(Topic::Unread, &format!("{}: {what}", hub.folder));
     }
@@ -96,7 +98,7 @@ async fn list_zones(hub: &Reader<'_>) -> anyhow::Result<Vec<Value>> {
         let found = hub.try_list(&url).await?;
         if found.is_empty() {
             return Err(Exit::Usage.because(format!(
-                "the hub has no zone {zone}. List them with: kubectl get protectionzones -A"
+                "zone {zone} not found on the hub. Run: kubectl get protectionzones -A"
             )));
         }
         all.extend(found);
@@ -121,10 +123,7 @@ async fn process(hub: &Reader<'_>, scope: &str, component: &str, folder: &str) -
     if deployments.as_ref().is_some_and(Vec::is_empty) {
         hub.bundle.found(
             Topic::Process,
-            &format!(
-                "{}/{folder}: there is no Deployment {component}",
-                hub.folder
-            ),
+            &format!("{}/{folder}: Deployment {component} is missing", hub.folder),
         );
     }
     let pods = hub
@@ -141,7 +140,7 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
     let url = |api: &str, plural: &str| format!("{api}/namespaces/{home}/{plural}");
     let file = |file: &str| format!("zones/{home}/{file}");
     let mut zone = Zone::default();
-    for cluster in items(object, "/spec/clusters") {
+    for cluster in items(&object["spec"]["clusters"]) {
         let client = connect(
             hub,
             &url(CORE, "secrets"),
@@ -150,7 +149,7 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
         )
         .await;
         zone.clients
-            .insert(text(cluster, "/name").into(), client.map_err(|e| why(&e)));
+            .insert(text(&cluster["name"]).into(), client.map_err(|e| why(&e)));
     }
     let mut read = BTreeMap::new();
     for kind in KINDS {
@@ -191,27 +190,27 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
     }
     let named = read.values().flatten().flat_map(|o| {
         [
-            text(o, "/spec/vmNamespace"),
-            text(o, "/status/testNamespace"),
+            text(&o["spec"]["vmNamespace"]),
+            text(&o["status"]["testNamespace"]),
         ]
     });
     zone.namespaces = named.filter(|n| !n.is_empty()).map(str::to_owned).collect();
-    zone.world = world(&read, silent);
+    zone.objects = objects(read, silent);
     zone
 }
 
-fn world(
-    read: &BTreeMap<&str, Vec<Value>>,
+fn objects(
+    mut read: BTreeMap<&str, Vec<Value>>,
     manager_down_since: Option<jiff::Timestamp>,
 ) -> Option<ZoneObjects> {
     Some(ZoneObjects {
         manager_down_since,
-        zones: typed(read.get("protectionzones")?)?,
-        groups: typed(read.get("protectiongroups")?)?,
-        requests: typed(read.get("protectionrequests")?)?,
-        failovers: typed(read.get("failoverrequests")?)?,
-        tests: typed(read.get("testfailovers")?)?,
-        replication: typed(read.get("replicationgroupstatuses")?)?,
+        zones: all_typed(read.remove("protectionzones")?).ok()?,
+        groups: all_typed(read.remove("protectiongroups")?).ok()?,
+        requests: all_typed(read.remove("protectionrequests")?).ok()?,
+        failovers: all_typed(read.remove("failoverrequests")?).ok()?,
+        tests: all_typed(read.remove("testfailovers")?).ok()?,
+        replication: all_typed(read.remove("replicationgroupstatuses")?).ok()?,
         sites: BTreeMap::new(),
     })
 }
@@ -222,22 +221,18 @@ async fn connect(
     reference: &Value,
     connector: &Connector,
 ) -> anyhow::Result<Client> {
-    let (name, key) = (text(reference, "/name"), text(reference, "/key"));
+    let (name, key) = (text(&reference["name"]), text(&reference["key"]));
     let secret = hub.get(&format!("{secrets}/{name}")).await?;
     let kubeconfig =
-        decoded(&secret["data"][key]).with_context(|| format!("Secret {name} has no key {key}"))?;
+        secret_value(&secret, key).with_context(|| format!("Secret {name} has no key {key}"))?;
     Ok(connector.connect(&kubeconfig, "gather").await?)
 }
 
-fn decoded(value: &Value) -> Option<Vec<u8>> {
-    STANDARD.decode(value.as_str()?).ok()
-}
-
-/// All that is told of a Secret. Not its annotations: `kubectl apply` leaves a copy of the values there.
+/// The outline of a Secret. Annotations are left out: `kubectl apply` copies the values there.
 fn outline(secret: &Value) -> Value {
     let data = secret["data"].as_object().into_iter().flatten();
-    let sizes =
-        data.map(|(key, value)| json!({"key": key, "bytes": decoded(value).map(|v| v.len())}));
+    let sizes = data
+        .map(|(key, _)| json!({"key": key, "bytes": secret_value(secret, key).map(|v| v.len())}));
     json!({
         "name": name(secret),
         "type": secret["type"],

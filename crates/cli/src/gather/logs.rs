@@ -1,11 +1,11 @@
 //! The logs of a pod, and the report of DRBD that an agent leaves in its own.
 
+use farshore_common::object::{items, name, namespace, text};
 use farshore_runtime::node_report::{MARK, NodeReport};
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::reader::{CORE, Reader};
-use super::{items, name, namespace, text};
 
 /// Lines at the end of a log that are asked for.
 const TAIL: usize = 50_000;
@@ -19,11 +19,10 @@ pub async fn collect(reader: &Reader<'_>, pod: &Value, folder: &str) -> Option<N
         name(pod)
     );
     let mut report = None;
-    for status in items(pod, "/status/containerStatuses")
-        .iter()
-        .chain(items(pod, "/status/initContainerStatuses"))
+    for status in items(&pod["status"]["containerStatuses"])
+        .chain(items(&pod["status"]["initContainerStatuses"]))
     {
-        let container = text(status, "/name");
+        let container = text(&status["name"]);
         for (life, previous) in [("current", false), ("previous", true)] {
             if previous && status["restartCount"] == 0 {
                 continue;

@@ -1,13 +1,19 @@
-//! Reads one cluster into its folder of the bundle, until its time is over. What cannot be read is recorded.
+//! Reads one cluster into its folder of the bundle, within a timeout. Failures are recorded.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::anyhow;
+use farshore_common::object::{name, namespace, text};
+use farshore_runtime::CancellationToken;
+use jiff::Timestamp;
 use kube::Client;
-use serde::de::DeserializeOwned;
+
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use super::summary::{self, Topic};
-use super::{Bundle, Options, name, namespace, text};
+use super::bundle::{Bundle, Topic};
+use super::findings;
 use crate::cluster::reason;
 
 pub const CORE: &str = "/api/v1";
@@ -15,11 +21,27 @@ pub const APPS: &str = "/apis/apps/v1";
 pub const OURS: &str = "/apis/siterecovery.trilio.io/v1alpha1";
 pub const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
 /// Requests to one cluster at a time.
-pub const AT_ONCE: usize = 8;
+pub const CONCURRENCY: usize = 8;
 /// Objects in one answer.
 const PAGE: usize = 500;
 /// Objects of one list.
 const LONGEST_LIST: usize = 20_000;
+
+/// What is collected, and within which limits.
+pub struct Options {
+    /// Names of zones; all of the hub if there is none.
+    pub zones: Vec<String>,
+    /// Clients to use in place of the zones' credentials, by zone and cluster.
+    pub clients: BTreeMap<(String, String), Client>,
+    /// Older lines of logs are left out.
+    pub since: Option<Timestamp>,
+    /// Time for each cluster. The hub is read first, then all workload clusters at once.
+    pub timeout: Duration,
+    /// Bytes of all collected files together.
+    pub max_bytes: usize,
+    /// Ends the collection early; what was read is kept.
+    pub stop: CancellationToken,
+}
 
 pub struct Reader<'a> {
     client: Client,
@@ -32,10 +54,10 @@ pub struct Reader<'a> {
 
 /// Why nothing more is read of a cluster.
 #[derive(Debug, thiserror::Error)]
-enum Over {
-    #[error("its time was over before everything was read; raise --timeout")]
+enum Stopped {
+    #[error("timed out before everything was read. Raise --timeout")]
     Time,
-    #[error("gather was interrupted before everything was read")]
+    #[error("interrupted before everything was read")]
     Interrupted,
 }
 
@@ -55,8 +77,8 @@ impl<'a> Reader<'a> {
         let request = http::Request::get(url).body(Vec::new())?;
         let answer = tokio::select! {
             biased;
-            () = self.options.stop.cancelled() => return Err(Over::Interrupted.into()),
-            () = sleep_until(self.deadline) => return Err(Over::Time.into()),
+            () = self.options.stop.cancelled() => return Err(Stopped::Interrupted.into()),
+            () = sleep_until(self.deadline) => return Err(Stopped::Time.into()),
             answer = self.client.request_text(request) => answer,
         };
         let answer = match answer {
@@ -88,14 +110,14 @@ impl<'a> Reader<'a> {
         loop {
             let mut page = self.get(&next).await?;
             let Value::Array(items) = page["items"].take() else {
-                return Err(anyhow!("the answer is not a list"));
+                return Err(anyhow!("the response is not a list"));
             };
             for mut item in items.into_iter().filter(Value::is_object) {
                 item["apiVersion"] = page["apiVersion"].clone();
-                item["kind"] = text(&page, "/kind").trim_end_matches("List").into();
+                item["kind"] = text(&page["kind"]).trim_end_matches("List").into();
                 all.push(slim(item));
             }
-            let more = text(&page, "/metadata/continue");
+            let more = text(&page["metadata"]["continue"]);
             if more.is_empty() {
                 return Ok(all);
             }
@@ -123,7 +145,7 @@ impl<'a> Reader<'a> {
 
     /// Records what could not be read.
     pub fn missed(&self, what: &str, error: &anyhow::Error) {
-        self.bundle.gap(&match error.is::<Over>() {
+        self.bundle.gap(&match error.is::<Stopped>() {
             true => format!("{}: {error}", self.folder),
             false => format!("{}: {what}: {}", self.folder, why(error)),
         });
@@ -144,7 +166,7 @@ impl<'a> Reader<'a> {
     /// Keeps an object or a `List`, and notes for the summary what is wrong with it.
     pub fn keep(&self, file: &str, object: Value) {
         let path = format!("{}/{file}", self.folder);
-        summary::examine(self.bundle, &path, &object);
+        findings::examine(self.bundle, &path, &object);
         self.bundle.object(&path, object);
     }
 
@@ -198,13 +220,6 @@ fn slim(mut object: Value) -> Value {
         writer.remove("fieldsV1");
     }
     object
-}
-
-/// Objects as their type. Files are written without it, so that they hold the fields of any version.
-pub fn typed<K: DeserializeOwned>(all: &[Value]) -> Option<Vec<K>> {
-    all.iter()
-        .map(|object| K::deserialize(object).ok())
-        .collect()
 }
 
 pub fn is_absent(error: &anyhow::Error) -> bool {

@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
-use farshore_common::Seen;
+use farshore_common::object::{items, name, namespace, text};
+use farshore_common::{Cause, CauseKind, Seen};
+use farshore_runtime::failure::cause_of;
 use farshore_site_recovery_core::explain::ClusterObjects;
 use futures::future::join_all;
 use futures::{StreamExt, stream};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::bundle::{Bundle, Topic};
 use super::hub::Zone;
-use super::reader::{APPS, AT_ONCE, CORE, OURS, Reader, WEBHOOKS, is_absent, typed, why};
-use super::summary::Topic;
-use super::{Bundle, Options, items, logs, name, namespace, text};
+use super::logs;
+use super::reader::{APPS, CONCURRENCY, CORE, OURS, Options, Reader, WEBHOOKS, is_absent, why};
+use crate::rest::all_typed;
 
 /// What is read in each namespace: API, resource, file.
 const NAMESPACED: [(&str, &str, &str); 6] = [
@@ -42,26 +45,30 @@ pub async fn collect(zone_name: &str, zone: &mut Zone, bundle: &Bundle, options:
     let sites = zone.clients.iter().map(|(cluster, client)| async move {
         let folder = format!("workload/{zone_name}/{cluster}");
         let advice = format!(
-            "If a context of yours reaches it, add --cluster {zone_name}/{cluster}=CONTEXT"
+            "To read it with your own context, add --cluster {zone_name}/{cluster}=CONTEXT"
         );
         let site = match client {
             Ok(client) => {
                 let reader = Reader::new(client.clone(), folder, bundle, options);
                 match reader.version(&advice).await {
                     Ok(()) => site(&reader, namespaces.clone()).await,
-                    Err(error) => Seen::Unknown(why(&error).into()),
+                    Err(error) => Seen::Unknown(
+                        error
+                            .downcast_ref()
+                            .map_or_else(|| why(&error).into(), cause_of),
+                    ),
                 }
             }
             Err(why) => {
                 bundle.found(Topic::Unread, &format!("{folder}: {why}. {advice}"));
-                Seen::Unknown(why.clone().into())
+                Seen::Unknown(Cause::new(CauseKind::Kubeconfig, why))
             }
         };
         (cluster.clone(), site)
     });
     let sites = join_all(sites).await;
-    if let Some(world) = &mut zone.world {
-        world.sites.extend(sites);
+    if let Some(objects) = &mut zone.objects {
+        objects.sites.extend(sites);
     }
 }
 
@@ -73,20 +80,22 @@ async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Clust
         .await;
     let nodes = site.copy_list(&format!("{CORE}/nodes"), "nodes.yaml").await;
     if let Some(nodes) = &nodes {
-        let taints = nodes
-            .iter()
-            .map(|node| (name(node), json!(items(node, "/spec/taints"))));
+        let taints = nodes.iter().map(|node| {
+            (
+                name(node),
+                Value::from_iter(items(&node["spec"]["taints"]).cloned()),
+            )
+        });
         site.keep("taints.yaml", taints.collect());
     }
     namespaces.extend(resources.iter().flatten().map(|r| namespace(r).to_owned()));
     namespaces.insert(WORKLOAD_NAMESPACE.into());
     machines(site, &namespaces).await;
     stack(site).await;
-    match (
-        resources.as_deref().and_then(typed),
-        nodes.as_deref().and_then(typed),
-    ) {
-        (Some(resources), Some(nodes)) => Seen::Present(ClusterObjects { resources, nodes }),
+    match (resources.map(all_typed), nodes.map(all_typed)) {
+        (Some(Ok(resources)), Some(Ok(nodes))) => {
+            Seen::Present(ClusterObjects { resources, nodes })
+        }
         _ => Seen::Unknown("its nodes or DRBDResources could not be read".into()),
     }
 }
@@ -103,13 +112,14 @@ async fn machines(site: &Reader<'_>, namespaces: &BTreeSet<String>) {
                 }
             })
         });
-        let lists: Vec<_> = lists.buffered(AT_ONCE).collect().await;
+        let lists: Vec<_> = lists.buffered(CONCURRENCY).collect().await;
         if lists.iter().any(Result::is_ok) {
             site.keep_list(file, &Vec::from_iter(lists.into_iter().flatten().flatten()));
         }
     }
     if let Some(mut volumes) = site.list(&format!("{CORE}/persistentvolumes")).await {
-        volumes.retain(|volume| namespaces.contains(text(volume, "/spec/claimRef/namespace")));
+        volumes
+            .retain(|volume| namespaces.contains(text(&volume["spec"]["claimRef"]["namespace"])));
         site.keep_list("pv.yaml", &volumes);
     }
     site.copy_list(
@@ -155,20 +165,20 @@ async fn stack(site: &Reader<'_>) {
         .flatten()
         .filter(|pod| namespace(pod) == WORKLOAD_NAMESPACE);
     stream::iter(pods)
-        .for_each_concurrent(AT_ONCE, |pod| pod_logs(site, pod))
+        .for_each_concurrent(CONCURRENCY, |pod| pod_logs(site, pod))
         .await;
 }
 
 /// The logs of our own processes only: a hook may print anything.
 async fn pod_logs(site: &Reader<'_>, pod: &Value) {
-    let node = text(pod, "/spec/nodeName");
+    let node = text(&pod["spec"]["nodeName"]);
     match pod["metadata"]["labels"][labels::COMPONENT].as_str() {
         Some(components::DRBD_NODE_AGENT) if !node.is_empty() => {
             let report = logs::collect(site, pod, &format!("logs/agent/{node}")).await;
             let folder = format!("{}/drbd/{node}", site.folder);
             let Some(report) = report else {
                 return site.bundle.gap(&format!(
-                    "{folder}: no report was found in the log of the node's agent; it writes one at least every 10 minutes, at log level info"
+                    "{folder}: the node agent's log has no DRBD report. The agent logs one at least every 10 minutes, at level info"
                 ));
             };
             site.bundle.text(

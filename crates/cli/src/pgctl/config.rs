@@ -1,4 +1,4 @@
-//! `pgctl config`: hubs by name. The file says where their kubeconfigs are, and holds no credential.
+//! `pgctl config`: named hubs. The file holds the paths of their kubeconfigs, and no credential.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -7,27 +7,35 @@ use anyhow::Context;
 use farshore_runtime::kubeconfig::{decode, local, location};
 use serde::{Deserialize, Serialize};
 
-use super::session::Globals;
+use super::options::{GlobalOptions, program};
 use crate::cluster::{Access, name};
 use crate::exit::Exit;
 use crate::table::{cell, table};
 
 #[derive(clap::Subcommand)]
 pub enum Verb {
-    /// Keep --kubeconfig, --context and --zone under a name
+    /// Save --kubeconfig, --context and --zone under a name
     SetHub {
+        /// Name for the hub
         #[arg(value_parser = name)]
         name: String,
     },
-    /// Use this hub wherever no flag names another
-    UseHub { name: String },
-    /// Forget a hub
-    DeleteHub { name: String },
-    /// List the named hubs
+    /// Make a saved hub the default
+    UseHub {
+        /// Name of the saved hub
+        name: String,
+    },
+    /// Delete a saved hub
+    DeleteHub {
+        /// Name of the saved hub
+        name: String,
+    },
+    /// List the saved hubs
     #[command(visible_alias = "view")]
     List,
-    /// `set-cluster quorum` is `set-hub quorum` and `use-hub quorum` in one
+    /// Save a hub as `quorum` and make it the default
     SetCluster {
+        /// Role of the cluster; only `quorum`, the hub, can be saved
         #[arg(value_parser = ["quorum", "primary", "dr"])]
         role: String,
     },
@@ -58,9 +66,9 @@ impl Entry {
     }
 
     /// What the flags mean now, in a form that means the same in another folder and after `kubectl config use-context`.
-    async fn pinned(globals: &Globals) -> anyhow::Result<Self> {
+    async fn pinned(globals: &GlobalOptions) -> anyhow::Result<Self> {
         if globals.namespace.is_some() || globals.hub.is_some() {
-            return Err(Exit::Usage.because("-n and --hub are not kept; name the zone with --zone, and the hub with --kubeconfig and --context"));
+            return Err(Exit::Usage.because("-n and --hub cannot be saved. Select the zone with --zone, and the hub with --kubeconfig and --context"));
         }
         let access = &globals.access;
         access.connect("the hub").await?;
@@ -85,15 +93,16 @@ impl Entry {
 }
 
 /// The hub of `--hub`, or of `--kubeconfig` and `--context`; else the one in use; else kubectl's.
-pub fn choose(globals: &Globals) -> anyhow::Result<Entry> {
+pub fn choose(globals: &GlobalOptions) -> anyhow::Result<Entry> {
     let Access {
         kubeconfig,
         context,
     } = globals.access.clone();
     if kubeconfig.is_some() || context.is_some() {
         if globals.hub.is_some() {
-            return Err(Exit::Usage
-                .because("name the hub either with --hub, or with --kubeconfig and --context"));
+            return Err(
+                Exit::Usage.because("--hub cannot be combined with --kubeconfig or --context")
+            );
         }
         return Ok(Entry {
             kubeconfig,
@@ -107,7 +116,7 @@ pub fn choose(globals: &Globals) -> anyhow::Result<Entry> {
     name.map_or(Ok(Entry::default()), |name| file.hub(name).cloned())
 }
 
-fn path(globals: &Globals) -> PathBuf {
+fn path(globals: &GlobalOptions) -> PathBuf {
     globals.config.clone().unwrap_or_else(|| {
         std::env::home_dir()
             .unwrap_or_default()
@@ -117,22 +126,22 @@ fn path(globals: &Globals) -> PathBuf {
 
 /// A mistyped `--config` sends the command to kubectl's current context, but scripts may rely on that. PGCTL_CONFIG only
 /// moves the default, which need not exist yet.
-fn warn_if_missing(globals: &Globals) {
+fn warn_if_missing(globals: &GlobalOptions) {
     let default = std::env::var_os("PGCTL_CONFIG").map(PathBuf::from);
     if let Some(named) = &globals.config
         && globals.config != default
         && !named.exists()
     {
         crate::output::note(&format!(
-            "warning: the file {0} of --config does not exist, so no named hub is used. Correct the name, or create it with: {1} --config {0} config set-hub NAME",
+            "warning: --config {0} does not exist, so no saved hub is used. Correct the path, or create the file. Run: {1} --config {0} config set-hub NAME",
             farshore_common::text::shell(&named.to_string_lossy()),
-            super::program()
+            program()
         ));
     }
 }
 
 impl File {
-    fn read(globals: &Globals) -> anyhow::Result<Self> {
+    fn read(globals: &GlobalOptions) -> anyhow::Result<Self> {
         let path = path(globals);
         let bytes = match std::fs::read(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -142,7 +151,7 @@ impl File {
         };
         let invalid = |detail: &str| {
             Exit::Usage.because(format!(
-                "{} is not a configuration of pgctl{detail}. Correct it, or name the hub with --context",
+                "{} is not a pgctl configuration{detail}. Correct it, or select the hub with --context",
                 path.display()
             ))
         };
@@ -156,7 +165,7 @@ impl File {
         Ok(documents.pop().unwrap_or_default())
     }
 
-    fn write(&self, globals: &Globals) -> anyhow::Result<()> {
+    fn write(&self, globals: &GlobalOptions) -> anyhow::Result<()> {
         let path = path(globals);
         let path = path.canonicalize().unwrap_or(path);
         let (next, text) = (
@@ -173,8 +182,8 @@ impl File {
     fn hub(&self, name: &str) -> anyhow::Result<&Entry> {
         self.hubs.get(name).ok_or_else(|| {
             Exit::Usage.because(format!(
-                "no hub is named {name}. List them with: {} config list",
-                super::program()
+                "no hub is saved as {name}. Run: {} config list",
+                program()
             ))
         })
     }
@@ -199,7 +208,7 @@ impl File {
 }
 
 impl Verb {
-    pub async fn run(self, globals: &Globals) -> anyhow::Result<()> {
+    pub async fn run(self, globals: &GlobalOptions) -> anyhow::Result<()> {
         if !matches!(self, Self::SetHub { .. } | Self::SetCluster { .. }) {
             warn_if_missing(globals);
         }
@@ -209,11 +218,11 @@ impl Verb {
             Self::SetHub { name } => {
                 file.hubs
                     .insert(name.clone(), Entry::pinned(globals).await?);
-                format!("hub {name} set")
+                format!("hub {name} saved")
             }
             Self::UseHub { name } => {
                 file.hub(&name)?;
-                format!("hub {} is in use", file.current.insert(name))
+                format!("hub {} is now the default", file.current.insert(name))
             }
             Self::DeleteHub { name } => {
                 file.hub(&name)?;
@@ -224,10 +233,10 @@ impl Verb {
             Self::SetCluster { role } if role == "quorum" => {
                 file.hubs
                     .insert(role.clone(), Entry::pinned(globals).await?);
-                format!("hub {} is in use", file.current.insert(role))
+                format!("hub {} is now the default", file.current.insert(role))
             }
             Self::SetCluster { .. } => {
-                return Err(Exit::Usage.because("pgctl needs only the hub (quorum), which holds the credentials of the workload clusters. Store those with `tsrctl zone-credential create`"));
+                return Err(Exit::Usage.because("pgctl connects only to the hub (quorum), which holds the credentials of the workload clusters. Store each one there. Run: tsrctl zone-credential create --zone ZONE --cluster CLUSTER"));
             }
         };
         file.write(globals)?;

@@ -12,10 +12,10 @@ use crate::time;
 
 #[derive(clap::Args)]
 pub struct Events {
-    /// Only those of this group
+    /// Show only the events of this group
     #[arg(value_parser = name)]
     group: Option<String>,
-    /// Only those that are younger, such as 1h
+    /// Show only events newer than this, such as 1h
     #[arg(long, value_name = "DURATION", value_parser = time::duration)]
     since: Option<Duration>,
 }

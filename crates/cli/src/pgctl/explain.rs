@@ -4,20 +4,20 @@ use farshore_runtime::{Clock, Connector};
 use farshore_site_recovery_core::explain::{Explanation, explain};
 use serde_json::json;
 
+use super::object::Object;
 use super::session::Session;
-use crate::look;
-use crate::object::Object;
+use crate::zone_state;
 
 pub async fn run(session: &Session<'_>, object: &Object) -> anyhow::Result<()> {
     let Session { hub, namespace, .. } = session;
-    let world = look::zone(
+    let objects = zone_state::read(
         &hub.cluster.client,
         Connector::network(),
         namespace,
         Clock::system().now(),
     )
     .await?;
-    let mut found = explain(&world, object.kind, &object.name);
+    let mut found = explain(&objects, object.kind, &object.name);
     let causes = match &mut found {
         Explanation::NotFound => anyhow::bail!(object.missing(namespace)),
         Explanation::Healthy => Vec::new(),
@@ -28,7 +28,7 @@ pub async fn run(session: &Session<'_>, object: &Object) -> anyhow::Result<()> {
             chains.clone()
         }
     };
-    let unseen = Vec::from_iter(world.unseen());
+    let unseen = Vec::from_iter(objects.unseen());
     let text = [vec![found.to_string()], unseen.clone()]
         .concat()
         .join("\n\n");

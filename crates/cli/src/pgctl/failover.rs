@@ -3,20 +3,22 @@
 use std::time::Duration;
 
 use farshore_api::conditions::failover::TARGET_RUNNING;
+use farshore_api::conditions::zone::AUTHENTICATION_FAILED;
 use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
 use farshore_api::meta::annotations::FAILBACK;
-use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup};
-use farshore_common::conditions;
+use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup, ProtectionZone};
+use farshore_common::{CauseKind, conditions};
 use farshore_site_recovery_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::progress;
-use super::session::{Session, Waiting, title};
+use super::failover_status;
+use super::options::WaitOptions;
+use super::session::{Session, title};
 use crate::cluster::name;
 use crate::exit::{Exit, advise};
-use crate::output::{self, Consent};
+use crate::output::{self, Confirmation};
 use crate::{plan, time};
 
 #[derive(clap::Args)]
@@ -24,11 +26,11 @@ pub struct Plan {
     /// Name of the group
     #[arg(value_parser = name)]
     group: String,
-    /// The cluster to move to
+    /// Cluster to fail over to
     #[arg(long, value_name = "CLUSTER")]
     to: String,
     #[command(flatten)]
-    terms: Terms,
+    options: FailoverOptions,
 }
 
 #[derive(clap::Args)]
@@ -37,13 +39,13 @@ pub struct Failover {
     /// Name of the group
     #[arg(required = true, value_parser = name)]
     group: Option<String>,
-    /// The cluster to move to
+    /// Cluster to fail over to
     #[arg(long, required = true, value_name = "CLUSTER")]
     to: Option<String>,
     #[command(flatten)]
-    start: Start,
+    start: StartOptions,
     #[command(subcommand)]
-    pub(super) verb: Option<progress::Verb>,
+    pub(super) verb: Option<failover_status::Verb>,
 }
 
 #[derive(clap::Args)]
@@ -52,12 +54,12 @@ pub struct Failback {
     #[arg(value_parser = name)]
     group: String,
     #[command(flatten)]
-    start: Start,
+    start: StartOptions,
 }
 
 #[derive(clap::Args)]
-struct Terms {
-    /// `unplanned` does not wait for a site that is lost, and may lose its last writes
+struct FailoverOptions {
+    /// `planned` needs both sites and loses no data; `unplanned` skips a lost site and may lose its last writes
     #[arg(
         long = "type",
         value_name = "TYPE",
@@ -65,16 +67,16 @@ struct Terms {
         default_value = "planned"
     )]
     kind: Kind,
-    /// Override the safety check; if unplanned, also take disks that are out of date or not whole
+    /// Override the safety check; if unplanned, also accept outdated or inconsistent disks
     #[arg(long)]
     force: bool,
-    /// Wait instead of ending when another group blocks this one
+    /// If another group blocks this one, wait for it instead of ending as Blocked
     #[arg(long)]
     queue: bool,
-    /// Time after which the failover itself gives up [default: the zone's]
+    /// Timeout of the failover itself, from 1m to 1h [default: the zone's]
     #[arg(long, value_name = "DURATION", value_parser = time::duration)]
     budget: Option<Duration>,
-    /// Why, for the audit trail
+    /// Reason, recorded for audits
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 }
@@ -86,19 +88,19 @@ enum Kind {
 }
 
 #[derive(clap::Args)]
-struct Start {
+struct StartOptions {
     #[command(flatten)]
-    terms: Terms,
-    /// Make the request without a plan, as when the zone's manager is down
+    options: FailoverOptions,
+    /// Skip the plan, for example when the zone manager is down
     #[arg(long)]
     skip_plan: bool,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
-impl Terms {
+impl FailoverOptions {
     async fn request(
         &self,
         session: &Session<'_>,
@@ -120,7 +122,8 @@ impl Terms {
             queue: self.queue,
             timeout_seconds: self
                 .budget
-                .map(|budget| budget.as_secs().try_into().unwrap_or(i32::MAX)),
+                .map(|budget| time::within("--budget", budget, "1m", "1h"))
+                .transpose()?,
             reason: self.reason.clone(),
             abort: false,
         };
@@ -132,7 +135,7 @@ impl Terms {
     }
 }
 
-/// The sentences of the plan, and the same for a person.
+/// The lines of the plan, and their text for the terminal.
 async fn planned(
     session: &Session<'_>,
     request: &FailoverRequest,
@@ -149,23 +152,22 @@ async fn planned(
 /// The line that keeps a plan from being sure to complete, and what that means.
 fn obstacle(lines: &[String]) -> Option<(&String, &'static str)> {
     let find = |start: &str| lines.iter().find(|line| line.starts_with(start));
-    let blocked = "the failover would not complete now; the plan says what is in its way";
-    let undecided =
-        "it is not known yet whether the failover would complete; plan again in some seconds";
+    let blocked = "the failover would not complete now; see the plan above";
+    let undecided = "the outcome of the failover is not known yet; plan again in a few seconds";
     let certain = find(ENDS).or_else(|| find(WAITS)).zip(Some(blocked));
     certain.or_else(|| find(UNDECIDED).zip(Some(undecided)))
 }
 
 impl Plan {
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
-        let request = self.terms.request(session, &self.group, &self.to).await?;
+        let request = self.options.request(session, &self.group, &self.to).await?;
         let (lines, text) =
             planned(session, &request)
                 .await
                 .map_err(|error| match Exit::of(&error) {
                     Exit::Error => advise(
                         &error,
-                        "To fail over without a plan, use `pgctl failover` with --skip-plan.",
+                        "To fail over without a plan, add --skip-plan to the failover command.",
                     ),
                     _ => error,
                 })?;
@@ -183,11 +185,11 @@ impl Failover {
         match (self.verb, self.group, self.to) {
             (Some(verb), None, None) if !self.start.waiting.wait => verb.run(session).await,
             (None, Some(group), Some(to)) => {
-                let request = self.start.terms.request(session, &group, &to).await?;
+                let request = self.start.options.request(session, &group, &to).await?;
                 self.start.run(session, request).await
             }
             _ => Err(Exit::Usage.because(
-                "status, list and abort come right after `failover`, before names and flags",
+                "put status, list or abort directly after `failover`, before names and flags",
             )),
         }
     }
@@ -197,17 +199,18 @@ impl Failback {
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         let group = &self.group;
         session.get::<ProtectionGroup>(group).await?;
-        let from = way_back(&progress::history(session, Some(group)).await?).map_err(|why| {
-            Exit::Refused.because(format!(
-                "group {group} {why}. To move it, name the cluster: {}",
-                session
-                    .hub
-                    .command(&format!("failover {group} --to CLUSTER"))
-            ))
-        })?;
+        let from = failback_source(&failover_status::history(session, Some(group)).await?)
+            .map_err(|why| {
+                Exit::Refused.because(format!(
+                    "cannot fail back: group {group} {why}. Choose the target yourself. Run: {}",
+                    session
+                        .hub
+                        .command(&format!("failover {group} --to CLUSTER"))
+                ))
+            })?;
         let mut request = self
             .start
-            .terms
+            .options
             .request(session, group, session.peer_of(&from)?)
             .await?;
         request
@@ -218,33 +221,42 @@ impl Failback {
 }
 
 /// The cluster that a failback leaves, by the group's requests, the oldest first; or why there is none.
-fn way_back(history: &[FailoverRequest]) -> Result<String, String> {
+fn failback_source(history: &[FailoverRequest]) -> Result<String, String> {
     let moved = |request: &&FailoverRequest| {
         let runs_there = request
             .status
             .as_ref()
             .is_some_and(|s| conditions::is_true(&s.conditions, TARGET_RUNNING));
-        runs_there || progress::state(request) == FailoverState::Completed
+        runs_there || failover_status::state(request) == FailoverState::Completed
     };
     let last = history
         .iter()
         .rfind(moved)
-        .ok_or("has no failover on record that moved it")?;
+        .ok_or("has no completed failover on record")?;
     if last.annotations().contains_key(FAILBACK) {
         return Err(format!(
-            "has failed back to cluster {} already",
+            "has already failed back to {}",
             last.spec.target_cluster
         ));
     }
     Ok(last.spec.target_cluster.clone())
 }
 
+/// Why the hub cannot use a cluster of the zone, if the cause does not suggest a lost site.
+fn access_fault(zone: &ProtectionZone) -> Option<CauseKind> {
+    let mut conditions = zone.status.iter().flat_map(|status| &status.conditions);
+    if conditions.any(|c| c.reason == AUTHENTICATION_FAILED) {
+        return Some(CauseKind::Unauthorized);
+    }
+    only_kubeconfigs_fail(zone).then_some(CauseKind::Kubeconfig)
+}
+
 /// Whether the request may be made, and with which warning. In a disaster, a plan that is missing, late or too long
 /// does not keep it out: the manager checks everything again when it carries it out.
-fn judge(
+fn check_plan(
     plan: anyhow::Result<Vec<String>>,
     kind: FailoverType,
-    kubeconfig_fault: bool,
+    zone_fault: Option<CauseKind>,
 ) -> anyhow::Result<Option<String>> {
     let unplanned = kind == FailoverType::Unplanned;
     let lines = match plan {
@@ -252,35 +264,36 @@ fn judge(
         Err(error) if Exit::of(&error) != Exit::Error => return Err(error),
         Err(error) if unplanned => {
             return Ok(Some(format!(
-                "{error:#}\nThe failover can be requested all the same. If the manager is down, it begins when that is back, unless you abort it."
+                "{error:#}\nYou can still request the failover. If the zone manager is down, the failover starts when the manager is back, unless you abort it."
             )));
         }
         Err(error) => {
             return Err(advise(
                 &error,
-                "Nothing was changed. To make the request without a plan, add --skip-plan.",
+                "Nothing was changed. To fail over without a plan, add --skip-plan.",
             ));
         }
     };
-    let says = |words| lines.iter().any(|line| line.starts_with(words));
-    let lost = if lines.iter().any(|line| line.contains("(401 ")) {
-        " A cluster that refuses the zone's credential is not lost, and its VMs still run. Renew the credential first (tsrctl zone-credential rotate)."
-    } else if kubeconfig_fault {
-        " The hub cannot use a cluster's kubeconfig or certificate, so its VMs may still run. Fix that first; `pgctl status` shows how."
-    } else if unplanned {
-        ""
-    } else {
-        " A site that is lost is left with --type unplanned."
+    let has_line = |words| lines.iter().any(|line| line.starts_with(words));
+    let advice = match zone_fault {
+        Some(CauseKind::Unauthorized) => {
+            " A cluster rejects the zone's credential, so it is up and its VMs still run. Renew the credential first with `tsrctl zone-credential rotate`."
+        }
+        Some(_) => {
+            " The hub cannot use a cluster's kubeconfig or certificate, so its VMs may still run. Fix that first; `pgctl status` shows how."
+        }
+        None if unplanned => "",
+        None => " If the source site is lost, add --type unplanned.",
     };
-    if says(ENDS) {
+    if has_line(ENDS) {
         return Err(Exit::Refused.because(format!(
-            "the failover would not complete, so it was not requested; the plan says what is in its way.{lost} To request it all the same, add --skip-plan."
+            "the failover would not complete, so it was not requested; see the plan above.{advice} To request it anyway, add --skip-plan."
         )));
     }
-    Ok(says(WAITS).then(|| format!("this failover would not complete now.{lost}")))
+    Ok(has_line(WAITS).then(|| format!("the failover would not complete now.{advice}")))
 }
 
-impl Start {
+impl StartOptions {
     async fn run(&self, session: &Session<'_>, request: FailoverRequest) -> anyhow::Result<()> {
         let (hub, spec) = (session.hub, &request.spec);
         let (group, to) = (&spec.protection_group_ref.name, &spec.target_cluster);
@@ -290,35 +303,38 @@ impl Start {
             if let Ok((_, text)) = &plan {
                 output::note(&hub.in_context(text));
             }
-            if let Some(warning) = judge(
+            if let Some(warning) = check_plan(
                 plan.map(|(lines, _)| lines),
                 spec.failover_type,
-                only_kubeconfigs_fail(&session.zone),
+                access_fault(&session.zone),
             )? {
                 output::note(&hub.in_context(&format!("warning: {warning}")));
             }
         }
         if spec.failover_type == FailoverType::Unplanned {
             output::note(&format!(
-                "warning: if cluster {} is only cut off, its VMs still run, and both sides will write.",
+                "warning: if {} is only disconnected, its VMs keep running and both sites write (split brain).",
                 session.peer_of(to)?
             ));
         }
         // Only advice: a list that cannot be read keeps no failover out.
-        let earlier = progress::history(session, Some(group))
+        let earlier = failover_status::history(session, Some(group))
             .await
             .unwrap_or_default();
-        for other in earlier.iter().filter(|other| !progress::has_ended(other)) {
+        for other in earlier
+            .iter()
+            .filter(|other| !failover_status::has_ended(other))
+        {
             output::note(&format!(
-                "warning: {} ({}) has not ended and goes first. If it was a mistake: {}",
+                "warning: {} ({}) is unfinished and runs first. If it was a mistake, abort it. Run: {}",
                 title(other),
                 other.spec.failover_type,
                 hub.command(&format!("abort {}", other.name_any()))
             ));
         }
         let forced = if spec.force { ", forced" } else { "" };
-        self.consent.ask(&format!(
-            "Move group {group} to cluster {to} ({}{forced})?",
+        self.confirmation.ask(&format!(
+            "Fail over group {group} to {to} ({}{forced})?",
             spec.failover_type
         ))?;
         let made = session
@@ -329,7 +345,7 @@ impl Start {
             Exit::Unreachable => advise(
                 &error,
                 &format!(
-                    "The request may have arrived. Look first with: {}",
+                    "The request may have been created. Check before you retry. Run: {}",
                     hub.command(&format!("failover list {group}"))
                 ),
             ),
@@ -337,12 +353,12 @@ impl Start {
         })?;
         if self.waiting.wait {
             output::note(&format!("{} created", title(&made)));
-            return progress::report(session, made, self.waiting).await;
+            return failover_status::report(session, made, self.waiting).await;
         }
         hub.done(&made, "created")?;
         output::note(&format!(
-            "Follow it with: {}",
-            hub.command(&progress::again(&made))
+            "To follow it, run: {}",
+            hub.command(&failover_status::again(&made))
         ));
         Ok(())
     }
@@ -354,17 +370,17 @@ mod tests {
 
     #[test]
     fn the_lack_of_a_plan_does_not_keep_an_unplanned_failover_out_but_a_refusal_does() {
-        let none = || Err(anyhow::anyhow!("this is not a whole plan"));
-        let warning = judge(none(), FailoverType::Unplanned, false)
+        let none = || Err(anyhow::anyhow!("the plan is incomplete"));
+        let warning = check_plan(none(), FailoverType::Unplanned, None)
             .unwrap()
             .unwrap();
-        assert!(warning.contains("not a whole plan"), "{warning}");
-        assert!(judge(none(), FailoverType::Planned, false).is_err());
+        assert!(warning.contains("incomplete"), "{warning}");
+        assert!(check_plan(none(), FailoverType::Planned, None).is_err());
         assert!(
-            judge(
+            check_plan(
                 Err(Exit::Refused.because("no")),
                 FailoverType::Unplanned,
-                false
+                None
             )
             .is_err()
         );
@@ -380,8 +396,11 @@ mod tests {
 
     #[test]
     fn a_cluster_that_refuses_the_credential_is_not_taken_for_lost() {
-        let plan = vec!["It waits in Validating: Unauthorized (401 Unauthorized)".into()];
-        let advice = judge(Ok(plan), FailoverType::Planned, false)
+        let usable = json!({"type": "ClusterUsable.east", "status": "False", "reason": AUTHENTICATION_FAILED, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let zone =
+            json!({"metadata": {}, "spec": {"clusters": []}, "status": {"conditions": [usable]}});
+        let fault = access_fault(&serde_json::from_value(zone).unwrap());
+        let advice = check_plan(Ok(vec![WAITS.into()]), FailoverType::Planned, fault)
             .unwrap()
             .unwrap();
         assert!(
@@ -392,11 +411,9 @@ mod tests {
 
     #[test]
     fn only_a_plan_that_is_sure_to_fail_is_refused_and_the_way_past_it_is_named() {
-        let of = |line: &str| judge(Ok(vec![line.into()]), FailoverType::Unplanned, false);
-        assert!(
-            of("Whether cluster east is lost is not known yet: the failover ends Failed").is_ok()
-        );
-        let refusal = of("It ends Failed: why").unwrap_err().to_string();
+        let of = |line: &str| check_plan(Ok(vec![line.into()]), FailoverType::Unplanned, None);
+        assert!(of(&format!("{UNDECIDED} east: {ENDS}Failed")).is_ok());
+        let refusal = of(ENDS).unwrap_err().to_string();
         assert!(refusal.contains("--skip-plan"), "{refusal}");
     }
 }

@@ -1,14 +1,17 @@
 //! `pgctl failover status`, `list` and `abort`: failovers that were requested.
 
 use farshore_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
-use farshore_api::failover_request::{FailoverState, FailoverVmStatus, VmFailoverPhase};
+use farshore_api::failover_request::{
+    FailoverRequestStatus, FailoverState, FailoverVmStatus, StepState, VmFailoverPhase,
+};
 use farshore_api::{FailoverRequest, ProtectionGroup};
 use farshore_common::{conditions, words};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::session::{Session, Waiting, age, title, unmet};
+use super::options::WaitOptions;
+use super::session::{Session, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::table::{cell, table};
@@ -18,27 +21,27 @@ use crate::wait::{self, Line, line};
 pub enum Verb {
     /// Show the steps and VMs of a failover
     Status {
-        /// A FailoverRequest, or a group for its current or last one [default: that of the zone]
+        /// A FailoverRequest, or a group for its latest one [default: the zone's latest]
         name: Option<String>,
         #[command(flatten)]
-        waiting: Waiting,
+        waiting: WaitOptions,
     },
-    /// List the failovers, the oldest first
+    /// List failovers, oldest first
     List {
-        /// Only those of this group
+        /// Show only the failovers of this group
         #[arg(value_parser = name)]
         group: Option<String>,
     },
-    /// Turn a running failover back
+    /// Abort a running failover and roll it back
     Abort(Abort),
 }
 
 #[derive(clap::Args)]
 pub struct Abort {
-    /// A FailoverRequest, or a group for the one that runs
+    /// A FailoverRequest, or a group for its running one
     name: String,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 pub fn state(request: &FailoverRequest) -> FailoverState {
@@ -47,6 +50,22 @@ pub fn state(request: &FailoverRequest) -> FailoverState {
         .as_ref()
         .and_then(|s| s.state)
         .unwrap_or(FailoverState::Pending)
+}
+
+/// Whether an abort worked. The API records that as `Failed`.
+fn was_aborted(request: &FailoverRequest) -> bool {
+    let rolled_back = |s: &FailoverRequestStatus| {
+        conditions::is_true(&s.conditions, ABORTED) && s.rolled_back != Some(false)
+    };
+    state(request) == FailoverState::Failed && request.status.as_ref().is_some_and(rolled_back)
+}
+
+fn shown_state(request: &FailoverRequest) -> &'static str {
+    if was_aborted(request) {
+        ABORTED
+    } else {
+        state(request).as_str()
+    }
 }
 
 pub fn has_ended(request: &FailoverRequest) -> bool {
@@ -90,12 +109,12 @@ async fn find(session: &Session<'_>, name: Option<&str>) -> anyhow::Result<Failo
         [one] => Ok((*one).clone()),
         [] => all.pop().ok_or_else(|| {
             anyhow::anyhow!(
-                "there is no such failover. List them with: {}",
+                "no such failover. Run: {}",
                 session.hub.command("failover list")
             )
         }),
         several => Err(Exit::Usage.because(format!(
-            "{} have not ended; name one",
+            "several failovers are unfinished; choose one of {}",
             words::list_by(several, |r| r.name_any())
         ))),
     }
@@ -119,15 +138,15 @@ pub fn vm_lines(mut vms: Vec<FailoverVmStatus>) -> Vec<Line> {
         .collect()
 }
 
-fn look(request: &FailoverRequest) -> (Vec<Line>, bool) {
+fn poll(request: &FailoverRequest) -> (Vec<Line>, bool) {
     let status = request.status.clone().unwrap_or_default();
     let unseen = request
         .status
         .is_none()
-        .then(|| "the zone's manager has not taken it up yet".into());
+        .then(|| "waiting for the zone manager".into());
     let head = line(
         &request.name_any(),
-        state(request).as_str(),
+        shown_state(request),
         status.message.or(unseen),
     );
     (
@@ -147,13 +166,16 @@ fn describe(request: &FailoverRequest) -> String {
     let steps = status.steps.iter().map(|step| {
         vec![
             step.name.to_string(),
-            step.state.to_string(),
+            match step.state {
+                StepState::Failed if was_aborted(request) => ABORTED.into(),
+                state => state.to_string(),
+            },
             took(&step.start_time, &step.end_time),
         ]
     });
     let mut parts =
         Vec::from_iter((!status.steps.is_empty()).then(|| table("STEP STATE TOOK", steps)));
-    parts.push(wait::text(look(request).0));
+    parts.push(wait::text(poll(request).0));
     let said = |type_| conditions::get(&status.conditions, type_);
     parts.extend(
         said(DATA_AT_RISK)
@@ -172,10 +194,10 @@ fn describe(request: &FailoverRequest) -> String {
 pub async fn report(
     session: &Session<'_>,
     request: FailoverRequest,
-    waiting: Waiting,
+    waiting: WaitOptions,
 ) -> anyhow::Result<()> {
     let again = again(&request);
-    let request = session.follow(request, waiting, &again, look).await?;
+    let request = session.follow(request, waiting, &again, poll).await?;
     session.hub.print(&request, &describe(&request))?;
     if !waiting.wait || state(&request) == FailoverState::Completed {
         return Ok(());
@@ -185,13 +207,19 @@ pub async fn report(
     let (exit, what, next) = if state(&request) == FailoverState::Blocked {
         (
             Exit::Refused,
-            "is blocked by another group. Move that first, or use --queue or --force; see the groups with",
+            "is blocked by another group. Fail that group over first, or add --queue or --force",
             "status".into(),
+        )
+    } else if was_aborted(&request) {
+        (
+            Exit::Error,
+            "was aborted, so the group did not fail over",
+            format!("status {group}"),
         )
     } else if status.resumable == Some(true) {
         (
             Exit::Error,
-            "failed halfway. Remove the cause, then continue with",
+            "failed partway. Fix the cause, then resume it",
             format!(
                 "failover {group} --to {} --type {}",
                 spec.target_cluster, spec.failover_type
@@ -200,18 +228,14 @@ pub async fn report(
     } else if status.rolled_back == Some(true) {
         (
             Exit::Error,
-            "failed and was rolled back. Before you try again, check",
+            "failed and was rolled back. Check the group before you retry",
             format!("status {group}"),
         )
     } else {
-        (
-            Exit::Error,
-            "failed. See where the group stands with",
-            format!("status {group}"),
-        )
+        (Exit::Error, "failed", format!("status {group}"))
     };
     Err(exit.because(format!(
-        "{} {what}: {}",
+        "{} {what}. Run: {}",
         title(&request),
         session.hub.command(&next)
     )))
@@ -242,7 +266,7 @@ impl Verb {
                             spec.protection_group_ref.name,
                             spec.target_cluster,
                             spec.failover_type.to_string(),
-                            state(request).to_string(),
+                            shown_state(request).into(),
                             cell(status.duration_seconds.map(|s| format!("{s}s"))),
                             age(request),
                             cell(spec.reason),
@@ -259,7 +283,7 @@ impl Abort {
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         let request = find(session, Some(&self.name)).await?;
         let stands = format!(
-            "See where the group stands with: {}",
+            "Run: {}",
             session.hub.command(&format!(
                 "status {}",
                 request.spec.protection_group_ref.name
@@ -267,28 +291,29 @@ impl Abort {
         );
         if has_ended(&request) {
             return Err(Exit::Refused.because(format!(
-                "{} has ended already ({}). {stands}",
+                "{} has already ended ({}). {stands}",
                 title(&request),
-                state(&request)
+                shown_state(&request)
             )));
         }
         let request = session
             .patch(&request, json!({ "spec": { "abort": true } }))
             .await?;
         if !self.waiting.wait {
-            return session.hub.done(&request, "asked to turn back");
+            return session.hub.done(&request, "abort requested");
         }
         let again = again(&request);
-        let request = session.follow(request, self.waiting, &again, look).await?;
+        let request = session.follow(request, self.waiting, &again, poll).await?;
         session.hub.print(&request, &describe(&request))?;
         let status = request.status.unwrap_or_default();
         if !conditions::is_true(&status.conditions, ABORTED) {
-            let why = unmet(&status.conditions, ABORTED).unwrap_or("it had ended before".into());
+            let why = unmet(&status.conditions, ABORTED)
+                .unwrap_or("the failover had already ended".into());
             return Err(Exit::Refused.because(format!("the abort came too late: {why}\n{stands}")));
         }
         anyhow::ensure!(
             status.rolled_back != Some(false),
-            "it turned back, but the VMs were not seen to run again. {stands}"
+            "the failover was aborted, but the VMs are not confirmed to be running again. {stands}"
         );
         Ok(())
     }

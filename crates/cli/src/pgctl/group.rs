@@ -9,11 +9,12 @@ use farshore_common::conditions;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::protect;
-use super::session::{Session, Waiting, age, title, unmet};
+use super::options::WaitOptions;
+use super::protect::{self, is_member};
+use super::session::{Session, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
-use crate::output::Consent;
+use crate::output::Confirmation;
 use crate::table::{cell, table};
 use crate::time;
 use crate::wait::line;
@@ -32,10 +33,10 @@ pub enum Verb {
     Create {
         #[command(flatten)]
         members: Members,
-        /// Start the VMs one after the other as they are named, and stop them in reverse
+        /// Start the VMs one by one in the order given, and stop them in reverse
         #[arg(long)]
         in_order: bool,
-        /// Recovery point objective: how far the copies may be behind
+        /// Recovery point objective: how far the replicas may lag
         #[arg(long, value_name = "DURATION", default_value = "0", value_parser = time::duration)]
         rpo: Duration,
     },
@@ -43,20 +44,20 @@ pub enum Verb {
     Add {
         #[command(flatten)]
         members: Members,
-        /// Lower starts first and stops last [default: 0]
+        /// Position in the start order; lower starts first and stops last [default: 0]
         #[arg(long, value_name = "NUMBER")]
         start_order: Option<i32>,
     },
-    /// Take VMs out of a group; they stay protected
+    /// Remove VMs from a group; they stay protected
     Remove(Members),
     /// Start the VMs of a group
-    Start(Power),
+    Start(PowerOptions),
     /// Stop the VMs of a group
     Stop {
         #[command(flatten)]
-        power: Power,
+        power: PowerOptions,
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
     },
     /// Delete a group; its VMs stay protected
     Delete {
@@ -64,9 +65,9 @@ pub enum Verb {
         #[arg(value_parser = name)]
         group: String,
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
         #[command(flatten)]
-        waiting: Waiting,
+        waiting: WaitOptions,
     },
 }
 
@@ -75,15 +76,15 @@ pub struct Members {
     /// Name of the group
     #[arg(value_parser = name)]
     group: String,
-    /// A VM, as NAME or NAMESPACE/NAME; repeat it, or separate several by commas
+    /// VM as NAME or NAMESPACE/NAME; repeat the flag or separate VMs with commas
     #[arg(long = "vm", value_name = "VM", required = true, value_delimiter = ',')]
     vms: Vec<String>,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
-pub struct Power {
+pub struct PowerOptions {
     /// Name of the group
     #[arg(value_parser = name)]
     group: String,
@@ -91,7 +92,7 @@ pub struct Power {
     #[arg(long)]
     cluster: Option<String>,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 const COLUMNS: &str = "GROUP CLUSTER DESIRED CURRENT VMS RPO-STATUS AGE";
@@ -111,11 +112,6 @@ fn row(group: &ProtectionGroup) -> Vec<String> {
     ]
 }
 
-fn is(member: &GroupMember, request: &ProtectionRequest) -> bool {
-    member.protection_request_ref == request.metadata.name
-        || member.vm_ref.as_ref().is_some_and(|vm| *vm == request.vm())
-}
-
 fn written(member: &GroupMember) -> String {
     member
         .protection_request_ref
@@ -123,16 +119,12 @@ fn written(member: &GroupMember) -> String {
         .unwrap_or_else(|| cell(member.vm_ref.as_ref()))
 }
 
-pub fn has(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {
-    group.spec.members.iter().any(|member| is(member, request))
-}
-
 pub fn trouble(group: &ProtectionGroup) -> Option<String> {
     unmet(&group.status.as_ref()?.conditions, READY)
 }
 
 /// Whether the VMs are seen to do what the latest spec says.
-fn obeys(group: &ProtectionGroup) -> bool {
+fn has_desired_state(group: &ProtectionGroup) -> bool {
     group.status.as_ref().is_some_and(|status| {
         status.observed_generation == group.metadata.generation
             && status
@@ -142,7 +134,7 @@ fn obeys(group: &ProtectionGroup) -> bool {
 }
 
 pub fn is_ready(group: &ProtectionGroup) -> bool {
-    obeys(group)
+    has_desired_state(group)
         && group
             .status
             .as_ref()
@@ -151,7 +143,7 @@ pub fn is_ready(group: &ProtectionGroup) -> bool {
 
 /// Adds a VM, or gives one that is there its order.
 fn put(members: &mut Vec<GroupMember>, request: &ProtectionRequest, order: Option<i32>) {
-    match members.iter_mut().find(|member| is(member, request)) {
+    match members.iter_mut().find(|member| is_member(member, request)) {
         Some(member) => member.start_order = order.unwrap_or(member.start_order),
         None => members.push(GroupMember {
             protection_request_ref: Some(request.name_any()),
@@ -187,7 +179,7 @@ impl Verb {
                 let group = session
                     .create(json!({ "name": members.group }), spec)
                     .await?;
-                settle(session, group, members.waiting, is_ready, "created").await
+                wait_for(session, group, members.waiting, is_ready, "created").await
             }
             Self::Add {
                 members,
@@ -204,7 +196,7 @@ impl Verb {
                 let (requests, group) = (session.list().await?, &members.group);
                 let remove = |all: &mut Vec<GroupMember>, vm: &str| {
                     let found = match protect::find(session, &requests, vm) {
-                        Ok(request) => all.iter().position(|member| is(member, request)),
+                        Ok(request) => all.iter().position(|member| is_member(member, request)),
                         Err(ambiguous) if Exit::of(&ambiguous) == Exit::Usage => {
                             return Err(ambiguous);
                         }
@@ -213,7 +205,7 @@ impl Verb {
                     };
                     all.remove(found.ok_or_else(|| {
                         anyhow::anyhow!(
-                            "{vm} is not in group {group}. See its members with: {}",
+                            "{vm} is not in group {group}. Run: {}",
                             session.hub.command(&format!("group show {group}"))
                         )
                     })?);
@@ -222,21 +214,24 @@ impl Verb {
                 members.change(session, remove).await
             }
             Self::Start(power) => power.run(session, DesiredState::Running).await,
-            Self::Stop { power, consent } => {
+            Self::Stop {
+                power,
+                confirmation,
+            } => {
                 session.get::<ProtectionGroup>(&power.group).await?;
                 session.ask(
-                    &consent,
-                    &format!("Stop every VM of group {}?", power.group),
+                    &confirmation,
+                    &format!("Stop all VMs of group {}?", power.group),
                 )?;
                 power.run(session, DesiredState::Stopped).await
             }
             Self::Delete {
                 group,
-                consent,
+                confirmation,
                 waiting,
             } => {
                 let found = session.get(&group).await?;
-                session.ask(&consent, &format!("Its VMs cannot fail over until they are in another group. Delete group {group}?"))?;
+                session.ask(&confirmation, &format!("Delete group {group}? Its VMs cannot fail over until they join another group."))?;
                 session
                     .delete(&[found], waiting, "group list -o wide", trouble)
                     .await
@@ -249,7 +244,7 @@ async fn show(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
     let (group, requests) =
         futures::try_join!(session.get::<ProtectionGroup>(name), session.list())?;
     let members = group.spec.members.iter().map(|member| {
-        let request = requests.iter().find(|request| is(member, request));
+        let request = requests.iter().find(|request| is_member(member, request));
         vec![
             request.map_or_else(|| written(member), |r| r.vm().to_string()),
             request
@@ -267,15 +262,15 @@ async fn show(session: &Session<'_>, name: &str) -> anyhow::Result<()> {
     session.hub.print(&group, &parts.join("\n\n"))
 }
 
-async fn settle(
+async fn wait_for(
     session: &Session<'_>,
     group: ProtectionGroup,
-    waiting: Waiting,
+    waiting: WaitOptions,
     ended: fn(&ProtectionGroup) -> bool,
     what: &str,
 ) -> anyhow::Result<()> {
     let again = format!("status {} --watch", group.name_any());
-    let look = |group: &ProtectionGroup| {
+    let poll = |group: &ProtectionGroup| {
         let status = group.status.clone().unwrap_or_default();
         let mut lines = vec![line(
             &title(group),
@@ -293,11 +288,11 @@ async fn settle(
     };
     session
         .hub
-        .done(&session.follow(group, waiting, &again, look).await?, what)
+        .done(&session.follow(group, waiting, &again, poll).await?, what)
 }
 
 impl Members {
-    /// Changes the list as it was read, so that nobody's change is lost; reads it again if somebody came between.
+    /// Patches the member list at the resourceVersion that was read, and retries on a conflict.
     async fn change(
         &self,
         session: &Session<'_>,
@@ -311,7 +306,7 @@ impl Members {
                 .try_for_each(|vm| each(&mut group.spec.members, vm))?;
             if group.spec.members.is_empty() {
                 return Err(Exit::Refused.because(format!(
-                    "a group has one VM at least. Delete it with: {}",
+                    "a group needs at least one VM. Delete the group instead. Run: {}",
                     session.hub.command(&format!("group delete {}", self.group))
                 )));
             }
@@ -320,14 +315,14 @@ impl Members {
                 Err(kube::Error::Api(status)) if status.is_conflict() && tries.next().is_some() => {
                 }
                 changed => {
-                    return settle(session, changed?, self.waiting, is_ready, "changed").await;
+                    return wait_for(session, changed?, self.waiting, is_ready, "changed").await;
                 }
             }
         }
     }
 }
 
-impl Power {
+impl PowerOptions {
     async fn run(self, session: &Session<'_>, desired: DesiredState) -> anyhow::Result<()> {
         let group: ProtectionGroup = session.get(&self.group).await?;
         if let Some(cluster) = &self.cluster {
@@ -338,7 +333,7 @@ impl Power {
                 .and_then(|s| s.active_cluster.as_ref())
                 != Some(cluster)
             {
-                return Err(Exit::Refused.because(format!("group {} is not active on cluster {cluster}, and only a failover takes it there. See where it is with: {}", self.group, session.hub.command("status"))));
+                return Err(Exit::Refused.because(format!("group {} is not active on {cluster}; only a failover changes its cluster. Run: {}", self.group, session.hub.command("status"))));
             }
         }
         let group = session
@@ -349,10 +344,14 @@ impl Power {
             if self.waiting.wait { "is" } else { "set to" }
         );
         let asked = if desired == DesiredState::Running {
-            |g: &ProtectionGroup| obeys(g) && g.spec.desired_state == DesiredState::Running
+            |g: &ProtectionGroup| {
+                has_desired_state(g) && g.spec.desired_state == DesiredState::Running
+            }
         } else {
-            |g: &ProtectionGroup| obeys(g) && g.spec.desired_state == DesiredState::Stopped
+            |g: &ProtectionGroup| {
+                has_desired_state(g) && g.spec.desired_state == DesiredState::Stopped
+            }
         };
-        settle(session, group, self.waiting, asked, &what).await
+        wait_for(session, group, self.waiting, asked, &what).await
     }
 }

@@ -5,8 +5,10 @@ mod config;
 mod events;
 mod explain;
 mod failover;
+mod failover_status;
 mod group;
-mod progress;
+mod object;
+mod options;
 mod protect;
 mod repair;
 mod session;
@@ -18,24 +20,68 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use self::session::{Globals, Hub, Session};
-use crate::object::Object;
-use crate::{exit, output};
+use self::object::Object;
+use self::options::{GlobalOptions, WaitOptions, program};
+use self::session::{Hub, Session};
+
+use crate::{command_line, exit, output};
 
 #[derive(Parser)]
-#[command(name = "pgctl", version, about = "Protect virtual machines and move them between the clusters of a Site Recovery zone", long_about = None, after_help = format!("{EXAMPLES}\n\n{}", exit::HELP))]
+#[command(name = "pgctl", version, about = "Protect virtual machines and fail them over between the clusters of a Site Recovery zone", long_about = None, after_help = format!("{FIRST_EXAMPLES}\n\n{}", exit::HELP))]
 struct Cli {
     #[command(flatten)]
-    globals: Globals,
+    globals: GlobalOptions,
     #[command(subcommand)]
     command: Command,
 }
 
-const EXAMPLES: &str = "Examples:
+const FIRST_EXAMPLES: &str = "Examples:
   pgctl status
   pgctl explain pg/shop
   pgctl failover shop --to west --wait
   pgctl failover shop --to west --type unplanned --wait";
+
+/// Each subcommand's help shows the lines that begin with its words.
+const EXAMPLES: &str = "pgctl status
+pgctl status shop --watch
+pgctl explain pg/shop
+pgctl explain vm/shop/db01
+pgctl events shop --since 1h
+pgctl plan shop --to west
+pgctl failover shop --to west --wait
+pgctl failover shop --to west --type unplanned --wait
+pgctl failover status shop --wait
+pgctl failover list shop
+pgctl failover abort shop --wait
+pgctl failback shop --wait
+pgctl abort shop --wait
+pgctl test start shop --ttl 2h --wait
+pgctl test status shop
+pgctl test list
+pgctl test cleanup shop --wait
+pgctl protect shop/db01 shop/web01 --online --wait
+pgctl unprotect shop/db01 --wait
+pgctl group list
+pgctl group show shop
+pgctl group create shop --vm db01,web01 --in-order
+pgctl group add shop --vm cache01 --start-order 1
+pgctl group remove shop --vm cache01
+pgctl group start shop --wait
+pgctl group stop shop --wait
+pgctl group delete shop
+pgctl vm list -o wide
+pgctl vm replace-node shop/db01 --wait
+pgctl split-brain resolve shop/db01 --keep west --wait
+pgctl zone list
+pgctl zone create metro --primary east --dr west --wait
+pgctl zone delete metro --wait
+pgctl config set-hub prod --context hub --zone metro
+pgctl config use-hub prod
+pgctl config delete-hub prod
+pgctl config list
+pgctl config set-cluster quorum --context hub
+pgctl completion bash
+pgctl version";
 
 #[derive(Subcommand)]
 enum Command {
@@ -44,42 +90,45 @@ enum Command {
     /// List, create or delete zones
     #[command(subcommand, visible_alias = "deployment", alias = "zones")]
     Zone(zone::Verb),
-    /// Name the hubs that you work with
+    /// Save and select hubs
     #[command(subcommand)]
     Config(config::Verb),
     /// Print the completion script for a shell
-    Completion { shell: clap_complete::Shell },
+    Completion {
+        /// Your shell
+        shell: clap_complete::Shell,
+    },
     /// Print the version
     Version,
 }
 
 #[derive(Subcommand)]
 enum InZone {
-    /// Show where groups run and how far their copies are behind
+    /// Show where each group runs and how far its replicas lag
     Status(status::Status),
-    /// Show why an object is not well, down to the cause
+    /// Find the root cause of an object's problem
     Explain {
-        /// As kubectl names them: `pg/shop`, `protectionrequest/db01`; `vm/db01` for a protected VM
+        /// Object as KIND/NAME, such as pg/shop, pr/db01 or vm/db01
         object: Object,
     },
-    /// List the changes of replication health
+    /// List changes in replication health
     Events(events::Events),
-    /// Show what a failover would do now; change nothing
+    /// Show what a failover would do, without changing anything
     Plan(failover::Plan),
-    /// Move a group to the other cluster
+    /// Fail a group over to the other cluster
     Failover(failover::Failover),
-    /// Move a group back to where it came from
+    /// Fail a group back to the cluster that it came from
     Failback(failover::Failback),
-    /// Turn a running failover back
-    Abort(progress::Abort),
-    /// Rehearse a failover with isolated copies of the VMs
+    /// Abort a running failover and roll it back
+    Abort(failover_status::Abort),
+    /// Test a failover with isolated test VMs
     #[command(subcommand)]
     Test(test_failover::Verb),
     /// Replicate the disks of VMs to the other cluster
     Protect(protect::Protect),
-    /// End the replication of VMs
+    /// Stop replicating VMs
     Unprotect(protect::Unprotect),
-    /// Manage the groups of VMs that move together
+    /// Manage groups of VMs that fail over together
     #[command(alias = "groups")]
     Group {
         #[command(subcommand)]
@@ -88,7 +137,7 @@ enum InZone {
     /// List protected VMs, or replace a lost node
     #[command(subcommand, alias = "vms")]
     Vm(Vm),
-    /// Choose whose data is kept after both sides have written
+    /// Resolve a split brain, in which both sites have written
     #[command(subcommand)]
     SplitBrain(SplitBrain),
 }
@@ -97,30 +146,24 @@ enum InZone {
 enum Vm {
     /// List the protected VMs
     List,
-    /// Copy a VM's disks anew, because the node of its standby will not come back
+    /// Rebuild a VM's standby on another node after its node was lost
     ReplaceNode(repair::ReplaceNode),
 }
 
 #[derive(Subcommand)]
 enum SplitBrain {
-    /// Keep one cluster's data, and give up what the other wrote since the split
+    /// Keep one cluster's data and discard what the other wrote since the split
     Resolve(repair::Resolve),
 }
 
-/// What the person typed to run this: kubectl runs a link named `kubectl-pg` as its plugin.
-fn program() -> &'static str {
-    let called = std::path::PathBuf::from(std::env::args_os().next().unwrap_or_default());
-    if called.file_stem().is_some_and(|name| name == "kubectl-pg") {
-        "kubectl pg"
-    } else {
-        "pgctl"
-    }
+fn command() -> clap::Command {
+    command_line::with_examples(Cli::command(), "", EXAMPLES)
 }
 
 /// Runs the command line of this process.
 pub async fn main() -> ExitCode {
-    let cli = crate::arguments::parse(Cli::command().bin_name(program()));
-    exit::finish(run(cli).await)
+    let cli = command_line::parse(command().bin_name(program()));
+    command_line::finish(run(cli).await)
 }
 
 async fn run(
@@ -156,11 +199,11 @@ async fn run(
 
 impl InZone {
     /// The wait of a command that changes nothing, and so may begin before the hub answers.
-    fn only_waits(&mut self) -> Option<&mut session::Waiting> {
+    fn only_waits(&mut self) -> Option<&mut WaitOptions> {
         let waiting = match self {
             Self::Status(status) => &mut status.waiting,
             Self::Failover(failover::Failover {
-                verb: Some(progress::Verb::Status { waiting, .. }),
+                verb: Some(failover_status::Verb::Status { waiting, .. }),
                 ..
             }) => waiting,
             _ => return None,
@@ -191,6 +234,11 @@ impl InZone {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_command_has_a_valid_example() {
+        command_line::check_examples(&command(), &command());
+    }
 
     #[test]
     fn no_two_flags_of_a_command_collide() {

@@ -1,4 +1,4 @@
-//! How a person names what is explained: as kubectl does.
+//! The argument of `pgctl explain`: an object, named as kubectl names it.
 
 use std::str::FromStr;
 
@@ -6,7 +6,10 @@ use farshore_site_recovery_core::explain::ObjectKind;
 
 /// Kinds by the names that kubectl knows them by, in full first.
 const KINDS: [(ObjectKind, &[&str]); 10] = [
-    (ObjectKind::ProtectionZone, &["protectionzone", "pz", "zone"]),
+    (
+        ObjectKind::ProtectionZone,
+        &["protectionzone", "pz", "zone"],
+    ),
     (ObjectKind::ProtectionGroup, &["protectiongroup", "pg"]),
     (
         ObjectKind::ProtectionRequest,
@@ -41,7 +44,7 @@ impl FromStr for Object {
         let (kind, name) = text
             .split_once('/')
             .filter(|(_, name)| !name.is_empty())
-            .ok_or("name it as KIND/NAME, for example pg/shop")?;
+            .ok_or("expected KIND/NAME, such as pg/shop")?;
         // `kubectl get -o name` prints the group too.
         let kind = kind.split('.').next().unwrap_or(kind).to_lowercase();
         let is = |known: &&str| {
@@ -50,7 +53,7 @@ impl FromStr for Object {
         };
         let found = KINDS.iter().find(|(_, names)| names.iter().any(is));
         let (kind, _) = found.ok_or_else(|| {
-            format!("{kind} is not explained; pz, pg, pr, fr, tf, rgs, vm, drbdr, dv and node are")
+            format!("unknown kind {kind}; use pz, pg, pr, fr, tf, rgs, vm, drbdr, dv or node")
         })?;
         Ok(Self {
             kind: *kind,
@@ -60,7 +63,7 @@ impl FromStr for Object {
 }
 
 impl Object {
-    /// That there is none, and what shows those that there are.
+    /// The error for an object that does not exist, with the command that lists its kind.
     pub fn missing(&self, namespace: &str) -> String {
         let (kind, name) = match self.kind {
             ObjectKind::VirtualMachine => (
@@ -69,20 +72,20 @@ impl Object {
             ),
             ObjectKind::DRBDResource => {
                 return format!(
-                    "no workload cluster has a DRBDResource {} of the zone in namespace {namespace}. Look with: kubectl --context CLUSTER get drbdresource -A",
+                    "DRBDResource {} not found on the clusters of the zone in namespace {namespace}. Run: kubectl --context CLUSTER get drbdresource -A",
                     self.name
                 );
             }
             ObjectKind::Node => {
                 return format!(
-                    "no Node {} holds disks of a VM that is protected from namespace {namespace}, so nothing is known of it here. Look with: kubectl --context CLUSTER describe node {}",
+                    "Node {} holds no disk of a VM protected from namespace {namespace}. Run: kubectl --context CLUSTER describe node {}",
                     self.name, self.name
                 );
             }
             kind => (kind, self.name.clone()),
         };
         format!(
-            "there is no {kind:?} {name} in namespace {namespace}. Look with: kubectl -n {namespace} get {}",
+            "{kind:?} {name} not found in namespace {namespace}. Run: kubectl -n {namespace} get {}",
             format!("{kind:?}").to_lowercase()
         )
     }
@@ -125,8 +128,8 @@ mod tests {
         let said = |text: &str| text.parse::<Object>().unwrap().missing("dr-m");
         assert_eq!(
             said("pg/shoe"),
-            "there is no ProtectionGroup shoe in namespace dr-m. Look with: kubectl -n dr-m get protectiongroup"
+            "ProtectionGroup shoe not found in namespace dr-m. Run: kubectl -n dr-m get protectiongroup"
         );
-        assert!(said("vm/db").contains("no ProtectionRequest for VirtualMachine db"));
+        assert!(said("vm/db").contains("ProtectionRequest for VirtualMachine db not found"));
     }
 }

@@ -4,59 +4,61 @@ use farshore_api::conditions::request::{
     DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
 };
 use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
+use farshore_api::protection_group::GroupMember;
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef, names};
-use farshore_common::words;
+use farshore_common::{conditions, words};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::group;
-use super::session::{Globals, Session, Waiting, age, met, title, unmet};
+use super::options::{GlobalOptions, WaitOptions};
+use super::session::{Session, age, title};
 use crate::cluster::name;
 use crate::exit::Exit;
-use crate::output::{self, Consent};
+use crate::output::{self, Confirmation};
 use crate::table::cell;
 use crate::wait::{self, Line, Progress, line};
 
 #[derive(clap::Args)]
 pub struct Protect {
-    /// The VMs, as NAMESPACE/NAME, or as NAME with -n
+    /// VMs as NAMESPACE/NAME, or as NAME with -n
     #[arg(required = true, value_name = "VM", value_parser = vm)]
     vms: Vec<VmRef>,
-    /// The cluster that runs them [default: the zone's primary]
+    /// Cluster that runs the VMs [default: the zone's primary]
     #[arg(long, value_name = "CLUSTER")]
     source: Option<String>,
-    /// Stop a VM only while its disks are swapped, not for the whole first copy
+    /// Keep each VM running during the first sync; stop it only to swap its disks
     #[arg(long)]
     online: bool,
-    /// DRBDReplicationPolicy to record; the zone's default one still governs
+    /// DRBDReplicationPolicy to record in the request; the zone's default policy still applies
     #[arg(long, value_name = "NAME")]
     policy: Option<String>,
     /// Also copy the Secrets, ConfigMaps and instance types that a VM refers to
     #[arg(long)]
     copy_dependencies: bool,
-    /// Overwrite the old copy on the other cluster, sending only the blocks that differ; needs --source
+    /// Overwrite the old replica on the other cluster, sending only changed blocks; requires --source
     // After a failover the zone's primary holds the old copy, so the default would overwrite the newest data.
     #[arg(long, requires = "source")]
     reuse_standby: bool,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
 pub struct Unprotect {
-    /// The VMs, as NAME or NAMESPACE/NAME
+    /// VMs as NAME or NAMESPACE/NAME
     #[arg(required = true, value_name = "VM")]
     vms: Vec<String>,
-    /// Keep the copy on the other cluster, for `protect --reuse-standby`
+    /// Keep the replica on the other cluster, for a later `protect --reuse-standby`
     #[arg(long)]
     keep_standby: bool,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 /// The namespace is empty where none was typed.
@@ -85,15 +87,28 @@ pub fn find<'a>(
     match all.iter().filter(is_meant).collect::<Vec<_>>().as_slice() {
         [one] => Ok(one),
         [] => anyhow::bail!(
-            "zone {} protects no VM {vm}. List those that it does with: {}",
+            "zone {} does not protect VM {vm}. Run: {}",
             session.zone.name_any(),
             session.hub.command("vm list")
         ),
         several => Err(Exit::Usage.because(format!(
-            "{vm} can mean {}; name one in full",
+            "{vm} is ambiguous; choose one of {}",
             words::list_by(several, |r| format!("{} ({})", r.vm(), title(*r)))
         ))),
     }
+}
+
+pub fn is_member(member: &GroupMember, request: &ProtectionRequest) -> bool {
+    member.protection_request_ref == request.metadata.name
+        || member.vm_ref.as_ref().is_some_and(|vm| *vm == request.vm())
+}
+
+pub fn is_in(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {
+    group
+        .spec
+        .members
+        .iter()
+        .any(|member| is_member(member, request))
 }
 
 pub fn phase(request: &ProtectionRequest) -> ProtectionPhase {
@@ -104,15 +119,24 @@ pub fn phase(request: &ProtectionRequest) -> ProtectionPhase {
         .unwrap_or(ProtectionPhase::Pending)
 }
 
-/// What keeps a VM from being safe, the most specific first.
-pub fn trouble(request: &ProtectionRequest) -> Option<String> {
+/// The most specific condition that keeps a VM from being safe.
+pub fn problem(request: &ProtectionRequest) -> Option<&Condition> {
     let all = &request.status.as_ref()?.conditions;
-    unmet(all, UNPROTECTED)
-        .or(met(all, SPLIT_BRAIN))
-        .or(met(all, NODE_LOST))
-        .or(unmet(all, VALIDATED))
-        .or(unmet(all, PROTECTED))
-        .or(met(all, DEPENDENCIES_MISSING))
+    let bad_if = [
+        (UNPROTECTED, false),
+        (SPLIT_BRAIN, true),
+        (NODE_LOST, true),
+        (VALIDATED, false),
+        (PROTECTED, false),
+        (DEPENDENCIES_MISSING, true),
+    ];
+    bad_if.into_iter().find_map(|(type_, holds)| {
+        conditions::get(all, type_).filter(|c| (c.status == "True") == holds)
+    })
+}
+
+fn trouble(request: &ProtectionRequest) -> Option<String> {
+    problem(request).map(|c| c.message.clone())
 }
 
 fn synced(request: &ProtectionRequest) -> Option<String> {
@@ -152,14 +176,14 @@ pub async fn list(session: &Session<'_>) -> anyhow::Result<()> {
 
 impl Protect {
     /// Where a VM was named without its namespace, `-n` is that, and not the zone's.
-    pub fn take_namespace(&mut self, globals: &mut Globals) -> anyhow::Result<()> {
+    pub fn take_namespace(&mut self, globals: &mut GlobalOptions) -> anyhow::Result<()> {
         let typed = globals
             .namespace
             .take_if(|n| !n.starts_with(ZONE_NAMESPACE_PREFIX));
         for vm in self.vms.iter_mut().filter(|vm| vm.namespace.is_empty()) {
             vm.namespace = typed.clone().ok_or_else(|| {
                 Exit::Usage.because(format!(
-                    "name the VM with its namespace: NAMESPACE/{}",
+                    "the VM's namespace is missing; use NAMESPACE/{}",
                     vm.name
                 ))
             })?;
@@ -173,9 +197,9 @@ impl Protect {
         let hub = session.hub;
         if let Some(source) = self.source.as_ref().filter(|_| self.reuse_standby) {
             session.ask(
-                &self.consent,
+                &self.confirmation,
                 &format!(
-                    "Overwrite the disks of {} on cluster {} with those on cluster {source}?",
+                    "Overwrite the disks of {} on {} with those on {source}?",
                     words::list_by(&self.vms, VmRef::to_string),
                     session.peer_of(source)?
                 ),
@@ -192,11 +216,11 @@ impl Protect {
             requests.push(request);
         }
         if self.waiting.wait {
-            let look = async || {
+            let poll = async || {
                 let now = session.again(&requests).await?;
                 anyhow::ensure!(
                     now.len() == requests.len(),
-                    "somebody has deleted a request. See what is left with: {}",
+                    "a ProtectionRequest was deleted during the wait. Run: {}",
                     hub.command("vm list")
                 );
                 let ended = now.iter().all(|r| {
@@ -210,7 +234,7 @@ impl Protect {
                     end: ended.then_some(now),
                 })
             };
-            requests = session.until(self.waiting, "vm list", look).await?;
+            requests = session.until(self.waiting, "vm list", poll).await?;
         }
         hub.print_all(&requests, &wait::text(requests.iter().map(progress)))?;
         let failed: Vec<_> = requests
@@ -220,7 +244,7 @@ impl Protect {
             .collect();
         anyhow::ensure!(
             failed.is_empty(),
-            "{} cannot be protected. The request goes on when the cause is removed; or withdraw it with: {}",
+            "{} cannot be protected. Protection continues once you fix the cause. To withdraw the request instead, run: {}",
             words::list(&failed),
             hub.command(&format!("unprotect {}", failed.join(" ")))
         );
@@ -236,21 +260,21 @@ impl Protect {
         let why = if there.metadata.deletion_timestamp.is_some() {
             "is being deleted".into()
         } else if self.source.as_ref().is_some_and(|asked| asked != source) {
-            format!("names cluster {source}")
+            format!("has source cluster {source}")
         } else if self.reuse_standby
             && phase(there) == ProtectionPhase::Failed
             && !there.annotations().contains_key(annotations::REUSE_STANDBY)
         {
             return Err(Exit::Refused.because(format!(
-                "the request of {vm} was made without --reuse-standby. Add that with: kubectl -n {} annotate {} {}=true",
+                "the ProtectionRequest of {vm} was created without --reuse-standby. To add it, run: kubectl -n {} annotate {} {}=true",
                 session.namespace, title(there), annotations::REUSE_STANDBY
             )));
         } else {
-            output::note(&format!("{} exists and is left as it is", title(there)));
+            output::note(&format!("{} unchanged", title(there)));
             return Ok(there.clone());
         };
         Err(Exit::Refused.because(format!(
-            "the request of {vm} {why}. To begin anew, first run: {}",
+            "the ProtectionRequest of {vm} {why}. Remove it before you protect the VM again. Run: {}",
             session.hub.command(&format!("unprotect {vm} --wait"))
         )))
     }
@@ -277,7 +301,7 @@ impl Protect {
         let (mode, down) = if self.online {
             (SyncMode::Online, "while its disks are swapped")
         } else {
-            (SyncMode::Offline, "until its disks are copied")
+            (SyncMode::Offline, "until its first sync ends")
         };
         let spec = json!({
             "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": source,
@@ -286,7 +310,7 @@ impl Protect {
         });
         let request = session.create(metadata, spec).await?;
         output::note(&format!(
-            "{} created; {vm} is stopped {down}",
+            "{} created; {vm} will be stopped {down}",
             title(&request)
         ));
         Ok(request)
@@ -301,7 +325,7 @@ impl Unprotect {
             let request = find(session, &all, vm)?;
             if let Some(group) = groups
                 .iter()
-                .find(|g| g.metadata.deletion_timestamp.is_none() && group::has(g, request))
+                .find(|g| g.metadata.deletion_timestamp.is_none() && is_in(g, request))
             {
                 let name = group.name_any();
                 let way = if group.spec.members.len() == 1 {
@@ -310,7 +334,7 @@ impl Unprotect {
                     format!("group remove {name} --vm {vm}")
                 };
                 return Err(Exit::Refused.because(format!(
-                    "{vm} is in group {name}, which could not fail over any more. First run: {}",
+                    "{vm} is in group {name}, which cannot fail over with an unprotected VM. Run: {}",
                     session.hub.command(&way)
                 )));
             }
@@ -325,8 +349,8 @@ impl Unprotect {
         };
         let vms = words::list_by(&requests, |r| r.vm().to_string());
         session.ask(
-            &self.consent,
-            &format!("Each VM is restarted, and its copy {copy}. Stop protecting {vms}?"),
+            &self.confirmation,
+            &format!("Stop protecting {vms}? Each VM restarts, and its replica {copy}."),
         )?;
         for request in requests.iter().filter(|_| self.keep_standby) {
             session

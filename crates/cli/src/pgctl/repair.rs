@@ -1,42 +1,45 @@
-//! `pgctl vm replace-node` and `split-brain resolve`: the two choices that give up a copy, which only a person makes.
+//! `pgctl vm replace-node` and `split-brain resolve`: the two commands that discard a replica.
 
 use farshore_api::ProtectionRequest;
 use farshore_api::conditions::request::{NODE_LOST, SPLIT_BRAIN};
 use farshore_api::meta::annotations::{REPLACE_NODE, RESOLVE_SPLIT_BRAIN};
 use farshore_api::protection_request::ProtectionPhase;
+use farshore_common::conditions;
+use farshore_site_recovery_core::protection::STANDBY_NODE_LOST;
 use kube::ResourceExt;
 use serde_json::json;
 
+use super::options::WaitOptions;
 use super::protect;
-use super::session::{Session, Waiting, met};
+use super::session::{Session, met};
 use crate::exit::Exit;
-use crate::output::{self, Consent};
+use crate::output::{self, Confirmation};
 use crate::table::cell;
 
 #[derive(clap::Args)]
 pub struct ReplaceNode {
-    /// The VM, as NAME or NAMESPACE/NAME
+    /// VM as NAME or NAMESPACE/NAME
     vm: String,
-    /// Whose node is lost: `target` (the standby), `source`, or the name of a cluster
+    /// Side that lost its node: `target` (the standby), `source`, or a cluster's name
     #[arg(long, default_value = "target")]
     side: String,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
 pub struct Resolve {
-    /// The VM, as NAME or NAMESPACE/NAME
+    /// VM as NAME or NAMESPACE/NAME
     vm: String,
-    /// The cluster whose data is kept
+    /// Cluster whose data is kept
     #[arg(long, value_name = "CLUSTER")]
     keep: String,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 impl ReplaceNode {
@@ -50,27 +53,23 @@ impl ReplaceNode {
             cluster => session.peer_of(cluster)? == standby,
         };
         let node = cell(status.target_node);
-        let lost = met(&status.conditions, NODE_LOST);
-        if of_source
-            || lost
-                .as_ref()
-                .is_some_and(|said| !said.contains(&format!("Node {node} (cluster {standby})")))
-        {
+        let lost = conditions::is_true(&status.conditions, NODE_LOST);
+        if of_source || lost && !conditions::is_true(&status.conditions, STANDBY_NODE_LOST) {
             return Err(Exit::Refused.because(format!(
-                "only the node of a standby can be replaced. If the node that runs {vm} is lost, first move its group: {}",
+                "only a standby's node can be replaced. If the node that runs {vm} is lost, fail its group over first. Run: {}",
                 session.hub.command(&format!("failover GROUP --to {standby} --type unplanned"))
             )));
         }
-        if lost.is_none() {
-            return Err(Exit::Refused.because(format!("no node of {vm} is reported lost; Kubernetes takes about a minute to notice. Look with: {}", session.hub.command(&format!("explain vm/{vm}")))));
+        if !lost {
+            return Err(Exit::Refused.because(format!("no node of {vm} is reported lost; Kubernetes takes about a minute to notice. Run: {}", session.hub.command(&format!("explain vm/{vm}")))));
         }
-        session.ask(&self.consent, &format!("Give up the copy of {vm} on node {node} of cluster {standby}, and copy every block to another node?"))?;
+        session.ask(&self.confirmation, &format!("Discard the replica of {vm} on node {node} of {standby}, and fully resync it to another node?"))?;
         let request = choose(session, &request, REPLACE_NODE, &node, self.waiting).await?;
         let now = cell(request.status.as_ref().and_then(|s| s.target_node.as_ref()));
         let what = if self.waiting.wait {
             format!("has its standby on node {now}")
         } else {
-            format!("gives up node {node}")
+            format!("is replacing node {node}")
         };
         session.hub.done(&request, &what)
     }
@@ -90,7 +89,7 @@ impl Resolve {
                 return Ok(request);
             }
             Err(Exit::Refused.because(format!(
-                "{} is not in split brain. Look with: {}",
+                "{} is not in split brain. Run: {}",
                 request.vm(),
                 session.hub.command(&format!("explain vm/{}", request.vm()))
             )))
@@ -103,11 +102,11 @@ impl Resolve {
         );
         if loser == request.spec.source_cluster {
             output::note(&format!(
-                "Cluster {loser} runs the VM, and gives up its data only when that is stopped: {}",
+                "The VM runs on {loser}, which discards its data only after the VM has stopped. Run: {}",
                 session.hub.command("group stop GROUP")
             ));
         }
-        session.ask(&self.consent, &format!("Keep the data of {} on cluster {keep}, and lose for good what it wrote on cluster {loser} since the split?", request.vm()))?;
+        session.ask(&self.confirmation, &format!("Keep the data of {} on {keep}, and permanently discard what it wrote on {loser} since the split?", request.vm()))?;
         // The answer may have taken long.
         let request = choose(
             session,
@@ -119,17 +118,17 @@ impl Resolve {
         .await?;
         session
             .hub
-            .done(&request, &format!("keeps the data of cluster {keep}"))
+            .done(&request, &format!("keeps the data on {keep}"))
     }
 }
 
-/// Writes a choice down. The manager takes the annotation off when it has carried it out.
+/// Records the choice as an annotation. The manager removes it when it is carried out.
 async fn choose(
     session: &Session<'_>,
     request: &ProtectionRequest,
     annotation: &str,
     choice: &str,
-    waiting: Waiting,
+    waiting: WaitOptions,
 ) -> anyhow::Result<ProtectionRequest> {
     let request = session
         .patch(
@@ -137,12 +136,12 @@ async fn choose(
             json!({ "metadata": { "annotations": { annotation: choice } } }),
         )
         .await?;
-    let look = |now: &ProtectionRequest| {
+    let poll = |now: &ProtectionRequest| {
         let ended = !now.annotations().contains_key(annotation)
             && protect::phase(now) == ProtectionPhase::Protected;
         (vec![protect::progress(now)], ended)
     };
     session
-        .follow(request, waiting, "status --watch", look)
+        .follow(request, waiting, "status --watch", poll)
         .await
 }

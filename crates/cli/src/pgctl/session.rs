@@ -6,95 +6,38 @@ use std::time::Duration;
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
 use farshore_common::{conditions, words};
-use k8s_openapi::NamespaceResourceScope;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::{Api, Resource, ResourceExt};
+
+use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::config;
-use crate::cluster::{Access, Cluster, name};
+use super::options::{GlobalOptions, WaitOptions, program};
+use crate::cluster::Cluster;
 use crate::exit::Exit;
-use crate::output::{self, Consent, Format};
+use crate::output::{self, Confirmation, Format};
 use crate::table::{cell, table};
-use crate::time;
 use crate::wait::{self, Line, Progress, line};
+use crate::{rest, time};
 
-#[derive(clap::Args)]
-pub struct Globals {
-    /// Output format
-    #[arg(
-        short,
-        long,
-        global = true,
-        value_enum,
-        default_value = "table",
-        value_name = "FORMAT",
-        display_order = 100
-    )]
-    pub output: Format,
-    /// The zone [default: the only one of the hub]
-    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
-    pub zone: Option<String>,
-    /// The zone by its namespace, dr-ZONE; for `protect NAME`, the VM's namespace
-    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
-    pub namespace: Option<String>,
-    /// A hub that was named with `config set-hub`
-    #[arg(long, global = true, value_name = "NAME", help_heading = "Connection")]
-    pub hub: Option<String>,
-    #[command(flatten)]
-    pub access: Access,
-    /// File of the named hubs [default: ~/.pgctl/config.yaml]
-    #[arg(
-        long,
-        alias = "file",
-        global = true,
-        env = "PGCTL_CONFIG",
-        value_name = "FILE",
-        help_heading = "Connection"
-    )]
-    pub config: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, clap::Args)]
-pub struct Waiting {
-    /// Show the progress until the end; the exit code tells the outcome
-    #[arg(long)]
-    pub wait: bool,
-    /// How long to wait; the operation itself goes on
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration, requires = "wait")]
-    pub timeout: Duration,
-}
+const FIELD_MANAGER: &str = "?fieldManager=pgctl";
 
 /// A kind of a zone's namespace.
-pub trait Kind:
-    Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-    + Clone
-    + std::fmt::Debug
-    + Serialize
-    + DeserializeOwned
-{
-}
-impl<K> Kind for K where
-    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
-        + Clone
-        + std::fmt::Debug
-        + Serialize
-        + DeserializeOwned
-{
-}
+pub trait Kind: Resource<DynamicType = ()> + Serialize + DeserializeOwned {}
+impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Kind for K {}
 
 pub struct Hub {
     pub cluster: Cluster,
     pub format: Format,
-    globals: Globals,
+    globals: GlobalOptions,
     chosen: config::Entry,
 }
 
 impl Hub {
-    pub async fn connect(globals: Globals) -> anyhow::Result<Self> {
+    pub async fn connect(globals: GlobalOptions) -> anyhow::Result<Self> {
         let chosen = config::choose(&globals)?;
         let cluster = chosen.access().connect("the hub").await?;
         Ok(Self {
@@ -128,7 +71,7 @@ impl Hub {
                 ))
             })
             .collect();
-        format!("{}{flags} {words}", super::program())
+        format!("{}{flags} {words}", program())
     }
 
     /// Messages of the controllers are written for a reader whose current context is the hub's.
@@ -179,15 +122,14 @@ impl Hub {
         self.print(object, &format!("{} {what}", title(object)))
     }
 
-    pub fn api<K: Kind>(&self, namespace: &str) -> Api<K> {
-        Api::namespaced(self.cluster.client.clone(), namespace)
+    pub async fn zones(&self) -> kube::Result<Vec<ProtectionZone>> {
+        let path = ProtectionZone::url_path(&(), None);
+        rest::all_typed(rest::list(&self.cluster.client, &path).await?)
     }
 
-    pub async fn zones(&self) -> kube::Result<Vec<ProtectionZone>> {
-        Ok(Api::all(self.cluster.client.clone())
-            .list(&ListParams::default())
-            .await?
-            .items)
+    async fn list<K: Kind>(&self, namespace: &str) -> kube::Result<Vec<K>> {
+        let path = rest::collection::<K>(namespace);
+        rest::all_typed(rest::list(&self.cluster.client, &path).await?)
     }
 
     /// The zone of the flags, else of the named hub, else of the context's namespace, else the only one.
@@ -196,7 +138,7 @@ impl Hub {
         let (by_zone, by_namespace) = (of_zone(&self.globals.zone), self.globals.namespace.clone());
         if by_zone.is_some() && by_namespace.is_some() && by_zone != by_namespace {
             return Err(Exit::Usage.because(
-                "--zone and -n name different zones; leave -n out, and name a VM as NAMESPACE/NAME",
+                "--zone and -n select different zones. Omit -n, and write VMs as NAMESPACE/NAME",
             ));
         }
         let of_context = Some(self.cluster.config.default_namespace.clone())
@@ -210,29 +152,30 @@ impl Hub {
         }
         let zones = match self.zones().await {
             Err(kube::Error::Api(status)) if status.code == 403 => {
-                return Err(Exit::Refused
-                    .because("you may not list the zones of this hub; name yours with --zone"));
+                return Err(Exit::Refused.because(
+                    "you lack the permission to list this hub's zones. Select yours with --zone",
+                ));
             }
             zones => zones?,
         };
         match zones.as_slice() {
             [zone] => Ok(Session::new(self, zone.clone())),
             [] => anyhow::bail!(
-                "there is no zone on {}. If that is not the hub, choose it with --context; else make one with: {}",
+                "no zone found on {}. If that is not the hub, select the hub with --context. To create a zone, run: {}",
                 self.cluster.server(),
                 self.command("zone create NAME --primary CLUSTER --dr CLUSTER")
             ),
             several => Err(Exit::Usage.because(format!(
-                "this hub has the zones {}; name one with --zone",
+                "this hub has several zones ({}). Select one with --zone",
                 words::list_by(several, ResourceExt::name_any)
             ))),
         }
     }
 
     /// [`Self::session`] as soon as the hub answers. The time until then is taken off the wait.
-    pub async fn session_within(&self, waiting: &mut Waiting) -> anyhow::Result<Session<'_>> {
+    pub async fn session_within(&self, waiting: &mut WaitOptions) -> anyhow::Result<Session<'_>> {
         let began = tokio::time::Instant::now();
-        let look = async || {
+        let poll = async || {
             Ok(Progress {
                 lines: Vec::new(),
                 end: Some(self.session().await?),
@@ -242,7 +185,7 @@ impl Hub {
             &self.cluster,
             waiting.timeout,
             "Run this command again.",
-            look,
+            poll,
         )
         .await?;
         waiting.timeout = waiting
@@ -252,17 +195,13 @@ impl Hub {
     }
 
     pub async fn session_in(&self, namespace: &str) -> anyhow::Result<Session<'_>> {
-        let zones: Vec<ProtectionZone> = self
-            .api(namespace)
-            .list(&ListParams::default())
-            .await?
-            .items;
+        let zones: Vec<ProtectionZone> = self.list(namespace).await?;
         let Some(zone) = zones
             .into_iter()
             .find(|zone| names::zone_namespace(&zone.name_any()) == namespace)
         else {
             anyhow::bail!(
-                "there is no zone in namespace {namespace} of {}. If that is not the hub, choose it with --context; else list the zones with: {}",
+                "no zone found in namespace {namespace} on {}. If that is not the hub, select the hub with --context. Run: {}",
                 self.cluster.server(),
                 self.command("zone list")
             );
@@ -277,12 +216,10 @@ impl Hub {
         metadata: Value,
         spec: Value,
     ) -> anyhow::Result<K> {
-        let object = serde_json::from_value(json!({ "metadata": metadata, "spec": spec }))?;
-        let by_us = PostParams {
-            field_manager: Some("pgctl".into()),
-            dry_run: false,
-        };
-        Ok(slim(self.api(namespace).create(&by_us, &object).await?))
+        let object: K = rest::typed(json!({ "metadata": metadata, "spec": spec }))?;
+        let path = rest::collection::<K>(namespace) + FIELD_MANAGER;
+        let created = rest::create(&self.cluster.client, &path, &serde_json::to_value(object)?);
+        Ok(rest::typed(created.await?)?)
     }
 }
 
@@ -301,23 +238,25 @@ impl<'a> Session<'a> {
         }
     }
 
-    pub fn api<K: Kind>(&self) -> Api<K> {
-        self.hub.api(&self.namespace)
+    pub async fn get_opt<K: Kind>(&self, name: &str) -> kube::Result<Option<K>> {
+        let path = rest::path::<K>(&self.namespace, name);
+        let found = rest::get_opt(&self.hub.cluster.client, &path).await?;
+        found.map(rest::typed).transpose()
     }
 
-    /// Says where the command acts: hub and zone may come from a file that was written long ago.
+    /// Prints where the command acts: hub and zone may come from an old configuration file.
     pub fn announce(&self) {
         output::note(&format!(
-            "Zone {} of hub {}",
+            "Zone {} on hub {}",
             self.zone.name_any(),
             self.hub.cluster.server()
         ));
     }
 
     /// Asks a question about this zone.
-    pub fn ask(&self, consent: &Consent, question: &str) -> anyhow::Result<()> {
+    pub fn ask(&self, confirmation: &Confirmation, question: &str) -> anyhow::Result<()> {
         self.announce();
-        consent.ask(question)
+        confirmation.ask(question)
     }
 
     /// The zone's cluster that is not this one. Fails with [`Exit::Usage`] if the zone has no such cluster.
@@ -325,7 +264,7 @@ impl<'a> Session<'a> {
         match self.zone.spec.clusters.as_slice() {
             [one, other] | [other, one] if one.name == cluster => Ok(&other.name),
             all => Err(Exit::Usage.because(format!(
-                "zone {} has no cluster {cluster}; it has {}",
+                "zone {} has no cluster {cluster} (available: {})",
                 self.zone.name_any(),
                 words::list_by(all, |c| c.name.clone())
             ))),
@@ -333,26 +272,20 @@ impl<'a> Session<'a> {
     }
 
     pub async fn list<K: Kind>(&self) -> anyhow::Result<Vec<K>> {
-        Ok(self
-            .api()
-            .list(&ListParams::default())
-            .await?
-            .into_iter()
-            .map(slim)
-            .collect())
+        Ok(self.hub.list(&self.namespace).await?)
     }
 
     /// An object, or an error that names those that there are.
     pub async fn get<K: Kind>(&self, name: &str) -> anyhow::Result<K> {
-        if let Some(found) = self.api().get_opt(name).await? {
-            return Ok(slim(found));
+        if let Some(found) = self.get_opt(name).await? {
+            return Ok(found);
         }
         let others = match self.list::<K>().await?.as_slice() {
             [] => "none".into(),
             others => words::list_by(others, ResourceExt::name_any),
         };
         anyhow::bail!(
-            "zone {} has no {} {name}; it has {others}",
+            "zone {} has no {} {name} (available: {others})",
             self.zone.name_any(),
             K::kind(&())
         )
@@ -365,40 +298,34 @@ impl<'a> Session<'a> {
     /// Merges a change into this very object, not into a later one of its name.
     pub async fn patch<K: Kind>(&self, object: &K, mut change: Value) -> kube::Result<K> {
         change["metadata"]["uid"] = json!(object.uid());
-        let by_us = PatchParams {
-            field_manager: Some("pgctl".into()),
-            ..PatchParams::default()
-        };
-        self.api()
-            .patch(&object.name_any(), &by_us, &Patch::Merge(change))
-            .await
-            .map(slim)
+        let path = rest::path::<K>(&self.namespace, &object.name_any()) + FIELD_MANAGER;
+        rest::typed(rest::patch(&self.hub.cluster.client, &path, &change).await?)
     }
 
     /// With `--wait`, the object when `look` has found it at its end; else as it is. `again` is the command that shows it.
     pub async fn follow<K: Kind>(
         &self,
         object: K,
-        waiting: Waiting,
+        waiting: WaitOptions,
         again: &str,
-        look: impl Fn(&K) -> (Vec<Line>, bool),
+        poll: impl Fn(&K) -> (Vec<Line>, bool),
     ) -> anyhow::Result<K> {
         if !waiting.wait {
             return Ok(object);
         }
         self.until(waiting, again, async || {
-            let now = self.api::<K>().get_opt(&object.name_any()).await?;
+            let now = self.get_opt::<K>(&object.name_any()).await?;
             let Some(now) = now.filter(|now| now.uid() == object.uid()) else {
                 anyhow::bail!(
-                    "somebody has deleted {}. See where things stand with: {}",
+                    "{} was deleted during the wait. Run: {}",
                     title(&object),
                     self.hub.command("status")
                 );
             };
-            let (lines, ended) = look(&now);
+            let (lines, ended) = poll(&now);
             Ok(Progress {
                 lines,
-                end: ended.then(|| slim(now)),
+                end: ended.then_some(now),
             })
         })
         .await
@@ -407,16 +334,13 @@ impl<'a> Session<'a> {
     /// [`wait::until`], with the command `again` as the way on.
     pub async fn until<T>(
         &self,
-        waiting: Waiting,
+        waiting: WaitOptions,
         again: &str,
-        look: impl AsyncFn() -> anyhow::Result<Progress<T>>,
+        poll: impl AsyncFn() -> anyhow::Result<Progress<T>>,
     ) -> anyhow::Result<T> {
-        let next = format!(
-            "Nothing was cancelled; go on with: {}",
-            self.hub.command(again)
-        );
+        let next = format!("Nothing was cancelled. Run: {}", self.hub.command(again));
         wait::until(&self.hub.cluster, waiting.timeout, &next, async || {
-            let mut progress = look().await?;
+            let mut progress = poll().await?;
             for why in progress.lines.iter_mut().flat_map(|line| &mut line.why) {
                 *why = self.hub.in_context(why);
             }
@@ -429,21 +353,18 @@ impl<'a> Session<'a> {
     pub async fn delete<K: Kind>(
         &self,
         objects: &[K],
-        waiting: Waiting,
+        waiting: WaitOptions,
         again: &str,
         why: impl Fn(&K) -> Option<String>,
     ) -> anyhow::Result<()> {
         for object in objects {
-            let this_one = Preconditions {
-                uid: object.uid(),
-                resource_version: None,
-            };
-            self.api::<K>()
-                .delete(
-                    &object.name_any(),
-                    &DeleteParams::default().preconditions(this_one),
-                )
-                .await?;
+            let path = rest::path::<K>(&self.namespace, &object.name_any());
+            rest::delete(
+                &self.hub.cluster.client,
+                &path,
+                Some(json!({ "uid": object.uid() })),
+            )
+            .await?;
         }
         if waiting.wait {
             self.until(waiting, again, async || {
@@ -474,17 +395,12 @@ impl<'a> Session<'a> {
     /// Those of the objects that still exist, as they are now.
     pub async fn again<K: Kind>(&self, objects: &[K]) -> anyhow::Result<Vec<K>> {
         let mut now = match objects {
-            [one] => Vec::from_iter(self.api().get_opt(&one.name_any()).await?.map(slim)),
+            [one] => Vec::from_iter(self.get_opt(&one.name_any()).await?),
             _ => self.list::<K>().await?,
         };
         now.retain(|now| objects.iter().any(|one| one.meta().uid == now.meta().uid));
         Ok(now)
     }
-}
-
-fn slim<K: Kind>(mut object: K) -> K {
-    object.meta_mut().managed_fields = None;
-    object
 }
 
 /// `protectiongroup/shop`.

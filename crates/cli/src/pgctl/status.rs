@@ -15,7 +15,8 @@ use farshore_runtime::Clock;
 use kube::ResourceExt;
 use serde::Serialize;
 
-use super::session::{Session, Waiting, met};
+use super::options::WaitOptions;
+use super::session::{Session, met};
 use super::{group, protect, zone};
 use crate::cluster::name;
 use crate::exit::Exit;
@@ -23,21 +24,21 @@ use crate::output::{self, Format};
 use crate::table::{cell, table};
 use crate::wait::{self, Progress, Screen};
 
-const PACE: Duration = Duration::from_secs(2);
-/// A lost site gives every VM the same problem; more than these are shown by `-o wide`.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// `-o wide` shows the problems beyond these.
 const PROBLEMS_SHOWN: usize = 5;
 
 #[derive(clap::Args)]
-#[command(mut_arg("wait", |wait| wait.help("Wait until the groups are ready and their copies in sync")))]
+#[command(mut_arg("wait", |wait| wait.help("Wait until the groups are ready and their replicas are in sync")))]
 pub struct Status {
-    /// Only this group, with each of its VMs
+    /// Show only this group, with each of its VMs
     #[arg(value_parser = name)]
     group: Option<String>,
-    /// Keep showing it as it changes, until Ctrl-C
+    /// Keep refreshing until Ctrl-C
     #[arg(short, long, conflicts_with = "wait")]
     watch: bool,
     #[command(flatten)]
-    pub(super) waiting: Waiting,
+    pub(super) waiting: WaitOptions,
 }
 
 #[derive(Serialize)]
@@ -75,6 +76,26 @@ fn unreachable(replication: &ReplicationGroupStatusStatus) -> Option<String> {
     (reachable.status == "False").then(|| reachable.message.clone())
 }
 
+/// A line for each VM, given with the reason and message of its problem; if `brief`, a line for each reason.
+fn vm_problems(mut vms: Vec<(String, &str, &str)>, brief: bool) -> Vec<String> {
+    if brief {
+        vms.sort_by_key(|(_, reason, _)| *reason);
+    }
+    let alike = vms.chunk_by(|one, next| brief && one.1 == next.1);
+    let line = |alike: &[(String, &str, &str)]| {
+        let (vm, reason, message) = &alike[0];
+        let others = match &alike[1..] {
+            [] => String::new(),
+            others => format!(
+                " ({reason} also affects {})",
+                words::list_by(others, |other| other.0.clone())
+            ),
+        };
+        format!("VM {vm}{others}: {message}")
+    };
+    alike.map(line).collect()
+}
+
 impl Group {
     fn of(
         group: &ProtectionGroup,
@@ -90,7 +111,7 @@ impl Group {
             .unwrap_or_default();
         let vms = requests
             .iter()
-            .filter(|r| group::has(group, r))
+            .filter(|r| protect::is_in(group, r))
             .map(|request| {
                 let vm = request.vm();
                 let seen = status
@@ -173,7 +194,7 @@ impl Status {
             };
         }
         let report = if self.waiting.wait {
-            let look = async || {
+            let poll = async || {
                 let report = self.read(session).await?;
                 let groups = report.groups.iter().map(|g| {
                     format!(
@@ -196,7 +217,7 @@ impl Status {
                     end: report.healthy.then_some(report),
                 })
             };
-            session.until(self.waiting, "status --watch", look).await?
+            session.until(self.waiting, "status --watch", poll).await?
         } else {
             self.read(session).await?
         };
@@ -212,16 +233,9 @@ impl Status {
             let (text, answered) =
                 match wait::bounded(&session.hub.cluster, self.read(session)).await {
                     Ok(report) => (self.render(session, &report)?, true),
-                    Err(error) if crate::exit::is_certificate(&error) => {
-                        (format!("warning: {error}. Trying again."), false)
+                    Err(error) if Exit::of(&error) == Exit::Unreachable => {
+                        (wait::retrying(&session.hub.cluster, &error), false)
                     }
-                    Err(error) if Exit::of(&error) == Exit::Unreachable => (
-                        format!(
-                            "The hub ({}) does not answer; trying again.",
-                            session.hub.cluster.server()
-                        ),
-                        false,
-                    ),
                     Err(error) => return Err(error),
                 };
             let now = words::moment(Clock::system().now());
@@ -234,7 +248,7 @@ impl Status {
                 None => output::print(&text)?,
             }
             shown = text;
-            tokio::time::sleep(PACE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -253,20 +267,20 @@ impl Status {
             session.list()
         )?;
         let mut problems = Vec::new();
-        let silent = match session.api().get_opt(MANAGER_LEASE).await {
+        let silent = match session.get_opt(MANAGER_LEASE).await {
             Err(kube::Error::Api(status)) if status.code == 403 => {
-                problems.push("Whether this is up to date is not known: you may not read the Lease of the zone's manager.".into());
+                problems.push("This status may be stale: you lack the permission to read the zone manager's Lease.".into());
                 None
             }
             lease => lease?.and_then(|lease| lease::expired(&lease, Clock::system().now())),
         };
         problems.extend(silent.map(|since| {
-            format!("This may be out of date: the zone's manager has been silent since {}. Look with: kubectl -n {} get pods", words::moment(since), session.namespace)
+            format!("The zone manager has been down since {}. Failover is unavailable and this status is stale. Run: kubectl -n {} get pods", words::moment(since), session.namespace)
         }));
         problems.extend(zone::trouble(&zone).map(|why| format!("Zone {name}: {why}")));
         if groups.is_empty() {
             problems.push(format!(
-                "Zone {name} has no group yet. Make one of protected VMs with: {}",
+                "Zone {name} has no groups. Run: {}",
                 session.hub.command("group create NAME --vm VM")
             ));
         }
@@ -281,15 +295,20 @@ impl Status {
                     .map(|why| format!("Group {}: {why}", group.name_any())),
             );
         }
-        for request in &requests {
-            let grouped = groups.iter().any(|group| group::has(group, request));
-            let why = protect::trouble(request)
-                .or((!grouped).then(|| "it is in no group, so it cannot fail over".into()));
-            problems.extend(
-                why.filter(|_| grouped || self.group.is_none())
-                    .map(|why| format!("VM {}: {why}", request.vm())),
-            );
-        }
+        let vms = requests.iter().filter_map(|request| {
+            let grouped = groups.iter().any(|group| protect::is_in(group, request));
+            let (reason, message) = match protect::problem(request) {
+                _ if !grouped && self.group.is_some() => return None,
+                Some(condition) => (&*condition.reason, &*condition.message),
+                None if grouped => return None,
+                None => ("NoGroup", "not in a group, so it cannot fail over."),
+            };
+            Some((request.vm().to_string(), reason, message))
+        });
+        problems.extend(vm_problems(
+            vms.collect(),
+            session.hub.format == Format::Table,
+        ));
         let groups: Vec<_> = groups
             .iter()
             .map(|group| Group::of(group, &requests, &replication))
@@ -335,17 +354,33 @@ impl Status {
         );
         if report.problems.len() > shown {
             parts.push(format!(
-                "And {} more; -o wide shows all.",
+                "{} more; add -o wide to see all.",
                 report.problems.len() - shown
             ));
         }
         if let Some(group) = groups.iter().find(|group| !group.healthy) {
             parts.push(format!(
-                "Find the cause with: {}",
+                "To find the cause, run: {}",
                 hub.command(&format!("explain pg/{}", group.name))
             ));
         }
         hub.format
             .render(report, &hub.in_context(&parts.join("\n\n")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::vm_problems;
+
+    #[test]
+    fn the_table_reports_one_reason_once() {
+        let vms = [("a", "Cut"), ("b", "Lost"), ("c", "Cut")]
+            .map(|(vm, reason)| (vm.to_owned(), reason, "why"));
+        assert_eq!(
+            vm_problems(vms.to_vec(), true),
+            ["VM a (Cut also affects c): why", "VM b: why"]
+        );
+        assert_eq!(vm_problems(vms.to_vec(), false).len(), 3);
     }
 }

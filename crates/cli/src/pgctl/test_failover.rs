@@ -9,8 +9,9 @@ use farshore_common::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::progress::vm_lines;
-use super::session::{Session, Waiting, age, met, title, unmet};
+use super::failover_status::vm_lines;
+use super::options::WaitOptions;
+use super::session::{Session, age, met, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::table::cell;
@@ -19,37 +20,37 @@ use crate::wait::{self, Line, line};
 
 #[derive(clap::Subcommand)]
 pub enum Verb {
-    /// Start copies of a group's VMs on the standby cluster; production goes on
+    /// Start test VMs of a group on the standby cluster; production keeps running
     Start {
         /// Name of the group
         #[arg(value_parser = name)]
         group: String,
-        /// Time after which the copies are removed
+        /// Lifetime of the test VMs, from 1m to 7d
         #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = time::duration)]
         ttl: Duration,
-        /// Only the VMs of these names, separated by commas
+        /// Test only these VMs, separated by commas
         #[arg(long, alias = "vm", value_delimiter = ',')]
         vms: Vec<String>,
-        /// Start the copies even where they cannot be cut off from the network
+        /// Do not isolate the test VMs from the network; they can then reach production
         #[arg(long)]
         no_isolation: bool,
         #[command(flatten)]
-        waiting: Waiting,
+        waiting: WaitOptions,
     },
-    /// Show a test and where its copies are
-    Status(Which),
-    /// List the tests
+    /// Show a test failover and its test VMs
+    Status(TestRef),
+    /// List test failovers
     List,
-    /// Remove the copies of a test; its result stays
-    Cleanup(Which),
+    /// Remove the test VMs and keep the result
+    Cleanup(TestRef),
 }
 
 #[derive(clap::Args)]
-pub struct Which {
-    /// A TestFailover, or a group for its current or last one
+pub struct TestRef {
+    /// A TestFailover, or a group for its latest one
     name: String,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 fn phase(test: &TestFailover) -> TestPhase {
@@ -84,7 +85,7 @@ fn lines(test: &TestFailover) -> Vec<Line> {
     if phase(test) == TestPhase::Running {
         lines.push(
             format!(
-                "The copies are in namespace {} of cluster {} until {}.",
+                "The test VMs run in namespace {} on {} until {}.",
                 cell(status.test_namespace),
                 cell(status.target_cluster),
                 cell(status.expiry_time.map(|at| words::moment(at.0)))
@@ -95,7 +96,11 @@ fn lines(test: &TestFailover) -> Vec<Line> {
     lines
 }
 
-async fn report(session: &Session<'_>, test: TestFailover, waiting: Waiting) -> anyhow::Result<()> {
+async fn report(
+    session: &Session<'_>,
+    test: TestFailover,
+    waiting: WaitOptions,
+) -> anyhow::Result<()> {
     let again = format!("test status {} --wait", test.name_any());
     let test = session
         .follow(test, waiting, &again, |test| {
@@ -109,11 +114,11 @@ async fn report(session: &Session<'_>, test: TestFailover, waiting: Waiting) -> 
     failure(&test)
         .filter(|_| waiting.wait)
         .map_or(Ok(()), |why| {
-            Err(anyhow::anyhow!("the test has failed: {why}"))
+            Err(anyhow::anyhow!("the test failover failed: {why}"))
         })
 }
 
-impl Which {
+impl TestRef {
     async fn find(&self, session: &Session<'_>) -> anyhow::Result<TestFailover> {
         let name = self.name.trim_start_matches("testfailover/");
         let mut all: Vec<TestFailover> = session.list().await?;
@@ -125,7 +130,7 @@ impl Which {
             .collect();
         if running.len() > 1 {
             return Err(Exit::Usage.because(format!(
-                "{} have not ended; name one",
+                "several test failovers are unfinished; choose one of {}",
                 words::list(&running)
             )));
         }
@@ -134,7 +139,7 @@ impl Which {
             .max_by_key(|test| (!has_ended(test), test.creation_timestamp()));
         last.ok_or_else(|| {
             anyhow::anyhow!(
-                "there is no test of {name}. List them with: {}",
+                "no test failover found for {name}. Run: {}",
                 session.hub.command("test list")
             )
         })
@@ -153,7 +158,7 @@ impl Verb {
             } => {
                 session.get::<ProtectionGroup>(&group).await?;
                 let spec = json!({
-                    "protectionGroupRef": { "name": group }, "ttlSeconds": ttl.as_secs(), "vmNames": vms,
+                    "protectionGroupRef": { "name": group }, "ttlSeconds": time::within("--ttl", ttl, "1m", "7d")?, "vmNames": vms,
                     "networkIsolation": if no_isolation { NetworkIsolation::None } else { NetworkIsolation::Isolated },
                 });
                 let test = session

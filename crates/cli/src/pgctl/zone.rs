@@ -7,10 +7,11 @@ use farshore_common::{conditions, words};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::session::{Hub, Session, Waiting, age, title, unmet};
+use super::options::WaitOptions;
+use super::session::{Hub, Session, age, title, unmet};
 use crate::cluster::name;
 use crate::exit::Exit;
-use crate::output::Consent;
+use crate::output::Confirmation;
 use crate::table::cell;
 use crate::wait::line;
 
@@ -18,17 +19,17 @@ use crate::wait::line;
 pub enum Verb {
     /// List the zones of the hub
     List,
-    /// Create a zone of two clusters whose credentials tsrctl has stored
+    /// Create a zone from two clusters; store their credentials with tsrctl first
     Create(Create),
-    /// Delete a zone that protects nothing, and what it has installed
+    /// Delete a zone that protects no VM, and uninstall it from its clusters
     Delete {
         /// Name of the zone
         #[arg(value_parser = name)]
         name: String,
         #[command(flatten)]
-        consent: Consent,
+        confirmation: Confirmation,
         #[command(flatten)]
-        waiting: Waiting,
+        waiting: WaitOptions,
     },
 }
 
@@ -37,14 +38,14 @@ pub struct Create {
     /// Name of the zone
     #[arg(value_parser = name)]
     name: String,
-    /// The cluster that runs the VMs at first; its Secret is CLUSTER-kubeconfig unless named
+    /// Primary cluster, which runs the VMs at first; SECRET defaults to CLUSTER-kubeconfig
     #[arg(long, value_name = "CLUSTER[=SECRET]")]
     primary: String,
-    /// The cluster that stands in for it
+    /// Standby cluster; SECRET defaults to CLUSTER-kubeconfig
     #[arg(long, value_name = "CLUSTER[=SECRET]")]
     dr: String,
     #[command(flatten)]
-    waiting: Waiting,
+    waiting: WaitOptions,
 }
 
 /// Why a zone is not ready.
@@ -83,20 +84,20 @@ impl Verb {
             Self::Create(create) => create.run(hub).await,
             Self::Delete {
                 name,
-                consent,
+                confirmation,
                 waiting,
             } => {
                 let session = hub.session_in(&names::zone_namespace(&name)).await?;
                 let requests: Vec<ProtectionRequest> = session.list().await?;
                 if !requests.is_empty() {
                     return Err(Exit::Refused.because(format!(
-                        "zone {name} still protects {}. End that first with: {}",
+                        "zone {name} still protects {}. Unprotect each VM first. Run: {}",
                         words::list_by(&requests, |r| r.vm().to_string()),
                         hub.command(&format!("unprotect VM --zone {name}"))
                     )));
                 }
-                consent.ask(&format!(
-                    "Delete zone {name} of hub {}, and remove Site Recovery from its clusters?",
+                confirmation.ask(&format!(
+                    "Delete zone {name} on hub {}, and uninstall Site Recovery from its clusters?",
                     hub.cluster.server()
                 ))?;
                 session
@@ -124,7 +125,7 @@ impl Create {
             json!({ "name": cluster, "kubeconfigSecretRef": { "name": secret } })
         });
         let credentials = format!(
-            "Store that of each cluster with: tsrctl zone-credential create --zone {name} --cluster CLUSTER"
+            "Store one for each cluster. Run: tsrctl zone-credential create --zone {name} --cluster CLUSTER"
         );
         let made = hub
             .create(
@@ -151,7 +152,7 @@ impl Create {
                 .and_then(|s| conditions::get(&s.conditions, CLUSTERS_VALIDATED));
             validated.is_some_and(|c| c.reason == KUBECONFIG_SECRET_NOT_FOUND)
         };
-        let look = |zone: &ProtectionZone| {
+        let poll = |zone: &ProtectionZone| {
             let ended =
                 matches!(phase(zone), ZonePhase::Ready | ZonePhase::Failed) || lacks_secret(zone);
             (
@@ -160,7 +161,7 @@ impl Create {
             )
         };
         let zone = Session::new(hub, zone.clone())
-            .follow(zone, self.waiting, "zone list -o wide", look)
+            .follow(zone, self.waiting, "zone list -o wide", poll)
             .await?;
         hub.done(
             &zone,
@@ -172,7 +173,7 @@ impl Create {
         )?;
         anyhow::ensure!(
             !lacks_secret(&zone),
-            "the zone waits for a credential. {credentials}"
+            "the zone is missing a credential. {credentials}"
         );
         anyhow::ensure!(
             phase(&zone) != ZonePhase::Failed,

@@ -6,23 +6,21 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use farshore_common::words;
-use k8s_openapi::api::authentication::v1::TokenRequest;
-use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
-use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
-use kube::core::GroupVersionKind;
-use kube::{Api, ResourceExt};
+use farshore_common::{object, words};
+use farshore_runtime::rejection::{Rejection, classify};
+
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::kubeconfig::Kubeconfig;
+use super::kubeconfig::{Kubeconfig, NAMESPACE};
 use super::probe;
-use crate::cluster::{Cluster, is_silence};
+use super::source::AS_ADMINISTRATOR;
+use crate::cluster::Cluster;
 use crate::exit::{Exit, advise};
-use crate::{output, time};
+use crate::zone_state::secret_value;
+use crate::{output, rest, time};
 
-/// Namespace and name of the ServiceAccount in `charts/zone-access.yaml`.
-pub const NAMESPACE: &str = "site-recovery-access";
+/// Name of the ServiceAccount in `charts/zone-access.yaml`.
 pub const DEFAULT: &str = "site-recovery";
 /// Time for a cluster's caches and controllers to learn of what was just written.
 const SETTLING: Duration = Duration::from_secs(10);
@@ -33,9 +31,9 @@ pub fn lifetime(text: &str) -> Result<u64, String> {
         return Ok(0);
     }
     let seconds = time::duration(text)?.as_secs();
-    (seconds >= 600).then_some(seconds).ok_or_else(|| {
-        "a token lives for 10m at least; write `never` for one that does not expire".into()
-    })
+    (seconds >= 600)
+        .then_some(seconds)
+        .ok_or_else(|| "the minimum is 10m; use `never` for a token that does not expire".into())
 }
 
 /// `charts/zone-access.yaml` for an account of this name, and the right to renew its own token.
@@ -72,28 +70,29 @@ pub fn manifests(account: &str) -> anyhow::Result<Vec<Value>> {
 /// Makes the account, or brings its rights up to this version's.
 pub async fn grant(admin: &Cluster, account: &str) -> anyhow::Result<()> {
     for manifest in manifests(account)? {
-        let object: DynamicObject = serde_json::from_value(manifest)?;
-        let kind =
-            GroupVersionKind::try_from(object.types.as_ref().context("a manifest has no kind")?)?;
-        let (client, kind) = (admin.client.clone(), ApiResource::from_gvk(&kind));
-        let api: Api<DynamicObject> = match object.namespace() {
-            Some(namespace) => Api::namespaced_with(client, &namespace, &kind),
-            None => Api::all_with(client, &kind),
+        let (api_version, kind) = (
+            object::text(&manifest["apiVersion"]),
+            object::text(&manifest["kind"]),
+        );
+        let root = if api_version == "v1" { "api" } else { "apis" };
+        let scope = match object::namespace(&manifest) {
+            "" => String::new(),
+            namespace => format!("/namespaces/{namespace}"),
         };
-        let applied = api
-            .patch(
-                &object.name_any(),
-                &PatchParams::apply("tsrctl").force(),
-                &Patch::Apply(&object),
-            )
-            .await;
+        // Every kind among them has a regular plural.
+        let path = format!(
+            "/{root}/{api_version}{scope}/{}s/{}?fieldManager=tsrctl&force=true",
+            kind.to_lowercase(),
+            object::name(&manifest)
+        );
+        let applied = rest::apply(&admin.client, &path, &manifest).await;
         applied.map_err(|e| admin.failed(e))?;
     }
     Ok(())
 }
 
 /// The credential that is wanted.
-pub struct Order<'a> {
+pub struct CredentialRequest<'a> {
     pub cluster: &'a str,
     /// The identity that must answer at the endpoint.
     pub uid: &'a str,
@@ -103,30 +102,28 @@ pub struct Order<'a> {
     pub lifetime: u64,
 }
 
-impl Order<'_> {
+impl CredentialRequest<'_> {
     /// A kubeconfig with a new token, seen to open the right cluster with every right. One that fails is revoked.
     pub async fn issue(&self, issuer: &Cluster) -> anyhow::Result<Kubeconfig> {
-        let secret = serde_json::from_value(json!({
-            "type": if self.lifetime == 0 { "kubernetes.io/service-account-token" } else { "Opaque" },
-            "metadata": {
-                "generateName": format!("{}-token-", self.account),
-                "annotations": {
-                    "kubernetes.io/service-account.name": self.account,
-                    "kubernetes.io/description": "Deleting this Secret revokes a token of a Site Recovery zone.",
-                },
+        let secret = json!({
+        "apiVersion": "v1", "kind": "Secret",
+        "type": if self.lifetime == 0 { "kubernetes.io/service-account-token" } else { "Opaque" },
+        "metadata": {
+            "generateName": format!("{}-token-", self.account),
+            "annotations": {
+                "kubernetes.io/service-account.name": self.account,
+                "kubernetes.io/description": "Deleting this Secret revokes a token of a Site Recovery zone.",
             },
-        }))?;
-        let made = secrets(issuer)
-            .create(&PostParams::default(), &secret)
-            .await;
-        let bound_to = made.map_err(|e| issuer.failed(e))?.name_any();
+        }});
+        let made = rest::create(&issuer.client, &path("secrets"), &secret).await;
+        let bound_to = object::name(&made.map_err(|e| issuer.failed(e))?).to_owned();
         let issued = async {
             let token = self.token(issuer, &bound_to).await.map_err(|e| issuer.failed(e))?;
             let new = Kubeconfig::new(&self.endpoint, &token);
             let tested = settled(async || self.test(&new, issuer).await).await;
             tested.context("the new credential failed its test and was not stored")?;
             if let Some(granted) = new.lifetime().filter(|granted| *granted < self.lifetime) {
-                output::note(&format!("warning: {} has shortened the token's life to {}. Rotate it in time, or use --token-ttl never", issuer.name, time::short(granted)));
+                output::note(&format!("warning: {} shortened the token's lifetime to {}. Rotate it before then, or use --token-ttl never", issuer.name, time::short(granted)));
             }
             Ok(new)
         }
@@ -140,34 +137,34 @@ impl Order<'_> {
     async fn token(&self, issuer: &Cluster, bound_to: &str) -> anyhow::Result<String> {
         if self.lifetime == 0 {
             return settled(async || {
-                let token = secrets(issuer).get(bound_to).await?.data.unwrap_or_default().remove("token");
-                Ok(String::from_utf8(token.context("the cluster issues no token without end; name a lifetime with --token-ttl")?.0)?)
+                let secret = rest::get(&issuer.client, &path(&format!("secrets/{bound_to}"))).await?;
+let token = secret_value(&secret, "token");
+                Ok(String::from_utf8(token.context("the cluster does not issue non-expiring tokens. Set a lifetime with --token-ttl")?)?)
             })
             .await;
         }
-        let request: TokenRequest = serde_json::from_value(json!({ "spec": {
+        let request = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {
             "expirationSeconds": self.lifetime,
-            "boundObjectRef": { "apiVersion": "v1", "kind": "Secret", "name": bound_to },
-        }}))?;
-        let accounts: Api<ServiceAccount> = Api::namespaced(issuer.client.clone(), NAMESPACE);
-        let answer = accounts
-            .create_token_request(self.account, &PostParams::default(), &request)
-            .await?;
-        answer
-            .status
-            .map(|status| status.token)
-            .context("the cluster has issued no token")
+            "boundObjectRef": { "apiVersion": "v1", "kind": "Secret", "name": bound_to }}});
+        let path = path(&format!("serviceaccounts/{}/token", self.account));
+        let response = rest::create(&issuer.client, &path, &request).await?;
+        response["status"]["token"]
+            .as_str()
+            .map(Into::into)
+            .context("the cluster returned no token")
     }
 
     async fn test(&self, new: &Kubeconfig, issuer: &Cluster) -> anyhow::Result<()> {
-        let zone = new.connect_like(self.cluster, issuer).await?;
-        let missing = probe::missing(&probe::rights(&zone).await.map_err(|e| zone.failed(e))?);
+        let zone = new.connect_like(self.cluster, issuer)?;
+        let missing = probe::missing(&probe::check_all(&zone).await.map_err(|e| zone.failed(e))?);
         if !missing.is_empty() {
-            return Err(Exit::Refused.because(format!("it may not {}", words::list(&missing))));
+            return Err(
+                Exit::Refused.because(format!("missing permissions: {}", words::list(&missing)))
+            );
         }
         if probe::identity(&zone).await.map_err(|e| zone.failed(e))? != self.uid {
             return Err(Exit::Refused.because(format!(
-                "{} is not {}; check --server",
+                "{} is not {}. Check --server",
                 zone.server(),
                 zone.name
             )));
@@ -188,17 +185,15 @@ async fn settled<T>(ask: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<
     }
 }
 
-fn secrets(cluster: &Cluster) -> Api<Secret> {
-    Api::namespaced(cluster.client.clone(), NAMESPACE)
+/// A path below the account's namespace.
+fn path(below: &str) -> String {
+    format!("{}/{NAMESPACE}/{below}", rest::NAMESPACES)
 }
 
 /// Revokes the tokens that are bound to these Secrets.
 pub async fn revoke(cluster: &Cluster, bound_to: &[String]) -> anyhow::Result<()> {
     for name in bound_to {
-        match secrets(cluster)
-            .delete(name, &DeleteParams::default())
-            .await
-        {
+        match rest::delete(&cluster.client, &path(&format!("secrets/{name}")), None).await {
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             Err(error) => return Err(cluster.failed(error)),
             Ok(_) => {}
@@ -207,17 +202,17 @@ pub async fn revoke(cluster: &Cluster, bound_to: &[String]) -> anyhow::Result<()
     Ok(())
 }
 
-/// Revokes a token that nobody got, on the way out with another error.
+/// Revokes a token that was never stored, while another error is returned.
 pub async fn discard(cluster: &Cluster, bound_to: Option<String>) {
     if let Err(error) = revoke(cluster, bound_to.as_slice()).await {
         output::note(&format!(
-            "warning: the unused token of Secret {NAMESPACE}/{} is not revoked: {error:#}",
+            "warning: cannot revoke the unused token of Secret {NAMESPACE}/{}: {error:#}",
             bound_to.unwrap_or_default()
         ));
     }
 }
 
-/// The error of storing a credential. Its token is revoked only if the hub has said no: a write without an answer may
+/// The error of storing a credential. Its token is revoked only if the hub refused: a write without a response may
 /// have landed.
 pub async fn not_stored(
     error: kube::Error,
@@ -225,20 +220,20 @@ pub async fn not_stored(
     issuer: &Cluster,
     new: &Kubeconfig,
 ) -> anyhow::Error {
-    if matches!(error, kube::Error::Api(_)) && !is_silence(&error) {
+    if matches!(error, kube::Error::Api(_)) && classify(&error, "").0 != Rejection::Unavailable {
         discard(issuer, new.bound_to()).await;
         return hub.failed(error);
     }
     advise(
         &hub.failed(error),
-        "The new credential may have been stored: look with `tsrctl zone-credential inspect`.",
+        "The new credential may have been stored. Run: tsrctl zone-credential inspect --zone ZONE",
     )
 }
 
 /// Why a credential that was made by hand stays valid.
 pub fn irrevocable(old: &Kubeconfig) -> String {
     format!(
-        "the old credential was not made by tsrctl and cannot be revoked by itself (expires: {}). To end it sooner, delete the account that it belongs to",
+        "the old credential cannot be revoked, because tsrctl did not create it (expires: {}). To invalidate it sooner, delete its account",
         old.expiry()
     )
 }
@@ -247,12 +242,11 @@ pub fn irrevocable(old: &Kubeconfig) -> String {
 pub async fn as_itself(stored: &Kubeconfig, cluster: &str) -> anyhow::Result<Cluster> {
     let own = stored
         .connect(cluster)
-        .await
-        .map_err(|e| advise(&e, super::AS_ADMINISTRATOR))?;
+        .map_err(|e| advise(&e, AS_ADMINISTRATOR))?;
     match probe::identity(&own).await.map_err(anyhow::Error::from) {
         Ok(_) => Ok(own),
         Err(error) if probe::is_rejected(&error) => {
-            Err(advise(&rejected(stored, cluster), super::AS_ADMINISTRATOR))
+            Err(advise(&rejected(stored, cluster), AS_ADMINISTRATOR))
         }
         Err(error) => Err(own.failed(error)),
     }
@@ -262,9 +256,9 @@ pub async fn as_itself(stored: &Kubeconfig, cluster: &str) -> anyhow::Result<Clu
 pub fn rejected(stored: &Kubeconfig, cluster: &str) -> anyhow::Error {
     let why = match stored.expires().filter(|at| time::since(*at) > 0) {
         Some(at) => format!("it expired at {at}"),
-        None => "it was revoked, or is for another cluster".into(),
+        None => "it was revoked or belongs to another cluster".into(),
     };
     Exit::Refused.because(format!(
-        "cluster {cluster} does not accept the stored credential: {why}"
+        "cluster {cluster} rejects the stored credential: {why}"
     ))
 }

@@ -3,22 +3,22 @@
 use farshore_api::meta::labels;
 use farshore_common::words;
 use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::Namespace;
-use kube::Api;
-use kube::api::PostParams;
+
 use serde_json::json;
 
-use super::account::{self, Order};
-use super::store::{CLUSTER, CLUSTER_UID, Place, Slot, Store};
-use super::{Source, kubeconfig};
+use super::account::{self, CredentialRequest};
+use super::kubeconfig;
+use super::source::Source;
+use super::store::{CLUSTER, CLUSTER_UID, Slot, Store, ZoneOptions};
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::Exit;
 use crate::output::Format;
+use crate::rest;
 
 #[derive(clap::Args)]
 pub struct Create {
     #[command(flatten)]
-    place: Place,
+    options: ZoneOptions,
     /// Name of the workload cluster in the zone; also the default of --source-context
     #[arg(long, value_parser = name)]
     cluster: String,
@@ -33,13 +33,13 @@ pub struct Create {
     /// Lifetime of the token, or `never`
     #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = account::lifetime)]
     token_ttl: u64,
-    /// Address at which the hub reaches the cluster [default: that of the source context]
+    /// Address at which the hub reaches the cluster [default: the source context's]
     #[arg(long, value_name = "URL")]
     server: Option<String>,
     /// Proxy through which the hub reaches the cluster [default: none]
     #[arg(long, value_name = "URL")]
     proxy_url: Option<String>,
-    /// Check both clusters and show what would be made; with -o yaml, the manifests
+    /// Check both clusters and show what would be created; -o yaml prints the manifests
     #[arg(long)]
     dry_run: bool,
 }
@@ -47,7 +47,7 @@ pub struct Create {
 impl Create {
     pub async fn run(self, hub: &Cluster, access: &Access, format: Format) -> anyhow::Result<()> {
         let cluster = &self.cluster;
-        let store = self.place.open(hub).await?;
+        let store = self.options.open(hub).await?;
         let slot = store.slot(cluster, self.secret_name.as_ref()).await?;
         let (name, namespace) = (&slot.name, &store.namespace);
         self.check(&store, &slot)?;
@@ -83,23 +83,23 @@ impl Create {
             endpoint["proxy-url"] = json!(proxy);
         }
         make_namespace(hub, namespace).await?;
-        let order = Order {
+        let request = CredentialRequest {
             cluster,
             uid: &uid,
             endpoint,
             account: &self.service_account,
             lifetime: self.token_ttl,
         };
-        let new = order.issue(&admin).await?;
-        let secret = serde_json::from_value(json!({
+        let new = request.issue(&admin).await?;
+        let secret = json!({
+            "apiVersion": "v1", "kind": "Secret",
             "metadata": {
                 "name": name,
-                "labels": { labels::ZONE: self.place.zone, CLUSTER: cluster },
+                "labels": { labels::ZONE: self.options.zone, CLUSTER: cluster },
                 "annotations": { CLUSTER_UID: uid },
             },
-            "data": { &slot.key: ByteString(new.0.clone()) },
-        }))?;
-        if let Err(error) = store.secrets.create(&PostParams::default(), &secret).await {
+            "data": { &slot.key: ByteString(new.0.clone()) }});
+        if let Err(error) = rest::create(&hub.client, &store.secrets, &secret).await {
             return Err(account::not_stored(error, hub, &admin, &new).await);
         }
         format.print(
@@ -109,24 +109,24 @@ impl Create {
     }
 
     fn check(&self, store: &Store, slot: &Slot) -> anyhow::Result<()> {
-        let (zone, cluster, name) = (&self.place.zone, &self.cluster, &slot.name);
+        let (zone, cluster, name) = (&self.options.zone, &self.cluster, &slot.name);
         let why = if slot.secret.is_some() {
             format!(
-                "Secret {name} exists in {}. Replace its token with: tsrctl zone-credential rotate --zone {zone} --cluster {cluster}",
+                "Secret {name} already exists in {}. To replace its token, run: tsrctl zone-credential rotate --zone {zone} --cluster {cluster}",
                 store.namespace
             )
         } else if store.zone.is_some() && !store.clusters().contains(cluster) {
             format!(
-                "zone {zone} has no cluster {cluster}; it has {}",
+                "zone {zone} has no cluster {cluster} (available: {})",
                 words::list(&Vec::from_iter(store.clusters()))
             )
         } else if self
             .secret_name
             .as_ref()
-            .is_some_and(|wished| wished != name)
+            .is_some_and(|requested| requested != name)
         {
             format!(
-                "zone {zone} expects the credential of cluster {cluster} in Secret {name}; leave --secret-name out"
+                "zone {zone} expects the credential of cluster {cluster} in Secret {name}. Omit --secret-name"
             )
         } else {
             return Ok(());
@@ -136,12 +136,9 @@ impl Create {
 }
 
 async fn make_namespace(hub: &Cluster, name: &str) -> kube::Result<()> {
-    let mut namespace = Namespace::default();
-    namespace.metadata.name = Some(name.into());
-    match Api::all(hub.client.clone())
-        .create(&PostParams::default(), &namespace)
-        .await
-    {
+    let namespace =
+        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } });
+    match rest::create(&hub.client, rest::NAMESPACES, &namespace).await {
         // Who may not make namespaces may have been given this one.
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 409) => Ok(()),
         made => made.map(drop),

@@ -1,19 +1,22 @@
 //! `zone-credential delete`.
 
 use kube::ResourceExt;
-use kube::api::{DeleteParams, Preconditions};
+
 use serde_json::json;
 
-use super::store::Place;
-use super::{Source, account};
+use super::account;
+use super::kubeconfig::NAMESPACE;
+use super::source::Source;
+use super::store::ZoneOptions;
 use crate::cluster::{Access, Cluster, name};
 use crate::exit::Exit;
-use crate::output::{self, Consent, Format};
+use crate::output::{self, Confirmation, Format};
+use crate::rest;
 
 #[derive(clap::Args)]
 pub struct Delete {
     #[command(flatten)]
-    place: Place,
+    options: ZoneOptions,
     /// Name of the workload cluster in the zone
     #[arg(long, value_parser = name)]
     cluster: String,
@@ -22,25 +25,25 @@ pub struct Delete {
     revoke: bool,
     #[command(flatten)]
     source: Source,
-    /// Delete it although the zone uses it
+    /// Delete the Secret even if the zone uses it
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    consent: Consent,
+    confirmation: Confirmation,
 }
 
 impl Delete {
     pub async fn run(self, hub: &Cluster, access: &Access, format: Format) -> anyhow::Result<()> {
-        let (zone, cluster) = (&self.place.zone, &self.cluster);
-        let store = self.place.open(hub).await?;
+        let (zone, cluster) = (&self.options.zone, &self.cluster);
+        let store = self.options.open(hub).await?;
         let slot = store.slot(cluster, None).await?;
         let (secret, name, stored) = (store.existing(&slot)?, &slot.name, slot.kubeconfig());
         if store.user_of(&slot).is_some() && !self.force {
-            return Err(Exit::Refused.because(format!("zone {zone} uses Secret {name}, and can neither fail over nor clean up without it. Delete the zone first, replace the token with `rotate`, or pass --force")));
+            return Err(Exit::Refused.because(format!("zone {zone} uses Secret {name} and cannot fail over or clean up without it. Delete the zone first, replace the token with `rotate`, or add --force")));
         }
         if self.revoke && stored.bound_to().is_none() {
             return Err(Exit::Refused.because(format!(
-                "{}. Leave --revoke out to delete the Secret alone",
+                "{}. To delete only the Secret, omit --revoke",
                 account::irrevocable(&stored)
             )));
         }
@@ -50,7 +53,7 @@ impl Delete {
         } else {
             ""
         };
-        self.consent
+        self.confirmation
             .ask(&format!("Delete Secret {}/{name}{also}?", store.namespace))?;
         // First, because afterwards nothing says what to revoke.
         if self.revoke {
@@ -62,18 +65,12 @@ impl Delete {
             store.confirm(cluster, &workload, hub).await?;
             account::revoke(&workload, &slot.tokens()).await?;
         }
-        let as_read = Preconditions {
-            uid: secret.uid(),
-            resource_version: secret.resource_version(),
-        };
-        store
-            .secrets
-            .delete(name, &DeleteParams::default().preconditions(as_read))
-            .await?;
+        let as_read = json!({ "uid": secret.uid(), "resourceVersion": secret.resource_version() });
+        rest::delete(&hub.client, &store.path(&slot), Some(as_read)).await?;
         if !self.revoke && !slot.tokens().is_empty() {
             output::note(&format!(
-                "The token was not revoked. To do that: kubectl --context {cluster} -n {} delete secret {}",
-                account::NAMESPACE,
+                "The token is still valid. To revoke it, run: kubectl --context {cluster} -n {} delete secret {}",
+                NAMESPACE,
                 slot.tokens().join(" ")
             ));
         }

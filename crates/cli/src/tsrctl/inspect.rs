@@ -5,8 +5,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::account;
-use super::probe::{self, Right};
-use super::store::{Place, Slot, Store};
+use super::probe::{self, PermissionCheck};
+use super::store::{Slot, Store, ZoneOptions};
 use crate::cluster::{Cluster, name};
 use crate::exit::{Exit, advise};
 use crate::output::{self, Format};
@@ -15,8 +15,8 @@ use crate::table::{cell, table};
 #[derive(clap::Args)]
 pub struct Inspect {
     #[command(flatten)]
-    place: Place,
-    /// Show only this cluster, with each of its rights
+    options: ZoneOptions,
+    /// Show only this cluster, with each permission
     #[arg(long, value_parser = name)]
     cluster: Option<String>,
 }
@@ -31,21 +31,21 @@ struct Report {
     /// From this machine; `None` if it was not tried.
     reachable: Option<bool>,
     /// Empty if the cluster did not tell.
-    rights: Vec<Right>,
+    rights: Vec<PermissionCheck>,
     problem: Option<String>,
 }
 
 impl Inspect {
     pub async fn run(self, hub: &Cluster, format: Format) -> anyhow::Result<()> {
-        let zone = &self.place.zone;
-        let store = self.place.open(hub).await?;
+        let zone = &self.options.zone;
+        let store = self.options.open(hub).await?;
         let clusters = self
             .cluster
             .clone()
             .map_or_else(|| store.clusters(), |one| [one].into());
         anyhow::ensure!(
             !clusters.is_empty(),
-            "there is no credential in {}. Make one with: tsrctl zone-credential create --zone {zone} --cluster NAME",
+            "no credential found in {}. Run: tsrctl zone-credential create --zone {zone} --cluster NAME",
             store.namespace
         );
         let (mut reports, mut exit) = (Vec::new(), None);
@@ -54,7 +54,7 @@ impl Inspect {
             let rotate = format!("tsrctl zone-credential rotate --zone {zone} --cluster {cluster}");
             if !slot.left_over().is_empty() {
                 output::note(&format!(
-                    "warning: a rotation has not ended, and an older token may be valid. Finish it with: {rotate}"
+                    "warning: a rotation is unfinished, so an older token may still be valid. Run: {rotate}"
                 ));
             }
             let stored = slot.kubeconfig();
@@ -71,7 +71,7 @@ impl Inspect {
                     error = advise(
                         &error,
                         &format!(
-                            "Replace it, as an administrator of that cluster: {rotate} --source-context CONTEXT"
+                            "Replace the credential as an administrator of that cluster. Run: {rotate} --source-context CONTEXT"
                         ),
                     );
                 }
@@ -86,18 +86,25 @@ impl Inspect {
         );
         let all = self.cluster.is_some() || format == Format::Wide;
         for report in &reports {
-            let shown = report.rights.iter().filter(|right| all || !right.present);
+            let shown = report
+                .rights
+                .iter()
+                .filter(|permission| all || !permission.present);
             let lines: String = shown
-                .map(|right| {
+                .map(|permission| {
                     format!(
                         "\n  {}  {}",
-                        if right.present { "present" } else { "MISSING" },
-                        right.permission
+                        if permission.present {
+                            "present"
+                        } else {
+                            "MISSING"
+                        },
+                        permission.permission
                     )
                 })
                 .collect();
             if !lines.is_empty() {
-                text += &format!("\n\nRights on {}:{lines}", report.cluster);
+                text += &format!("\n\nPermissions on {}:{lines}", report.cluster);
             }
         }
         format.print(&json!({ "items": reports }), &text)?;
@@ -113,8 +120,8 @@ impl Report {
     async fn ask(&mut self, store: &Store, slot: &Slot) -> anyhow::Result<()> {
         store.existing(slot)?;
         let stored = slot.kubeconfig();
-        let cluster = stored.connect(&self.cluster).await?;
-        let rights = probe::rights(&cluster).await.map_err(|error| {
+        let cluster = stored.connect(&self.cluster)?;
+        let rights = probe::check_all(&cluster).await.map_err(|error| {
             if probe::is_rejected(&error) {
                 account::rejected(&stored, &self.cluster)
             } else {
@@ -131,7 +138,7 @@ impl Report {
         let missing = probe::missing(&self.rights);
         if !missing.is_empty() {
             return Err(Exit::Refused.because(format!(
-                "the credential of {} may not {}",
+                "the credential of {} is missing permissions: {}",
                 cluster.name,
                 words::list(&missing)
             )));
@@ -143,7 +150,11 @@ impl Report {
     }
 
     fn row(&self) -> Vec<String> {
-        let present = self.rights.iter().filter(|right| right.present).count();
+        let present = self
+            .rights
+            .iter()
+            .filter(|permission| permission.present)
+            .count();
         vec![
             self.cluster.clone(),
             cell(self.server.as_ref()),

@@ -7,6 +7,9 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 
+/// Namespace of the ServiceAccount in `charts/zone-access.yaml`.
+pub const NAMESPACE: &str = "site-recovery-access";
+
 /// The content of a kubeconfig Secret. It has no `Debug`: it holds a token.
 #[derive(Clone)]
 pub struct Kubeconfig(pub Vec<u8>);
@@ -31,7 +34,7 @@ pub fn endpoint_of(cluster: &Cluster) -> Value {
     }
     if config.accept_invalid_certs {
         crate::output::note(&format!(
-            "warning: your kubeconfig does not verify the certificate of {}, so the zone will not either",
+            "warning: your kubeconfig skips certificate verification for {}, so the zone will skip it too",
             cluster.name
         ));
         endpoint["insecure-skip-tls-verify"] = true.into();
@@ -59,13 +62,13 @@ impl Kubeconfig {
     }
 
     /// A client as the zone would make it: a kubeconfig that names a program or a file is refused.
-    pub async fn connect(&self, cluster: &str) -> anyhow::Result<Cluster> {
+    pub fn connect(&self, cluster: &str) -> anyhow::Result<Cluster> {
         open(cluster, Stored::parse(&self.0)?.config()?)
     }
 
     /// As [`Self::connect`]. For the same server as `issuer`'s it takes that one's route: this machine may need another
     /// proxy than the hub.
-    pub async fn connect_like(&self, cluster: &str, issuer: &Cluster) -> anyhow::Result<Cluster> {
+    pub fn connect_like(&self, cluster: &str, issuer: &Cluster) -> anyhow::Result<Cluster> {
         let mut config = Stored::parse(&self.0)?.config()?;
         if config.cluster_url == issuer.config.cluster_url {
             config.proxy_url.clone_from(&issuer.config.proxy_url);
@@ -97,7 +100,7 @@ impl Kubeconfig {
 
     /// The ServiceAccount of the token, if it is in the namespace of ours.
     pub fn account(&self) -> Option<String> {
-        let prefix = format!("system:serviceaccount:{}:", super::account::NAMESPACE);
+        let prefix = format!("system:serviceaccount:{NAMESPACE}:");
         crate::cluster::name(self.user()?.strip_prefix(&prefix)?).ok()
     }
 

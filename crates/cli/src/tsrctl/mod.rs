@@ -1,4 +1,4 @@
-//! `tsrctl`: the credentials with which a zone reaches its clusters. It drives no disaster recovery (S1).
+//! `tsrctl`: manages the credentials with which a zone reaches its clusters.
 
 mod account;
 mod create;
@@ -7,19 +7,19 @@ mod inspect;
 mod kubeconfig;
 mod probe;
 mod rotate;
+mod source;
 mod store;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use crate::cluster::{Access, Cluster};
-use crate::exit;
+use crate::cluster::Access;
 use crate::output::{self, Format};
+use crate::{command_line, exit};
 
 #[derive(Parser)]
-#[command(name = "tsrctl", version, about = "Manage the credentials with which a Site Recovery zone reaches its clusters", long_about = None, after_help = exit::HELP)]
+#[command(name = "tsrctl", version, about = "Manage the credentials with which a Site Recovery zone reaches its clusters", long_about = None, after_help = format!("{FIRST_EXAMPLES}\n\n{}", exit::HELP))]
 struct Cli {
     /// Output format
     #[arg(
@@ -38,13 +38,29 @@ struct Cli {
     command: Command,
 }
 
+const FIRST_EXAMPLES: &str = "Examples:
+  tsrctl zone-credential create --zone metro --cluster east
+  tsrctl zone-credential inspect --zone metro";
+
+/// Each subcommand's help shows the lines that begin with its words.
+const EXAMPLES: &str = "tsrctl zone-credential create --zone metro --cluster east
+tsrctl zone-credential rotate --zone metro --cluster east
+tsrctl zone-credential rotate --zone metro --cluster east --source-context east
+tsrctl zone-credential inspect --zone metro
+tsrctl zone-credential delete --zone metro --cluster east --revoke
+tsrctl completion bash
+tsrctl version";
+
 #[derive(Subcommand)]
 enum Command {
     /// Create, rotate, inspect or delete the kubeconfig Secrets of a zone
     #[command(subcommand)]
     ZoneCredential(Box<Verb>),
     /// Print the completion script for a shell
-    Completion { shell: clap_complete::Shell },
+    Completion {
+        /// Your shell
+        shell: clap_complete::Shell,
+    },
     /// Print the version
     Version,
 }
@@ -55,48 +71,19 @@ enum Verb {
     Create(create::Create),
     /// Replace the token without interruption, and revoke the old one
     Rotate(rotate::Rotate),
-    /// Show server, identity, expiry, reachability and rights; never the token
+    /// Show each credential's server, user, expiry, reachability and permissions, but not its token
     Inspect(inspect::Inspect),
     /// Delete a kubeconfig Secret that no zone uses
     Delete(delete::Delete),
 }
 
-// An administrator's access to the workload cluster. It is used for this command, and never stored.
-#[derive(clap::Args)]
-struct Source {
-    /// Kubeconfig of an administrator of the workload cluster [default: that of the hub]
-    #[arg(long, value_name = "FILE")]
-    source_kubeconfig: Option<PathBuf>,
-    /// Context of an administrator of the workload cluster
-    #[arg(long, value_name = "NAME")]
-    source_context: Option<String>,
+fn command() -> clap::Command {
+    command_line::with_examples(Cli::command(), "", EXAMPLES)
 }
-
-impl Source {
-    fn is_named(&self) -> bool {
-        self.source_kubeconfig.is_some() || self.source_context.is_some()
-    }
-
-    /// Without a flag, it is the context that has the cluster's name.
-    async fn connect(&self, hub: &Access, cluster: &str) -> anyhow::Result<Cluster> {
-        let access = Access {
-            kubeconfig: self.source_kubeconfig.clone().or(hub.kubeconfig.clone()),
-            context: if self.is_named() {
-                self.source_context.clone()
-            } else {
-                Some(cluster.into())
-            },
-        };
-        let connected = access.connect(&format!("cluster {cluster}")).await;
-        connected.map_err(|error| exit::advise(&error, AS_ADMINISTRATOR))
-    }
-}
-
-const AS_ADMINISTRATOR: &str = "Name an administrator's access to the workload cluster with --source-context or --source-kubeconfig.";
 
 /// Runs the command line of this process.
 pub async fn main() -> ExitCode {
-    exit::finish(run(crate::arguments::parse(Cli::command())).await)
+    command_line::finish(run(command_line::parse(command())).await)
 }
 
 async fn run(cli: Cli) -> anyhow::Result<()> {
@@ -112,6 +99,16 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         Verb::Inspect(inspect) => inspect.run(&hub, cli.output).await,
         Verb::Delete(delete) => delete.run(&hub, &cli.hub, cli.output).await,
     };
-    // Errors of a workload cluster are sentences already.
+    // Errors of a workload cluster already name that cluster.
     done.map_err(|error| hub.failed(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_has_a_valid_example() {
+        command_line::check_examples(&command(), &command());
+    }
 }

@@ -1,22 +1,20 @@
-//! Questions to a cluster that change nothing: who it is, who we are, and what we may do.
+//! Read-only checks of a cluster: its identity, our user, and our permissions.
 
+use farshore_common::object::{items, text};
 use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use futures::{StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::authentication::v1::SelfSubjectReview;
-use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview};
-use k8s_openapi::api::core::v1::Namespace;
-use kube::api::PostParams;
-use kube::{Api, ResourceExt};
 use serde::Serialize;
+use serde_json::json;
 
 use crate::cluster::Cluster;
+use crate::rest;
 
 /// Questions to one API server at the same time.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
-/// A right that a zone needs.
+/// A permission that a zone needs, and whether it has it.
 #[derive(Serialize)]
-pub struct Right {
+pub struct PermissionCheck {
     #[serde(flatten)]
     pub permission: Permission,
     pub present: bool,
@@ -24,74 +22,69 @@ pub struct Right {
 
 /// The UID of namespace kube-system, by which the zone knows a cluster too.
 pub async fn identity(cluster: &Cluster) -> kube::Result<String> {
-    let namespaces: Api<Namespace> = Api::all(cluster.client.clone());
-    Ok(namespaces
-        .get("kube-system")
-        .await?
-        .uid()
-        .unwrap_or_default())
+    let system = rest::get(&cluster.client, "/api/v1/namespaces/kube-system").await?;
+    Ok(text(&system["metadata"]["uid"]).into())
 }
 
 /// Whom the cluster takes us for; those before Kubernetes 1.28 do not tell.
 pub async fn user(cluster: &Cluster) -> Option<String> {
-    let reviews = Api::all(cluster.client.clone());
-    let answer = reviews
-        .create(&PostParams::default(), &SelfSubjectReview::default())
-        .await;
-    answer.ok()?.status?.user_info?.username
+    let review = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
+    let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
+    let review = rest::create(&cluster.client, path, &review).await.ok()?;
+    review["status"]["userInfo"]["username"]
+        .as_str()
+        .map(Into::into)
 }
 
-/// Whether we have a right: everywhere and on every object, unless they are named.
+/// Whether we have a permission: everywhere and on every object, unless they are named.
 pub async fn allowed(
     cluster: &Cluster,
-    right: &Permission,
+    permission: &Permission,
     namespace: Option<&str>,
     name: Option<&str>,
 ) -> kube::Result<bool> {
-    let mut review = SelfSubjectAccessReview::default();
-    review.spec.resource_attributes = Some(ResourceAttributes {
-        group: Some(right.group.clone()),
-        resource: Some(right.resource.clone()),
-        subresource: Some(right.subresource.clone()),
-        verb: Some(right.verb.clone()),
-        namespace: namespace.map(Into::into),
-        name: name.map(Into::into),
-        ..ResourceAttributes::default()
+    let review = json!({
+        "apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview",
+        "spec": { "resourceAttributes": {
+            "group": permission.group, "resource": permission.resource, "subresource": permission.subresource, "verb": permission.verb,
+            "namespace": namespace.unwrap_or_default(), "name": name.unwrap_or_default(),
+        }},
     });
-    let answer = Api::all(cluster.client.clone())
-        .create(&PostParams::default(), &review)
-        .await?;
-    Ok(answer.status.is_some_and(|status| status.allowed))
+    let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+    Ok(rest::create(&cluster.client, path, &review).await?["status"]["allowed"] == true)
 }
 
-/// Each right that the zone controller asks for.
-pub async fn rights(cluster: &Cluster) -> anyhow::Result<Vec<Right>> {
+/// Checks each permission that the zone controller needs.
+pub async fn check_all(cluster: &Cluster) -> anyhow::Result<Vec<PermissionCheck>> {
     let needed = permissions::of_roles(&farshore_chart::zone_access()?);
-    let mut needed: Vec<_> = needed.into_iter().map(|right| (right, None)).collect();
-    let groups = cluster.client.list_api_groups().await?.groups;
-    if let Some(openshift) = groups
-        .iter()
-        .find(|group| group.name == "security.openshift.io")
-    {
+    let mut needed: Vec<_> = needed
+        .into_iter()
+        .map(|permission| (permission, None))
+        .collect();
+    let (apis, openshift) = (
+        rest::get(&cluster.client, "/apis").await?,
+        "security.openshift.io",
+    );
+    if items(&apis["groups"]).any(|group| group["name"] == openshift) {
         needed.extend(["get", "use"].map(|verb| {
             (
-                Permission::new(&openshift.name, "securitycontextconstraints", verb),
+                Permission::new(openshift, "securitycontextconstraints", verb),
                 Some("privileged"),
             )
         }));
     }
     let asked = stream::iter(needed).map(async |(permission, name)| {
         let present = allowed(cluster, &permission, None, name).await?;
-        Ok(Right {
+        Ok(PermissionCheck {
             permission,
             present,
         })
     });
-    asked.buffered(AT_ONCE).try_collect().await
+    asked.buffered(CONCURRENCY).try_collect().await
 }
 
-/// The rights that are missing, in words.
-pub fn missing(rights: &[Right]) -> Vec<String> {
+/// The missing permissions, in words.
+pub fn missing(rights: &[PermissionCheck]) -> Vec<String> {
     rights
         .iter()
         .filter(|r| !r.present)

@@ -3,39 +3,40 @@
 
 use std::time::Duration;
 
-use farshore_runtime::failure::is_certificate;
+use farshore_runtime::rejection::{Rejection, classify};
 use farshore_site_recovery_core::zone::access::accepts;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use kube::api::{Patch, PatchParams};
+
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::account::{self, Order};
+use super::account::{self, CredentialRequest};
 use super::kubeconfig::{Kubeconfig, endpoint_of};
-use super::store::{Place, Slot, Store, TO_REVOKE};
-use super::{AS_ADMINISTRATOR, Source, probe};
-use crate::cluster::{Access, Cluster, is_silence, name};
+use super::probe;
+use super::source::{AS_ADMINISTRATOR, Source};
+use super::store::{Slot, Store, TO_REVOKE, ZoneOptions};
+use crate::cluster::{Access, Cluster, name};
 use crate::exit::{Exit, advise};
 use crate::output::{self, Format};
-use crate::time;
 use crate::wait::{self, Progress};
+use crate::{rest, time};
 
 const YEAR_SECONDS: u64 = 365 * 86_400;
 const UNFINISHED: &str =
-    "The new token is stored and the old one may still be valid: rotate again to finish.";
+    "The new token is stored, but the old one may still be valid. Rotate again to finish.";
 
 #[derive(clap::Args)]
 pub struct Rotate {
     #[command(flatten)]
-    place: Place,
+    options: ZoneOptions,
     /// Name of the workload cluster in the zone
     #[arg(long, value_parser = name)]
     cluster: String,
     #[command(flatten)]
     source: Source,
-    /// Lifetime of the new token, or `never` [default: that of the old one]
+    /// Lifetime of the new token, or `never` [default: the old token's]
     #[arg(long, value_name = "DURATION", value_parser = account::lifetime)]
     token_ttl: Option<u64>,
     /// Address at which the hub reaches the cluster [default: the stored one]
@@ -44,10 +45,10 @@ pub struct Rotate {
     /// Proxy through which the hub reaches the cluster [default: the stored one]
     #[arg(long, value_name = "URL")]
     proxy_url: Option<String>,
-    /// How long the old token stays valid after the zone has accepted the new one; its manager needs 10s
+    /// How long the old token stays valid after the zone accepts the new one; the zone manager needs 10s
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = time::duration)]
     grace: Duration,
-    /// How long the zone may take to accept the new token before the old one is put back
+    /// How long to wait for the zone to accept the new token before the old one is restored
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = time::duration)]
     timeout: Duration,
 }
@@ -55,7 +56,7 @@ pub struct Rotate {
 impl Rotate {
     pub async fn run(self, hub: &Cluster, access: &Access, format: Format) -> anyhow::Result<()> {
         let cluster = &self.cluster;
-        let store = self.place.open(hub).await?;
+        let store = self.options.open(hub).await?;
         let slot = store.slot(cluster, None).await?;
         let before = version(store.existing(&slot)?);
         store.may(hub, "patch", &slot).await?;
@@ -68,7 +69,11 @@ impl Rotate {
         let uid = store.confirm(cluster, &issuer, hub).await?;
         let old_works = match works(&old, cluster, &issuer, &uid).await {
             Some(works) => works,
-            None => accepts(&store.zones.get(&self.place.zone).await?, cluster, &before),
+            None => accepts(
+                &store.read_zone(&self.options.zone).await?,
+                cluster,
+                &before,
+            ),
         };
         let new = self.issue(&issuer, &uid, &old, old_works).await?;
 
@@ -86,13 +91,13 @@ impl Rotate {
                     let restored = write(&store, &slot, &stored, &old, None, &unused)
                         .await
                         .map_err(|e| unfinished(e.into()))?;
-                    self.grace(hub, "The old token is back in place.").await?;
+                    self.grace(hub, "The old token is restored.").await?;
                     account::revoke(&issuer, &unused).await?;
                     write(&store, &slot, &restored, &old, None, &[]).await?;
                     anyhow::bail!(
-                        "the zone has not accepted the new token in time, so the old one is back in place. See why with: kubectl -n {} describe protectionzone {}",
+                        "the zone did not accept the new token in time, so the old one is restored. Run: kubectl -n {} describe protectionzone {}",
                         store.namespace,
-                        self.place.zone
+                        self.options.zone
                     );
                 }
                 accepted => accepted?,
@@ -100,7 +105,7 @@ impl Rotate {
             self.grace(hub, UNFINISHED).await?;
             if self.grace < Duration::from_secs(10) {
                 output::note(
-                    "warning: the zone's manager may use the old token for up to 10s more, and is refused until then.",
+                    "warning: the zone manager may use the revoked token for up to 10s more, and its requests fail until then.",
                 );
             }
         }
@@ -109,10 +114,10 @@ impl Rotate {
             let now = store.slot(cluster, None).await?;
             anyhow::ensure!(
                 now.kubeconfig().0 == new.0,
-                "somebody else has changed Secret {} meanwhile",
+                "Secret {} was changed during the rotation",
                 slot.name
             );
-            account::revoke(&new.connect_like(cluster, &issuer).await?, &slot.tokens()).await?;
+            account::revoke(&new.connect_like(cluster, &issuer)?, &slot.tokens()).await?;
             Ok(write(
                 &store,
                 &slot,
@@ -145,7 +150,7 @@ impl Rotate {
     ) -> anyhow::Result<Kubeconfig> {
         let as_admin = self.source.is_named();
         let account = old.account().or(as_admin.then(|| account::DEFAULT.into())).ok_or_else(|| {
-            Exit::Refused.because(format!("the stored credential was not made by tsrctl and cannot renew itself. {AS_ADMINISTRATOR}"))
+            Exit::Refused.because(format!("the stored credential cannot renew itself, because tsrctl did not create it. {AS_ADMINISTRATOR}"))
         })?;
         if as_admin {
             account::grant(issuer, &account).await?;
@@ -177,14 +182,14 @@ impl Rotate {
             .token_ttl
             .or(old.account().and(old.lifetime()))
             .unwrap_or(YEAR_SECONDS);
-        let order = Order {
+        let request = CredentialRequest {
             cluster: &self.cluster,
             uid,
             endpoint,
             account: &account,
             lifetime,
         };
-        order
+        request
             .issue(issuer)
             .await
             .map_err(|error| match Exit::of(&error) {
@@ -196,14 +201,14 @@ impl Rotate {
     /// Waits until the zone controller has reached the cluster with this version of the Secret.
     async fn accepted(&self, hub: &Cluster, store: &Store, version: &str) -> anyhow::Result<()> {
         wait::until(hub, self.timeout, UNFINISHED, async || {
-            let zone = store.zones.get(&self.place.zone).await?;
+            let zone = store.read_zone(&self.options.zone).await?;
             let mut lines = vec![
-                "The new token is tested and stored; the zone has to accept it."
+                "The new token is tested and stored. Waiting for the zone to accept it."
                     .to_owned()
                     .into(),
             ];
             lines.extend(zone.spec.paused.then(|| {
-                "The zone is paused, and accepts nothing until spec.paused is false."
+                "The zone is paused. Set spec.paused to false to let it accept the token."
                     .to_owned()
                     .into()
             }));
@@ -241,14 +246,14 @@ impl Rotate {
 /// Whether a stored kubeconfig opens the cluster with this UID. `None` if this machine cannot tell: only the hub may be
 /// able to reach the stored proxy.
 async fn works(stored: &Kubeconfig, cluster: &str, issuer: &Cluster, uid: &str) -> Option<bool> {
-    let Ok(own) = stored.connect_like(cluster, issuer).await else {
+    let Ok(own) = stored.connect_like(cluster, issuer) else {
         return Some(false);
     };
     let proxied = stored
         .endpoint()
         .is_some_and(|e| e["proxy-url"].is_string());
     match probe::identity(&own).await {
-        Err(error) if proxied && is_silence(&error) && !is_certificate(&error) => None,
+        Err(error) if proxied && classify(&error, "").0 == Rejection::Unavailable => None,
         found => Some(found.is_ok_and(|found| found == uid)),
     }
 }
@@ -268,14 +273,9 @@ async fn write(
 ) -> kube::Result<String> {
     let bytes = |kubeconfig: &Kubeconfig| ByteString(kubeconfig.0.clone());
     let to_revoke = Some(to_revoke.join(",")).filter(|all| !all.is_empty());
-    let patch = Patch::Merge(json!({
+    let patch = json!({
         "metadata": { "resourceVersion": read, "annotations": { TO_REVOKE: to_revoke } },
-        "data": { &slot.key: bytes(current), format!("{}.previous", slot.key): previous.map(bytes) },
-    }));
-    Ok(version(
-        &store
-            .secrets
-            .patch(&slot.name, &PatchParams::default(), &patch)
-            .await?,
-    ))
+        "data": { &slot.key: bytes(current), format!("{}.previous", slot.key): previous.map(bytes) }});
+    let patched = rest::patch(&store.hub, &store.path(slot), &patch).await?;
+    Ok(version(&rest::typed(patched)?))
 }

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 
 use farshore_api::meta::{KUBECONFIG_KEY, WORKLOAD_NAMESPACE, annotations};
 use farshore_api::{ProtectionZone, names};
-use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::api::ListParams;
-use kube::{Api, ResourceExt};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Client, ResourceExt};
 
 use super::kubeconfig::Kubeconfig;
 use super::probe;
+use super::source::AS_ADMINISTRATOR;
 use crate::cluster::{Cluster, name};
 use crate::exit::Exit;
+use crate::rest;
 
 /// Label of a kubeconfig Secret: the name of its cluster.
 pub const CLUSTER: &str = "siterecovery.trilio.io/cluster";
@@ -21,7 +22,7 @@ pub const CLUSTER_UID: &str = "siterecovery.trilio.io/cluster-uid";
 pub const TO_REVOKE: &str = "siterecovery.trilio.io/to-revoke";
 
 #[derive(clap::Args)]
-pub struct Place {
+pub struct ZoneOptions {
     /// Name of the zone
     #[arg(short, long, value_parser = name)]
     pub zone: String,
@@ -32,8 +33,9 @@ pub struct Place {
 
 pub struct Store {
     pub namespace: String,
-    pub secrets: Api<Secret>,
-    pub zones: Api<ProtectionZone>,
+    pub hub: Client,
+    /// Path of the namespace's Secrets.
+    pub secrets: String,
     pub zone: Option<ProtectionZone>,
     labelled: Vec<Secret>,
 }
@@ -78,40 +80,40 @@ impl Slot {
     }
 }
 
-impl Place {
+impl ZoneOptions {
     pub async fn open(&self, hub: &Cluster) -> anyhow::Result<Store> {
         let namespace = self
             .namespace
             .clone()
             .unwrap_or_else(|| names::zone_namespace(&self.zone));
-        let secrets: Api<Secret> = Api::namespaced(hub.client.clone(), &namespace);
-        let zones: Api<ProtectionZone> = Api::namespaced(hub.client.clone(), &namespace);
+        let secrets = rest::collection::<Secret>(&namespace);
         // A list tells a cluster that is no hub from a hub without the zone.
-        let found = zones.list(&ListParams::default()).await?.items;
+        let found =
+            rest::list(&hub.client, &rest::collection::<ProtectionZone>(&namespace)).await?;
+        let found: Vec<ProtectionZone> = rest::all_typed(found)?;
         let zone = found
             .iter()
             .find(|zone| zone.name_any() == self.zone)
             .cloned();
         if let (None, Some(other)) = (&zone, found.first()) {
             return Err(Exit::Usage.because(format!(
-                "namespace {namespace} belongs to zone {}; name that with --zone",
+                "namespace {namespace} belongs to zone {}. Correct --zone",
                 other.name_any()
             )));
         }
         if zone.is_none() && is_claimed(hub).await {
             anyhow::bail!(
-                "{} is a workload cluster of a zone. Choose the hub's context with --context",
+                "{} is a workload cluster, not the hub. Select the hub with --context",
                 hub.server()
             );
         }
-        let labelled = secrets
-            .list(&ListParams::default().labels(CLUSTER))
-            .await?
-            .items;
+        let labelled =
+            rest::list(&hub.client, &format!("{secrets}?labelSelector={CLUSTER}")).await?;
+        let labelled = rest::all_typed(labelled)?;
         Ok(Store {
             namespace,
+            hub: hub.client.clone(),
             secrets,
-            zones,
             zone,
             labelled,
         })
@@ -120,12 +122,30 @@ impl Place {
 
 /// Whether it can be seen that a zone has claimed this cluster, which then has the kinds of a hub too.
 async fn is_claimed(cluster: &Cluster) -> bool {
-    let namespaces: Api<Namespace> = Api::all(cluster.client.clone());
-    let ours = namespaces.get(WORKLOAD_NAMESPACE).await;
-    ours.is_ok_and(|ours| ours.annotations().contains_key(annotations::OWNER_ZONE))
+    let ours = rest::get(
+        &cluster.client,
+        &format!("{}/{WORKLOAD_NAMESPACE}", rest::NAMESPACES),
+    )
+    .await;
+    ours.is_ok_and(|ours| ours["metadata"]["annotations"][annotations::OWNER_ZONE].is_string())
 }
 
 impl Store {
+    pub fn path(&self, slot: &Slot) -> String {
+        format!("{}/{}", self.secrets, slot.name)
+    }
+
+    /// The zone as it is now.
+    pub async fn read_zone(&self, name: &str) -> kube::Result<ProtectionZone> {
+        rest::typed(
+            rest::get(
+                &self.hub,
+                &rest::path::<ProtectionZone>(&self.namespace, name),
+            )
+            .await?,
+        )
+    }
+
     /// The clusters that the zone names or that have a credential.
     pub fn clusters(&self) -> BTreeSet<String> {
         let named = self
@@ -156,7 +176,7 @@ impl Store {
     }
 
     /// The Secret that the zone names, else the one made for the cluster, else the one `wished` or of the usual name.
-    pub async fn slot(&self, cluster: &str, wished: Option<&String>) -> anyhow::Result<Slot> {
+    pub async fn slot(&self, cluster: &str, requested: Option<&String>) -> anyhow::Result<Slot> {
         let mut named = self.zone.iter().flat_map(|zone| &zone.spec.clusters);
         let named = named
             .find(|c| c.name == cluster)
@@ -164,10 +184,11 @@ impl Store {
         let name = named
             .map(|r| r.name.clone())
             .or(self.made_for(cluster).map(ResourceExt::name_any))
-            .or(wished.cloned())
+            .or(requested.cloned())
             .unwrap_or_else(|| format!("{cluster}-kubeconfig"));
+        let secret = rest::get_opt(&self.hub, &format!("{}/{name}", self.secrets)).await?;
         Ok(Slot {
-            secret: self.secrets.get_opt(&name).await?,
+            secret: secret.map(rest::typed).transpose()?,
             key: named.map_or(KUBECONFIG_KEY.into(), |r| r.key.clone()),
             name,
         })
@@ -176,7 +197,7 @@ impl Store {
     /// The Secret of a slot, or the error that says how to make it.
     pub fn existing<'a>(&self, slot: &'a Slot) -> anyhow::Result<&'a Secret> {
         slot.secret.as_ref().ok_or_else(|| {
-            anyhow::anyhow!("there is no Secret {} in {}. Check --zone and --cluster, or make it with `tsrctl zone-credential create`", slot.name, self.namespace)
+            anyhow::anyhow!("Secret {} not found in {}. Check --zone and --cluster, or create it with `tsrctl zone-credential create`", slot.name, self.namespace)
         })
     }
 
@@ -228,18 +249,18 @@ impl Store {
         } else {
             self.recognize(cluster, &source.server(), &uid)
         };
-        known.map_err(|e| crate::exit::advise(&e, super::AS_ADMINISTRATOR))?;
+        known.map_err(|e| crate::exit::advise(&e, AS_ADMINISTRATOR))?;
         Ok(uid)
     }
 
     /// Refuses early who could not finish on the hub what they begin on the workload cluster.
     pub async fn may(&self, hub: &Cluster, verb: &str, slot: &Slot) -> anyhow::Result<()> {
-        let right =
+        let permission =
             farshore_site_recovery_core::zone::permissions::Permission::new("", "secrets", verb);
-        if probe::allowed(hub, &right, Some(&self.namespace), Some(&slot.name)).await? {
+        if probe::allowed(hub, &permission, Some(&self.namespace), Some(&slot.name)).await? {
             return Ok(());
         }
-        Err(Exit::Refused.because(format!("you may not {right} in namespace {}. Ask an administrator of the hub for that right, or use a context that has it", self.namespace)))
+        Err(Exit::Refused.because(format!("you lack the permission to {permission} in namespace {}. Ask an administrator of the hub for it, or use another context", self.namespace)))
     }
 }
 
@@ -250,7 +271,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tsrctl::account::NAMESPACE;
+    use crate::tsrctl::kubeconfig::NAMESPACE;
 
     #[test]
     fn a_token_that_was_put_back_by_hand_is_not_left_to_revoke() {

@@ -1,30 +1,23 @@
-//! One request to the API, with who makes it.
+//! One request to the API, with its caller.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams};
 use farshore_api::names;
-use http::StatusCode;
+use farshore_common::text::is_name;
 use http::request::Parts;
-use serde::de::DeserializeOwned;
+
 use serde_json::{Value, json};
 
 use crate::Console;
 use crate::board::operations::REQUESTED_BY;
-use crate::board::rows::Cause;
-use crate::headers::is_json;
-use crate::hub::{Hub, is_name};
+use crate::board::rows::GapCause;
+
+use crate::error::{ApiError, Result};
+use crate::hub::Hub;
 use crate::live::{self, Snapshot};
 use crate::login::Caller;
-use crate::problem::{Problem, Result};
-
-/// Largest body, in bytes: a group of a thousand VMs fits.
-const LARGEST: usize = 256 << 10;
-/// Time for a body to arrive.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 pub struct Call {
     pub console: Arc<Console>,
@@ -37,8 +30,8 @@ impl Call {
     pub(super) async fn of(console: Arc<Console>, mut request: Parts) -> Result<Self> {
         let caller = console.caller(&request).await?;
         let bad = || {
-            Problem::invalid(
-                "A name in the path has other characters than lower-case letters, digits, '-' and '.'.",
+            ApiError::invalid(
+                "A name in the path is invalid. Use lower-case letters, digits, '-' and '.'.",
             )
         };
         let raw = RawPathParams::from_request_parts(&mut request, &())
@@ -86,7 +79,7 @@ impl Call {
             .board
             .gaps
             .iter()
-            .any(|gap| matches!(gap.cause, Cause::Forbidden | Cause::Partial));
+            .any(|gap| matches!(gap.cause, GapCause::Forbidden | GapCause::Partial));
         match is_narrow && !own.is_empty() && namespaces.insert(own) {
             true => look(namespaces).await,
             false => Ok(snapshot),
@@ -99,39 +92,4 @@ impl Call {
         let stem: String = stem.chars().take(names::LABEL_LIMIT - 6).collect();
         json!({"generateName": format!("{}-", stem.trim_end_matches('.')), "annotations": {REQUESTED_BY: &*self.hub().user}})
     }
-}
-
-pub fn query(request: &Parts) -> BTreeMap<String, String> {
-    form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes())
-        .into_owned()
-        .collect()
-}
-
-/// A form of another site cannot send this content type.
-pub async fn body<T: DeserializeOwned>(request: &Parts, body: Body) -> Result<T> {
-    if !is_json(&request.headers) {
-        return Err(Problem::new(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            "Send the body as application/json.",
-        ));
-    }
-    let Ok(Ok(bytes)) = tokio::time::timeout(PATIENCE, axum::body::to_bytes(body, LARGEST)).await
-    else {
-        let message = format!(
-            "Send a body of at most {} KiB, within {} s.",
-            LARGEST >> 10,
-            PATIENCE.as_secs()
-        );
-        return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message));
-    };
-    fitting(
-        serde_json::from_slice(&bytes)
-            .map_err(|why| Problem::invalid(format!("The body is no JSON: {why}.")))?,
-    )
-}
-
-/// A body as its type; an error names the field.
-pub fn fitting<T: DeserializeOwned>(body: Value) -> Result<T> {
-    serde_path_to_error::deserialize(body)
-        .map_err(|why| Problem::invalid(format!("The body is not as the API describes it: {why}.")))
 }

@@ -20,14 +20,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tracing::Instrument;
 
-use super::call::fitting;
-use super::{Call, body};
-use crate::problem::{Problem, Result, json};
+use super::Call;
+use crate::error::{ApiError, Result, json};
+use crate::request::{body, typed_body};
 use crate::{Console, audit};
 
 const PREFIX: &str = "/api/v1";
 
-/// What a change has written. The operators carry it out afterwards.
+/// The object that a request created or changed. The operators act on it afterwards.
 #[derive(Serialize, JsonSchema)]
 struct Accepted {
     /// Name of the first object.
@@ -132,7 +132,8 @@ impl Endpoints {
         F: Future<Output = Result<Written>> + Send + 'static,
     {
         let taken = self.taken.subschema_for::<B>().into();
-        let write = move |call, terms| async move { handler(call, fitting(terms)?).await }.boxed();
+        let write =
+            move |call, terms| async move { handler(call, typed_body(terms)?).await }.boxed();
         self.audited(method, path, action, Some(taken), Arc::new(write));
     }
 
@@ -175,7 +176,7 @@ impl Endpoints {
             Method::POST => StatusCode::CREATED,
             _ => StatusCode::ACCEPTED,
         };
-        let answers = json!({code.as_str(): self.answer::<Accepted>("The hub has taken it")});
+        let answers = json!({code.as_str(): self.answer::<Accepted>("Accepted by the hub")});
         self.describe(&method, path, action, taken, answers);
         let answer = move |call: Call, bytes| {
             // On a task of its own: a browser that goes away must not leave a change half done, or unrecorded.
@@ -185,7 +186,7 @@ impl Endpoints {
                     code,
                     &done
                         .await
-                        .map_err(|why| Problem::unavailable(why.to_string()))??,
+                        .map_err(|why| ApiError::unavailable(why.to_string()))??,
                 ))
             }
             .boxed()
@@ -214,7 +215,7 @@ impl Endpoints {
             .into_iter()
             .filter(|(name, _)| query.split('&').any(|listed| listed == *name));
         let filters = filters.map(|(name, values)| json!({"name": name, "in": "query", "schema": {"type": "string", "enum": values}}));
-        answers["default"] = self.answer::<Problem>("Why not");
+        answers["default"] = self.answer::<ApiError>("Error");
         let mut operation = json!({"summary": summary, "parameters": Value::from_iter(named.chain(filters)), "responses": answers});
         if let Some(schema) = taken {
             operation["requestBody"] =
@@ -229,8 +230,8 @@ impl Endpoints {
             let attempt =
                 (!request.method.is_safe()).then(|| (request.method.clone(), request.uri.clone()));
             let call = Call::of(console.clone(), request).await;
-            if let (Err(problem), Some((method, uri))) = (&call, attempt) {
-                audit::stranger(&console, method.as_str(), uri.path(), problem);
+            if let (Err(error), Some((method, uri))) = (&call, attempt) {
+                audit::unauthenticated(&console, method.as_str(), uri.path(), error);
             }
             handler(call?, bytes).await
         };
@@ -255,7 +256,7 @@ impl Endpoints {
             "security": [{"token": []}],
             "paths": self.paths,
             "components": {
-                "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "description": "A token of the hub. Its RBAC decides."}},
+                "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "description": "A bearer token for the hub. The hub's RBAC applies."}},
                 "schemas": schemas,
             },
         });
@@ -283,7 +284,7 @@ async fn record(call: Call, bytes: Body, action: &str, write: Write) -> Result<A
     };
     let written = written.await;
     let written = written
-        .inspect_err(|problem| audit::log(&hub.user, action, uri.path(), &terms, Err(problem)))?;
+        .inspect_err(|error| audit::log(&hub.user, action, uri.path(), &terms, Err(error)))?;
     // Every kind that is written has a regular plural.
     let id = |object: &Value| format!("{}s/{}", text(&object["kind"]).to_lowercase(), path(object));
     for object in &written {

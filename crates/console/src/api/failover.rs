@@ -14,11 +14,11 @@ use serde_json::{Value, json};
 
 use super::Call;
 use super::endpoints::Written;
-use super::plan::{Plan, Planned, glance};
+use super::plan::{Plan, Planned, snapshot_if_ready};
 use crate::board::Board;
 use crate::board::rows::{Group, Member};
+use crate::error::{ApiError, Result};
 use crate::hub::{collection, typed};
-use crate::problem::{Problem, Result};
 
 /// A failover of a ProtectionGroup.
 #[derive(Deserialize, JsonSchema)]
@@ -26,16 +26,16 @@ use crate::problem::{Problem, Result};
 pub struct Failover {
     target_cluster: String,
     failover_type: FailoverType,
-    /// Overrides the safety check; if unplanned, also takes disks that are out of date.
+    /// Overrides the safety check. If unplanned, also accepts outdated or inconsistent disks.
     #[serde(default)]
     force: bool,
-    /// Waits instead of ending when another group blocks this one.
+    /// If another group blocks this one, waits for it instead of ending as Blocked.
     #[serde(default)]
     queue: bool,
-    /// Records that this is the way back.
+    /// Records the failover as a failback.
     #[serde(default)]
     failback: bool,
-    /// Why, for the audit trail.
+    /// The reason, recorded for audits.
     reason: Option<String>,
 }
 
@@ -43,14 +43,14 @@ pub struct Failover {
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Test {
-    /// Seconds until it is cleaned up by itself; an hour when absent.
+    /// Seconds until the test is cleaned up automatically. Default: one hour.
     ttl_seconds: Option<i32>,
-    /// `Isolated` when absent.
+    /// Default: `Isolated`.
     network_isolation: Option<NetworkIsolation>,
 }
 
 impl Failover {
-    /// Its name is that of the moment, so the same click twice makes one request.
+    /// The name contains the time, so a double click creates one request.
     fn request(&self, call: &Call) -> Value {
         let group = call.name("group");
         let ending = format!(
@@ -94,13 +94,12 @@ pub async fn plan(call: Call, asked: Failover) -> Result<Plan> {
         .as_mut()
         .filter(|_| asked.failover_type == FailoverType::Unplanned)
     {
-        *downtime +=
-            " A silent source is first given some seconds to answer, which may come on top.";
+        *downtime += " An unreachable source can add a few seconds.";
     }
     let is_it = |group: &&Group| {
         group.zone == call.name("zone") && group.subject.name == call.name("group")
     };
-    if let Some(snapshot) = glance(&call).await
+    if let Some(snapshot) = snapshot_if_ready(&call).await
         && let Some(group) = snapshot.board.groups.iter().find(is_it)
     {
         plan.workloads = each_vm(&snapshot.board, group, &asked);
@@ -112,12 +111,12 @@ fn sorted(lines: Vec<String>) -> Plan {
     let mut plan = Plan::default();
     if !lines.iter().any(|line| line == WHOLE) {
         let lack = if lines.is_empty() {
-            "There is no plan: the zone's manager is down, or its webhooks are off."
+            "No plan is available: the zone manager is down, or its webhooks are disabled."
         } else {
-            "This is not the whole plan."
+            "The plan is incomplete."
         };
         plan.cautions.push(format!(
-            "{lack} You can ask all the same; the manager checks everything when it begins."
+            "{lack} You can still request the failover; the manager checks everything again when it starts."
         ));
     }
     for line in lines.into_iter().filter(|line| line != WHOLE) {
@@ -143,10 +142,10 @@ fn each_vm(board: &Board, group: &Group, asked: &Failover) -> Vec<Planned> {
     let vms: std::collections::BTreeMap<&String, _> = vms.map(|vm| (&vm.vm, vm)).collect();
     let planned = |member: &Member| {
         let Some(vm) = vms.get(&member.vm) else {
-            return vec!["It is not protected.".into()];
+            return vec!["Not protected.".into()];
         };
         if vm.subject.active_cluster.as_ref() == Some(target) {
-            return vec![format!("Its disks are Primary on {target} already.")];
+            return vec![format!("Its disks are already Primary on {target}.")];
         }
         let (from, to) = (
             vm.node.as_deref().unwrap_or("its node"),
@@ -154,13 +153,13 @@ fn each_vm(board: &Board, group: &Group, asked: &Failover) -> Vec<Planned> {
         );
         let stop = match asked.failover_type {
             FailoverType::Planned => format!("Stop it on {from}."),
-            FailoverType::Unplanned => format!("Stop it on {from}, if that answers."),
+            FailoverType::Unplanned => format!("Stop it on {from}, if reachable."),
         };
         let delay = Some(member.start_delay_seconds)
             .filter(|seconds| *seconds > 0)
-            .map(|seconds| format!(", {seconds} s after the wave before"));
+            .map(|seconds| format!(", {seconds} s after the previous wave"));
         let start = match group.stays_stopped {
-            true => "Leave it stopped, as the group says.".into(),
+            true => "Leave it stopped, because the group is stopped.".into(),
             false => format!(
                 "Start it in wave {}{}.",
                 member.start_order,
@@ -169,7 +168,7 @@ fn each_vm(board: &Board, group: &Group, asked: &Failover) -> Vec<Planned> {
         };
         vec![
             stop,
-            format!("Make its {} Primary on {to}.", vm.subject.contents),
+            format!("Promote its {} on {to}.", vm.subject.contents),
             start,
         ]
     };
@@ -222,8 +221,8 @@ pub async fn end_test(call: Call) -> Result<Written> {
     let (namespace, name) = (call.namespace(), call.name("name"));
     let test: TestFailover = call.hub().get(&namespace, name).await?;
     if test.spec.protection_group_ref.name != call.name("group") {
-        return Err(Problem::not_found(format!(
-            "{name} is a test of the group {}.",
+        return Err(ApiError::not_found(format!(
+            "Test failover {name} belongs to group {}.",
             test.spec.protection_group_ref.name
         )));
     }

@@ -4,11 +4,12 @@ mod call;
 mod candidates;
 mod endpoints;
 mod failover;
+mod permissions;
 mod plan;
 mod protection;
 mod ramen;
 mod read;
-mod rights;
+mod report;
 mod testudo;
 
 use std::sync::Arc;
@@ -18,64 +19,64 @@ use axum::routing::get;
 use http::{Method, StatusCode};
 use serde_json::Value;
 
-pub(crate) use call::{Call, body, query};
+use call::Call;
 use endpoints::Endpoints;
 
 use crate::login::{Credentials, Namespaces, Standing};
-use crate::{Console, problem, report};
+use crate::{Console, error};
 
 #[rustfmt::skip]
 fn table() -> Endpoints {
     let mut api = Endpoints::default();
-    api.elsewhere::<(), Standing>(Method::GET, "/session", "Who is logged in, or how to log in");
+    api.elsewhere::<(), Standing>(Method::GET, "/session", "Get the current user, or the login method");
     api.elsewhere::<Credentials, Standing>(Method::POST, "/session", "Log in with a token");
-    api.elsewhere::<Namespaces, Standing>(Method::PUT, "/session", "Name the namespaces to look in");
+    api.elsewhere::<Namespaces, Standing>(Method::PUT, "/session", "Set the namespaces to show");
     api.elsewhere::<(), Standing>(Method::DELETE, "/session", "Log out");
-    api.read("/rights/{namespace}", "What you may do in a namespace", rights::of_namespace);
+    api.read("/rights/{namespace}", "Get your permissions in a namespace", permissions::of_namespace);
 
-    api.read("/board", "All that you may see", read::board);
-    api.raw("/stream", "The board as server-sent events: all of it, then the rows that change", "text/event-stream", read::stream);
-    api.read("/overview", "All that is protected, the worst first", read::overview);
-    api.read("/events", "The newest Events", read::events);
-    api.read("/health/clusters", "Whether the clusters answer and their data gets across", read::clusters);
-    api.read("/health/replication", "What a disaster would cost, the worst first", read::overview);
-    api.read("/health/components", "Whether the operators on the hub are alive", read::components);
+    api.read("/board", "Get the board: everything that you may read", read::board);
+    api.raw("/stream", "Stream the board as server-sent events: all rows first, then changes", "text/event-stream", read::stream);
+    api.read("/overview", "List protected workloads, worst first", read::overview);
+    api.read("/events", "List recent Events", read::events);
+    api.read("/health/clusters", "Get the health of clusters and their replication links", read::clusters);
+    api.read("/health/replication", "List protected workloads with their data at risk, worst first", read::overview);
+    api.read("/health/components", "Get the health of the operators on the hub", read::components);
 
-    api.read("/operations?state&type", "Operations of all engines, the newest first", read::operations);
-    api.read("/operations/{kind}/{namespace}/{name}", "An operation with its steps", read::operation);
-    api.read("/operations/{kind}/{namespace}/{name}/report", "The report of an operation", report::as_json);
-    api.raw("/operations/{kind}/{namespace}/{name}/report.html", "The same, to print", "text/html", report::as_html);
+    api.read("/operations?state&type", "List the operations of all engines, newest first", read::operations);
+    api.read("/operations/{kind}/{namespace}/{name}", "Get an operation with its steps", read::operation);
+    api.read("/operations/{kind}/{namespace}/{name}/report", "Get the report of an operation", report::as_json);
+    api.raw("/operations/{kind}/{namespace}/{name}/report.html", "Get the report of an operation as a printable page", "text/html", report::as_html);
 
-    api.read("/zones", "The zones", read::zones);
-    api.read("/zones/{zone}", "A zone", read::zone);
-    api.read("/zones/{zone}/clusters/{cluster}/vms", "The VMs of a workload cluster that are not protected", candidates::list);
-    api.read("/zones/{zone}/vms", "The VMs under protection", read::vms);
+    api.read("/zones", "List zones", read::zones);
+    api.read("/zones/{zone}", "Get a zone", read::zone);
+    api.read("/zones/{zone}/clusters/{cluster}/vms", "List the unprotected VMs of a workload cluster", candidates::list);
+    api.read("/zones/{zone}/vms", "List protected VMs", read::vms);
     api.change(Method::POST, "/zones/{zone}/vms", "Protect a VM", protection::protect);
     api.remove("/zones/{zone}/vms/{name}", "Stop protecting a VM", protection::unprotect);
-    api.read("/zones/{zone}/groups", "The groups", read::groups);
+    api.read("/zones/{zone}/groups", "List groups", read::groups);
     api.change(Method::POST, "/zones/{zone}/groups", "Create a group", protection::create_group);
-    api.read("/zones/{zone}/groups/{group}", "A group", read::group);
+    api.read("/zones/{zone}/groups/{group}", "Get a group", read::group);
     api.change(Method::PUT, "/zones/{zone}/groups/{group}", "Change the members, order and SLA of a group", protection::change_group);
     api.remove("/zones/{zone}/groups/{group}", "Delete a group", protection::delete_group);
-    api.read("/zones/{zone}/groups/{group}/rpo", "The RPO of a group over time", read::rpo_of_group);
-    api.ask("/zones/{zone}/groups/{group}/plan", "What a failover would do", failover::plan);
+    api.read("/zones/{zone}/groups/{group}/rpo", "Get the RPO history of a group", read::rpo_of_group);
+    api.ask("/zones/{zone}/groups/{group}/plan", "Plan a failover", failover::plan);
     api.change(Method::POST, "/zones/{zone}/groups/{group}/failover", "Fail a group over", failover::start);
     api.change(Method::POST, "/zones/{zone}/groups/{group}/test-failover", "Start a test failover", failover::start_test);
     api.remove("/zones/{zone}/groups/{group}/test-failover/{name}", "Clean up a test failover", failover::end_test);
-    api.read("/zones/{zone}/operations?state&type", "The operations of a zone, the newest first", read::operations);
-    api.read("/zones/{zone}/operations/{name}", "A failover or test failover with its steps", read::operation_of_zone);
+    api.read("/zones/{zone}/operations?state&type", "List the operations of a zone, newest first", read::operations);
+    api.read("/zones/{zone}/operations/{name}", "Get a failover or test failover with its steps", read::operation_of_zone);
     api.remove("/zones/{zone}/operations/{name}", "Abort a failover", failover::abort);
 
-    api.read("/testudo/instances", "The DisasterInstances", read::instances);
-    api.read("/testudo/instances/{namespace}/{name}/rpo", "The RPO of an instance over time", read::rpo_of_instance);
-    api.ask("/testudo/instances/{namespace}/{name}/plan", "What an operation would do", testudo::plan);
+    api.read("/testudo/instances", "List DisasterInstances", read::instances);
+    api.read("/testudo/instances/{namespace}/{name}/rpo", "Get the RPO history of an instance", read::rpo_of_instance);
+    api.ask("/testudo/instances/{namespace}/{name}/plan", "Plan an operation", testudo::plan);
     api.change(Method::POST, "/testudo/instances/{namespace}/{name}/operations", "Start an operation", testudo::start);
     api.change(Method::POST, "/testudo/instances/{namespace}/{name}/drills", "Start a drill", testudo::start_drill);
     api.remove("/testudo/drills/{namespace}/{name}", "Clean up a drill", testudo::end_drill);
 
-    api.read("/ramen/applications", "The DRPlacementControls", read::applications);
-    api.read("/ramen/groups", "The global groups, and who waits for whom", read::global_groups);
-    api.ask("/ramen/applications/{namespace}/{name}/plan", "What moving an application and its group would do", ramen::plan);
+    api.read("/ramen/applications", "List DRPlacementControls", read::applications);
+    api.read("/ramen/groups", "List global groups with the action that each member requests", read::global_groups);
+    api.ask("/ramen/applications/{namespace}/{name}/plan", "Plan the failover or relocation of an application and its group", ramen::plan);
     api.change(Method::POST, "/ramen/actions", "Fail applications over, or relocate them", ramen::start);
     api
 }
@@ -85,7 +86,7 @@ pub(crate) fn routes() -> Router<Arc<Console>> {
     let document = Arc::new(document);
     router.route(
         "/api/v1/openapi.json",
-        get(async move || problem::json(StatusCode::OK, &*document)),
+        get(async move || error::json(StatusCode::OK, &*document)),
     )
 }
 

@@ -1,15 +1,15 @@
-//! What a user may do, so that a page can say so before a click. The hub decides again at the click.
+//! A user's permissions, so that a page can disable its buttons. The hub still authorizes each request.
 
 use farshore_api::{GROUP, ramen, testudo};
 use http::Method;
 use serde_json::json;
 
 use super::Call;
-use crate::board::rows::sent;
-use crate::problem::Result;
+use crate::error::Result;
+use crate::schema::response_types;
 
-sent! {
-    /// Each is null if it is allowed, and else says what is lacking.
+response_types! {
+    /// Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission.
     pub struct Rights {
         fail_over: Option<String>,
         force: Option<String>,
@@ -36,7 +36,8 @@ pub async fn of_namespace(call: Call) -> Result<Rights> {
                 Some(&review),
             )
             .await?;
-        let why = || format!("You may not {verb} {resource} in the namespace {namespace}.");
+        let why =
+            || format!("You lack the permission to {verb} {resource} in namespace {namespace}.");
         Result::<_>::Ok((answer["status"]["allowed"] != true).then(why))
     };
     let (fail_over, force, test, protect, group, operate, drill, place) = futures::try_join!(

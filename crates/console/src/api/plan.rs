@@ -5,29 +5,29 @@ use std::time::Duration;
 
 use super::Call;
 use crate::board::operations::{Sort, last_good};
-use crate::board::rows::sent;
 use crate::board::{Board, Health};
 use crate::live::Snapshot;
+use crate::schema::response_types;
 
-sent! {
-    /// What an operation would do if it began now. The operator checks everything again when it does.
+response_types! {
+    /// What an operation would do if it started now. The operator checks everything again when it starts.
     #[derive(Default)]
     pub struct Plan {
         /// Why it would not complete.
         pub blockers: Vec<String>,
-        /// What it would wait for, and what could not be found out.
+        /// What it would wait for, and what could not be checked.
         pub cautions: Vec<String>,
         pub downtime: Option<String>,
-        /// What would be lost, or may be; empty if nothing is said of that.
+        /// The data that would or might be lost; empty if the plan does not cover that.
         pub data_at_risk: Vec<String>,
-        /// Whether it can lose data, so that a person should type the name of what it is done to.
+        /// Whether it can lose data. The console then asks you to type the workload's name.
         pub destructive: bool,
         pub steps: Vec<String>,
         /// What happens to each VM or application.
         pub workloads: Vec<Planned>,
     }
 
-    /// The part of one VM or application in a plan.
+    /// The steps of a plan for one VM or application.
     pub struct Planned {
         /// `namespace/name`.
         pub name: String,
@@ -36,24 +36,24 @@ sent! {
 }
 
 /// What the board adds to a plan.
-pub struct Outlook {
-    /// By the subject's last move.
+pub struct BoardSummary {
+    /// Estimated from the subject's last failover.
     pub downtime: String,
-    /// Those of its clusters that do not answer.
+    /// Its unreachable clusters.
     pub lost: Vec<String>,
 }
 
 /// The board if it can be had soon. No plan waits for it, or fails for want of it.
-pub async fn glance(call: &Call) -> Option<Arc<Snapshot>> {
+pub async fn snapshot_if_ready(call: &Call) -> Option<Arc<Snapshot>> {
     tokio::time::timeout(Duration::from_secs(2), call.snapshot())
         .await
         .ok()?
         .ok()
 }
 
-impl Outlook {
+impl BoardSummary {
     pub async fn of(call: &Call, subject: &str) -> Self {
-        let (snapshot, empty) = (glance(call).await, Board::default());
+        let (snapshot, empty) = (snapshot_if_ready(call).await, Board::default());
         let board = snapshot.as_ref().map_or(&empty, |snapshot| &snapshot.board);
         let own = board.subjects().into_iter().find(|row| row.id == subject);
         let pairs = board
@@ -67,8 +67,10 @@ impl Outlook {
             downtime: match last_good(&board.operations, subject, Sort::Failover)
                 .and_then(|last| last.seconds())
             {
-                Some(seconds) => format!("Its last move took {seconds} s from beginning to end."),
-                None => "Not known, because no completed move is on record.".into(),
+                Some(seconds) => {
+                    format!("The last failover or relocation took {seconds} s in total.")
+                }
+                None => "Unknown: no completed failover is on record.".into(),
             },
             lost: lost.map(|site| site.name.clone()).collect(),
         }

@@ -1,4 +1,4 @@
-//! Putting VMs under protection, and into groups.
+//! Protecting VMs, and managing groups.
 
 use farshore_api::protection_request::SyncMode;
 use farshore_api::{ProtectionGroup, ProtectionRequest, names};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Call;
 use super::endpoints::Written;
-use crate::problem::{Problem, Result};
+use crate::error::{ApiError, Result};
 
 /// A VM to protect.
 #[derive(Deserialize, JsonSchema)]
@@ -35,17 +35,17 @@ pub struct NewGroup {
     rpo_target_seconds: i64,
 }
 
-/// What a group shall be. Its hooks and the rest stay as they are.
+/// The new members and RPO target of a group. Its other fields stay unchanged.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GroupChange {
-    /// Of the group that this is a change of. It is refused if somebody else was faster.
+    /// The generation of the group that you edited. The change is refused if the group has changed since.
     generation: i64,
     members: Vec<Place>,
     rpo_target_seconds: i64,
 }
 
-/// A VM's place in a group.
+/// A member of a group, with its start order.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Place {
@@ -68,8 +68,8 @@ pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
     );
     let all: Vec<ProtectionRequest> = call.hub().list(Some(&namespace), "").await?;
     if let Some(there) = all.iter().find(|request| request.vm().to_string() == vm) {
-        return Err(Problem::conflict(format!(
-            "VM {vm} has the ProtectionRequest {} already.",
+        return Err(ApiError::conflict(format!(
+            "VM {vm} already has ProtectionRequest {}.",
             there.name_any()
         )));
     }
@@ -105,11 +105,11 @@ pub async fn unprotect(call: Call) -> Result<Written> {
     };
     if let Some(group) = groups.iter().find(has_it) {
         let message = format!(
-            "VM {} is in the group {}, which could not fail over any more. Take it out of that first.",
+            "VM {} is in group {}, which cannot fail over with an unprotected VM. Remove the VM from the group first.",
             request.vm(),
             group.name_any()
         );
-        return Err(Problem::conflict(message));
+        return Err(ApiError::conflict(message));
     }
     Ok(vec![
         call.hub()
@@ -130,8 +130,8 @@ pub async fn create_group(call: Call, asked: NewGroup) -> Result<Written> {
 pub async fn change_group(call: Call, asked: GroupChange) -> Result<Written> {
     let (namespace, name) = (call.namespace(), call.name("group"));
     let changed = || {
-        Problem::conflict(format!(
-            "Somebody has changed the group {name} meanwhile. Look at it again."
+        ApiError::conflict(format!(
+            "Group {name} was changed in the meantime. Reload it and try again."
         ))
     };
     // A new status changes the resourceVersion too.
@@ -146,7 +146,7 @@ pub async fn change_group(call: Call, asked: GroupChange) -> Result<Written> {
             .patch::<ProtectionGroup>(&namespace, name, &patch)
             .await
         {
-            Err(problem) if problem.is(StatusCode::CONFLICT) => {}
+            Err(error) if error.is(StatusCode::CONFLICT) => {}
             written => return Ok(vec![written?]),
         }
     }

@@ -1,11 +1,11 @@
-//! Failovers and relocations of Ramen. A global group moves only when all of its members ask, so they are asked together.
+//! Failovers and relocations of Ramen. A global group acts only when all members request the same, so all are patched together.
 
-use farshore_common::meta::{self, path};
 use farshore_api::ramen::conditions::{FENCED, PEER_READY, PROTECTED};
 use farshore_api::ramen::meta::labels;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRCluster, DRPlacementControl, DRPolicy};
 use farshore_common::conditions;
+use farshore_common::meta::{self, path};
 use farshore_common::words::{list, moment};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Method, StatusCode};
@@ -15,20 +15,20 @@ use serde_json::{Value, json};
 
 use super::Call;
 use super::endpoints::Written;
-use super::plan::{Outlook, Plan, Planned};
+use super::plan::{BoardSummary, Plan, Planned};
+use crate::board::objects::id_of;
 use crate::board::operations::{RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION};
 use crate::board::ramen::group_of;
 use crate::board::unmet;
-use crate::board::world::id_of;
+use crate::error::{ApiError, Result};
 use crate::hub;
-use crate::problem::{Problem, Result};
 
 /// Requests to the hub at a time.
-const ABREAST: usize = 8;
-/// Sentences of one sort in a plan; the others are counted.
-const TOLD: usize = 3;
+const CONCURRENCY: usize = 8;
+/// Lines of one kind that a plan shows; the others are counted.
+const SHOWN: usize = 3;
 
-/// A move of an application and its group.
+/// A failover or relocation of an application and its group.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Move {
@@ -36,13 +36,13 @@ pub struct Move {
     target_cluster: String,
 }
 
-/// A move of these applications, and of no other.
+/// A failover or relocation of exactly these applications.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Moves {
     action: Action,
     target_cluster: String,
-    /// DRPlacementControls as `namespace/name`: those of the plan.
+    /// DRPlacementControls as `namespace/name`, as listed in the plan.
     applications: Vec<String>,
 }
 
@@ -50,34 +50,34 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     let drpc: DRPlacementControl = call.hub().get(&call.namespace(), call.name("name")).await?;
     named(&asked.target_cluster)?;
     let (target, fails_over) = (&asked.target_cluster, asked.action == Action::Failover);
-    let outlook = Outlook::of(&call, &id_of(&drpc)).await;
+    let summary = BoardSummary::of(&call, &id_of(&drpc)).await;
     let mut plan = Plan {
         destructive: fails_over,
-        downtime: Some(outlook.downtime),
+        downtime: Some(summary.downtime),
         ..Plan::default()
     };
     let mut members = vec![drpc.clone()];
     if let Some(group) = group_of(&drpc) {
         match call.hub().list::<DRPlacementControl>(None, &format!("{}={group}", labels::GLOBAL_VGR)).await {
             Ok(all) => members.extend(all.into_iter().filter(|other| other.metadata.deletion_timestamp.is_none() && other.metadata.uid != drpc.metadata.uid)),
-            Err(problem) if problem.is(StatusCode::FORBIDDEN) => plan.cautions.push(format!(
-                "You may not list the other members of the group {group}. This application waits until each of them is asked for the same."
+            Err(error) if error.is(StatusCode::FORBIDDEN) => plan.cautions.push(format!(
+                "You lack the permission to list the other members of group {group}. This application waits until all of them request the same action."
             )),
-            Err(problem) => return Err(problem),
+            Err(error) => return Err(error),
         }
     }
-    for lost in outlook
+    for lost in summary
         .lost
         .iter()
         .filter(|name| !fails_over || *name == target)
     {
         let way = if lost == target {
-            "The target must answer."
+            "It is the target, so it must be reachable."
         } else {
-            "If it is lost, only a failover moves the application."
+            "If it is lost, fail over instead of relocating."
         };
         plan.blockers
-            .push(format!("Cluster {lost} does not answer. {way}"));
+            .push(format!("Cluster {lost} is unreachable. {way}"));
     }
     let is_there = |drpc: &DRPlacementControl| {
         let placed = drpc
@@ -96,7 +96,7 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     };
     let empty = |drpc: &DRPlacementControl| {
         format!(
-            "{} would start with empty volumes: none of its PVCs is known to have been protected.",
+            "Application {} would start with empty volumes: none of its PVCs is known to be protected.",
             path(&drpc.metadata)
         )
     };
@@ -111,7 +111,7 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
     };
     let unready = moving().filter_map(|drpc| {
         Some(format!(
-            "{} may wait: {}",
+            "Application {} may have to wait: {}",
             path(&drpc.metadata),
             unmet(&drpc.status.as_ref()?.conditions, needed)?.message
         ))
@@ -123,12 +123,12 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
         .and_then(|status| status.last_group_sync_time.as_ref())
     {
         Some(time) => format!(
-            "{} loses what was written after {}.",
+            "Application {} loses all writes after {}.",
             path(&drpc.metadata),
             moment(time.0)
         ),
         None => format!(
-            "{} loses what the storage has not replicated; it does not tell how much.",
+            "Application {} loses its unreplicated writes. The storage does not report how many.",
             path(&drpc.metadata)
         ),
     };
@@ -141,38 +141,39 @@ pub async fn plan(call: Call, asked: Move) -> Result<Plan> {
             }
             None => {
                 plan.data_at_risk = few(moving().map(lost).collect());
-                plan.cautions.push("Nothing fences the old site. If it is only cut off, its applications run on, and what they write is discarded.".into());
+                plan.cautions.push("The old site is not fenced. If it is only disconnected, its applications keep running, and their writes are discarded later.".into());
             }
         }
         [
-            format!("Make its volumes primary on {target}."),
+            format!("Promote its volumes on {target}."),
             "Start it there.".into(),
-            "Remove it from the old site when that answers.".into(),
+            "Remove it from the old site once that is reachable.".into(),
         ]
     } else {
         plan.data_at_risk
             .push("None: the last writes are sent before the target is promoted.".into());
         [
             "Stop it, and send its last writes.".into(),
-            format!("Make its volumes primary on {target}."),
+            format!("Promote its volumes on {target}."),
             "Start it there.".into(),
         ]
     };
     plan.steps.push(format!(
-        "Ask for {} to {target} in {}.",
+        "Request {} to {target} in {}.",
         asked.action,
         farshore_common::words::count(members.len(), "DRPlacementControl")
     ));
     plan.steps.extend(
         group_of(&drpc).map(|group| {
-            format!("Wait until every member of {group} asks for that, and can move.")
+            format!("Wait until all members of {group} request the same and are ready.")
         }),
     );
-    plan.steps.push("Move each as is said below.".into());
+    plan.steps
+        .push("Run the steps below for each application.".into());
     let each = |drpc: &DRPlacementControl| Planned {
         name: path(&drpc.metadata),
         steps: if is_there(drpc) {
-            vec![format!("Run it on {target}, where it was placed last.")]
+            vec![format!("Keep it on {target}, where it was last placed.")]
         } else {
             steps.to_vec()
         },
@@ -205,34 +206,36 @@ async fn fence(call: &Call, drpc: &DRPlacementControl, target: &str) -> Option<O
         .and_then(|cluster| cluster.status);
     let fenced = status.is_some_and(|status| conditions::is_true(&status.conditions, FENCED));
     Some((!fenced).then(|| format!(
-        r#"It waits until {source} is fenced. Cut that off from the storage, then say so with: kubectl patch drcluster {source} --type=merge -p '{{"spec":{{"clusterFence":"ManuallyFenced"}}}}'"#
+        r#"The failover waits until {source} is fenced. First disconnect that cluster from the storage, then record the fence. Run: kubectl patch drcluster {source} --type=merge -p '{{"spec":{{"clusterFence":"ManuallyFenced"}}}}'"#
     )))
 }
 
 fn named(target: &str) -> Result<()> {
-    hub::is_name(target)
+    farshore_common::text::is_name(target)
         .then_some(())
-        .ok_or_else(|| Problem::invalid("targetCluster: name the cluster to move to."))
+        .ok_or_else(|| ApiError::invalid("targetCluster must be the name of a cluster."))
 }
 
 fn few(mut sentences: Vec<String>) -> Vec<String> {
-    let more = sentences.len().saturating_sub(TOLD);
-    sentences.truncate(TOLD);
-    sentences.extend((more > 0).then(|| format!("The same holds for {more} more.")));
+    let more = sentences.len().saturating_sub(SHOWN);
+    sentences.truncate(SHOWN);
+    sentences.extend((more > 0).then(|| format!("The same applies to {more} more.")));
     sentences
 }
 
-/// Every write is tried as a dry run first, so that a missing right leaves no group half asked.
+/// Every write is a dry run first, so that a missing permission leaves no group half patched.
 pub async fn start(call: Call, asked: Moves) -> Result<Written> {
     named(&asked.target_cluster)?;
     if asked.applications.is_empty() {
-        return Err(Problem::invalid("applications: name at least one."));
+        return Err(ApiError::invalid(
+            "applications must have at least one entry.",
+        ));
     }
     let (call, asked) = (&call, &asked);
     let prepared = stream::iter(0..asked.applications.len())
         .map(|n| prepare(call, asked, &asked.applications[n]));
     let prepared: Vec<(DRPlacementControl, Value)> =
-        prepared.buffered(ABREAST).try_collect().await?;
+        prepared.buffered(CONCURRENCY).try_collect().await?;
     let write = |(drpc, patch): (DRPlacementControl, Value)| async move {
         let (namespace, name) = meta::namespace_and_name(&drpc.metadata);
         call.hub()
@@ -241,7 +244,7 @@ pub async fn start(call: Call, asked: Moves) -> Result<Written> {
     };
     let written: Vec<Result<Value>> = stream::iter(prepared)
         .map(write)
-        .buffered(ABREAST)
+        .buffered(CONCURRENCY)
         .collect()
         .await;
     let failed: Vec<&String> = asked
@@ -252,13 +255,13 @@ pub async fn start(call: Call, asked: Moves) -> Result<Written> {
         .map(|(name, _)| name)
         .collect();
     let some_written = failed.len() < written.len();
-    let partly = |problem: Problem| match some_written {
-        true => Problem::unavailable(format!(
-            "{} could not be asked, and the others wait for that. Ask again. {}",
+    let partly = |error: ApiError| match some_written {
+        true => ApiError::unavailable(format!(
+            "The request failed for {}, and the other members are waiting. Try again. {}",
             list(&failed),
-            problem.message
+            error.message
         )),
-        false => problem,
+        false => error,
     };
     written.into_iter().collect::<Result<_>>().map_err(partly)
 }
@@ -270,7 +273,7 @@ async fn prepare(
 ) -> Result<(DRPlacementControl, Value)> {
     let (namespace, name) = application
         .split_once('/')
-        .ok_or_else(|| Problem::invalid("applications: write each as namespace/name."))?;
+        .ok_or_else(|| ApiError::invalid("Each entry of applications must be namespace/name."))?;
     let drpc: DRPlacementControl = call.hub().get(namespace, name).await?;
     let field = if asked.action == Action::Failover {
         "failoverCluster"
@@ -292,9 +295,9 @@ async fn prepare(
             RECOVERY_POINT: drpc.status.as_ref().and_then(|status| status.last_group_sync_time.as_ref()),
         });
     }
-    let rehearsal = hub::path::<DRPlacementControl>(namespace, name)? + "?dryRun=All";
+    let dry_run = hub::path::<DRPlacementControl>(namespace, name)? + "?dryRun=All";
     call.hub()
-        .send(Method::PATCH, &rehearsal, Some(&patch))
+        .send(Method::PATCH, &dry_run, Some(&patch))
         .await?;
     Ok((drpc, patch))
 }

@@ -8,17 +8,18 @@ use farshore_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
 use http::StatusCode;
 use kube::ResourceExt;
 
-use super::{Call, query};
+use super::Call;
+use super::report::evidence::find;
 use crate::board::Board;
 use crate::board::history::{self, Stretch};
 use crate::board::operations::{Details, Operation, Sort};
 use crate::board::rows::{
-    Application, Cause, Component, Event, GlobalGroup, Group, Instance, Pair, Subject, Vm, Zone,
+    Application, Component, Event, GapCause, GlobalGroup, Group, Instance, Pair, Subject, Vm, Zone,
 };
+use crate::error::{ApiError, Result};
 use crate::headers::takes_gzip;
 use crate::live::stream;
-use crate::problem::{Problem, Result};
-use crate::report::evidence::find;
+use crate::request::query;
 
 /// The query parameters of a list of operations.
 pub const FILTERS: [(&str, [&str; 2]); 2] = [
@@ -43,11 +44,11 @@ pub async fn stream(call: Call) -> Result<Response> {
     ))
 }
 
-/// A list has no place for gaps, so one that is old, or empty for want of a right, is an error.
+/// A list cannot show gaps, so one that is stale, or empty for lack of a permission, is an error.
 async fn rows<T: Clone>(call: &Call, pick: impl Fn(&Board) -> Vec<&T>) -> Result<Vec<T>> {
     let snapshot = call.snapshot().await?;
     let (board, zone) = (&snapshot.board, call.name("zone"));
-    let gap = |cause: Cause| {
+    let gap = |cause: GapCause| {
         board
             .gaps
             .iter()
@@ -55,14 +56,14 @@ async fn rows<T: Clone>(call: &Call, pick: impl Fn(&Board) -> Vec<&T>) -> Result
             .map(|gap| &gap.message)
     };
     let found: Vec<T> = pick(board).into_iter().cloned().collect();
-    match (gap(Cause::Unreachable), gap(Cause::Forbidden)) {
-        (Some(why), _) => Err(Problem::unavailable(why)),
+    match (gap(GapCause::Unreachable), gap(GapCause::Forbidden)) {
+        (Some(why), _) => Err(ApiError::unavailable(why)),
         (_, Some(why)) if found.is_empty() && (zone.is_empty() || board.zones.is_empty()) => {
-            Err(Problem::forbidden(why))
+            Err(ApiError::forbidden(why))
         }
         _ if zone.is_empty() || board.zones.iter().any(|known| known.name == zone) => Ok(found),
-        _ => Err(Problem::not_found(format!(
-            "There is no zone {zone} that you may see. List them at /api/v1/zones."
+        _ => Err(ApiError::not_found(format!(
+            "Zone {zone} does not exist, or you may not read it. See /api/v1/zones."
         ))),
     }
 }
@@ -111,7 +112,7 @@ pub async fn zone(call: Call) -> Result<Zone> {
     found
         .into_iter()
         .next()
-        .ok_or_else(|| Problem::not_found("That zone is not in its own namespace, dr-<name>."))
+        .ok_or_else(|| ApiError::not_found("The zone is not in its required namespace, dr-<name>."))
 }
 
 pub async fn vms(call: Call) -> Result<Vec<Vm>> {
@@ -142,13 +143,14 @@ pub async fn group(call: Call) -> Result<Group> {
         .await?
         .into_iter()
         .find(|group| group.subject.name == name);
-    found.ok_or_else(|| Problem::not_found(format!("The zone has no group {name}.")))
+    found.ok_or_else(|| ApiError::not_found(format!("The zone has no group {name}.")))
 }
 
 pub async fn operations(call: Call) -> Result<Vec<Operation>> {
     let (asked, namespace) = (query(&call.request), call.namespace());
     let [state, sort] = FILTERS.map(|(name, values)| {
-        let unknown = || Problem::invalid(format!("{name} is {} or {}.", values[0], values[1]));
+        let unknown =
+            || ApiError::invalid(format!("{name} must be {} or {}.", values[0], values[1]));
         asked
             .get(name)
             .map(|value| {
@@ -180,7 +182,7 @@ pub async fn operation(call: Call) -> Result<Details> {
 
 pub async fn operation_of_zone(call: Call) -> Result<Details> {
     let found = match find(&call, "failoverrequests").await {
-        Err(problem) if problem.is(StatusCode::NOT_FOUND) => find(&call, "testfailovers").await,
+        Err(error) if error.is(StatusCode::NOT_FOUND) => find(&call, "testfailovers").await,
         found => found,
     };
     Ok(found?.0)
@@ -193,7 +195,7 @@ pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {
         .await
     {
         // It is made a moment after its group.
-        Err(problem) if problem.is(StatusCode::NOT_FOUND) => {
+        Err(error) if error.is(StatusCode::NOT_FOUND) => {
             return hub
                 .get::<ProtectionGroup>(&namespace, group)
                 .await

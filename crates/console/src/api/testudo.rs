@@ -13,18 +13,18 @@ use serde_json::json;
 
 use super::Call;
 use super::endpoints::Written;
-use super::plan::{Outlook, Plan, Planned};
-use crate::board::world::id_of;
-use crate::problem::{Problem, Result};
+use super::plan::{BoardSummary, Plan, Planned};
+use crate::board::objects::id_of;
+use crate::error::{ApiError, Result};
 
 /// An operation on a DisasterInstance.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct InstanceOperation {
     operation_type: OperationType,
-    /// The cluster that you take for the primary. An operation names no direction, so it is refused if the roles have changed.
+    /// The cluster that you expect to be the primary. An operation has no direction, so it is refused if the roles have changed.
     primary_cluster: String,
-    /// Goes on when the cluster that the application leaves cannot be synced or stopped.
+    /// Continues if the cluster that the application leaves cannot be synced or stopped.
     #[serde(default)]
     force: bool,
 }
@@ -33,7 +33,7 @@ pub struct InstanceOperation {
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Drill {
-    /// Each protected namespace to one that does not exist yet.
+    /// Maps each protected namespace to a new one for the drill.
     namespace_mapping: BTreeMap<String, String>,
 }
 
@@ -42,18 +42,18 @@ async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInst
         asked.operation_type,
         OperationType::Drill | OperationType::DrillCleanup
     ) {
-        return Err(Problem::invalid(
-            "operationType: start a drill at …/drills.",
+        return Err(ApiError::invalid(
+            "A drill is not an operationType. Start it at /api/v1/testudo/instances/{namespace}/{name}/drills.",
         ));
     }
     let instance: DisasterInstance = call.hub().get(&call.namespace(), call.name("name")).await?;
     match instance.roles() {
         Some((primary, _)) if primary == asked.primary_cluster => Ok(instance),
-        Some((primary, _)) => Err(Problem::conflict(format!(
-            "The primary cluster is {primary}, not {}. Look at the instance again.",
+        Some((primary, _)) => Err(ApiError::conflict(format!(
+            "The primary cluster is {primary}, not {}. Reload the instance and try again.",
             asked.primary_cluster
         ))),
-        None => Err(Problem::conflict(
+        None => Err(ApiError::conflict(
             "The instance has no primary cluster yet.",
         )),
     }
@@ -83,36 +83,36 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
     };
     if !queue::allows(&status, what) {
         plan.blockers.push(format!(
-            "An instance that is {} allows no {what}. {}",
+            "The instance is {}, which does not allow {what}. {}",
             instance.state(),
             status.message.as_deref().unwrap_or_default()
         ));
     }
     plan.cautions.extend(status.current_operation.map(|other| {
         format!(
-            "The {} {} is at work. This one waits for it, replaces it or is refused.",
+            "Another operation is running ({} {}). This one will wait for it, replace it or be refused.",
             other.operation_type, other.name
         )
     }));
     let point = status.rpo.map(|rpo| moment(rpo.recovery_point.0));
     plan.data_at_risk.extend(match (what, &point) {
-        (Failover, None) if instance.standby_locked() => Some(format!("This carries on a failover that has begun: {target} starts with what that one left there.")),
-        (Failover, None) => Some(format!("{target} is not known to hold a whole backup, so there may be nothing to start on.")),
-        (Failover, Some(point)) if asked.force => Some(format!("If {source} cannot be synced once more, all that was written there after {point} is lost.")),
-        (Failover, _) => Some(format!("What is written between the final backup and the end of the pods stays on {source}. Stop the application's writers first.")),
-        (Undo, _) => Some(format!("All that was written on {primary} since the failover is lost.")),
-        (Reprotect | Reset, _) => Some("The data of the cluster that ends as the standby is overwritten.".into()),
-        (Cancel, _) => Some(format!("Whatever clients have written on {secondary} is given up.")),
+        (Failover, None) if instance.standby_locked() => Some(format!("This resumes an earlier failover. The application starts on {target} with the data that is already there.")),
+        (Failover, None) => Some(format!("Cluster {target} is not known to hold a complete backup, so it may have no data to start from.")),
+        (Failover, Some(point)) if asked.force => Some(format!("If the final sync from {source} fails, all writes after {point} are lost.")),
+        (Failover, _) => Some(format!("Writes between the final backup and the shutdown of the pods stay on {source}. Stop the application's writers first.")),
+        (Undo, _) => Some(format!("All writes on {primary} since the failover are lost.")),
+        (Reprotect | Reset, _) => Some("The data on the cluster that becomes the standby is overwritten.".into()),
+        (Cancel, _) => Some(format!("All writes on {secondary} are discarded.")),
         _ => None,
     });
     plan.destructive |= what == Failover && point.is_none();
-    let outlook = Outlook::of(&call, &id_of(&instance)).await;
+    let summary = BoardSummary::of(&call, &id_of(&instance)).await;
     let left = match what {
         Failover | Undo => Some(primary),
         Cancel => Some(secondary),
         _ => None,
     };
-    for lost in outlook
+    for lost in summary
         .lost
         .iter()
         .filter(|_| left.is_some() || what == Reprotect)
@@ -120,10 +120,10 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
         match left == Some(lost) {
             true if asked.force => {}
             true => plan.blockers.push(format!(
-                "Cluster {lost} does not answer. If it is lost, use force."
+                "Cluster {lost} is unreachable. If it is lost, use force."
             )),
             false => plan.blockers.push(format!(
-                "Cluster {lost} does not answer, and is needed for this."
+                "Cluster {lost} is unreachable, and this operation needs it."
             )),
         }
     }
@@ -133,7 +133,7 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
                 .message
                 .filter(|_| instance.state() != FsmState::Protected && plan.blockers.is_empty()),
         );
-        plan.downtime = Some(outlook.downtime);
+        plan.downtime = Some(summary.downtime);
         let steps = vec![
             format!("Stop its workloads on {source}."),
             format!("Start them on {target}."),
@@ -152,11 +152,11 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
 }
 
 fn sentence(step: StepName, source: &str, target: &str, force: bool) -> String {
-    let unless = if force { ", if it answers" } else { "" };
+    let unless = if force { ", if reachable" } else { "" };
     match step {
-        StepName::PreCheck => format!("Check that {target} stands by."),
+        StepName::PreCheck => format!("Check that the standby on {target} is ready."),
         StepName::PauseSchedules => "Pause both syncs.".into(),
-        StepName::ResumeSchedules => "Let both syncs run on their schedules.".into(),
+        StepName::ResumeSchedules => "Resume both syncs.".into(),
         StepName::FinalSync => format!("Sync from {source} to {target}{unless}."),
         StepName::Sync => format!("Sync from {source} to {target}."),
         StepName::ScaleDownSource => format!("Stop the workloads on {source}{unless}."),
@@ -166,7 +166,7 @@ fn sentence(step: StepName, source: &str, target: &str, force: bool) -> String {
         StepName::CheckReplicas => "Wait until their pods are ready.".into(),
         StepName::SwitchRoles => "Make that cluster the primary.".into(),
         StepName::ObserveRoles => {
-            "Make the cluster that alone runs the application the primary.".into()
+            "Find the one cluster that runs the application, and make it the primary.".into()
         }
         StepName::RestoreResource
         | StepName::RestoreData

@@ -6,15 +6,15 @@ use farshore_api::rpo_event::RPOEventSpec;
 use farshore_api::testudo::sync::Run;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::rows::sent;
+use crate::schema::response_types;
 
-sent! {
-    /// From `time` until the next stretch begins.
+response_types! {
+    /// A segment of the RPO history, from `time` until the next one starts.
     pub struct Stretch {
         pub time: Time,
-        /// The RPO at `time`; absent while it was not known.
+        /// The RPO at `time`; null while it was unknown.
         pub seconds: Option<i64>,
-        /// Whether it rises from there.
+        /// Whether the RPO rises during this segment.
         pub rising: bool,
         /// What happened.
         pub note: String,
@@ -58,7 +58,7 @@ pub fn of_instance(runs: &[Run]) -> Vec<Stretch> {
             seconds: Some(time.0.as_second() - run.backup_time.0.as_second()),
             rising: true,
             note: format!(
-                "A backup of {} arrived on {}.",
+                "A backup from {} was restored on {}.",
                 run.source_cluster, run.target_cluster
             ),
             time,

@@ -1,6 +1,7 @@
-//! From the objects of the hub to what a person is shown. Pure, like the decisions in `core`.
+//! The board: the rows that the console shows, computed from the hub's objects without I/O.
 
 pub mod history;
+pub(crate) mod objects;
 pub mod operations;
 mod processes;
 pub(crate) mod ramen;
@@ -8,29 +9,28 @@ pub mod rows;
 mod site_recovery;
 mod testudo;
 mod verdict;
-pub(crate) mod world;
 
 use farshore_api::meta::CONTROLLER_LEASE;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Event as KubeEvent;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+pub use objects::HubObjects;
 use operations::Operation;
 use processes::writer;
 pub(crate) use processes::{LEASES, components};
 use rows::{
-    Application, Cause, Component, Engine, Event, Exposure, Gap, GlobalGroup, Group, Instance,
-    Pair, Subject, Vm, Zone, sent,
+    Application, Component, Engine, Event, Exposure, Gap, GapCause, GlobalGroup, Group, Instance,
+    Pair, Subject, Vm, Zone,
 };
 pub use verdict::{Health, Verdict};
 pub(crate) use verdict::{met, unmet};
-pub use world::World;
+
+use crate::schema::response_types;
 
 /// How many of the newest Events are shown.
 const EVENTS: usize = 300;
 
-sent! {
-    /// All that one user is shown. Each row has an `id`.
+response_types! {
+    /// Everything that one user can see. Each row has an `id`.
     #[derive(Default)]
     pub struct Board {
         pub pairs: Vec<Pair>,
@@ -49,18 +49,18 @@ sent! {
 
 impl Board {
     /// `now` tells which Leases have run out.
-    pub fn of(world: &World, now: Timestamp) -> Self {
+    pub fn of(objects: &HubObjects, now: Timestamp) -> Self {
         let mut board = Self {
-            operations: operations::all(world),
-            components: components(world, now),
-            events: events(world),
-            gaps: world.gaps.clone(),
+            operations: operations::all(objects),
+            components: components(objects, now),
+            events: events(objects),
+            gaps: objects.gaps.clone(),
             ..Self::default()
         };
-        site_recovery::show(world, &mut board);
-        testudo::show(world, &mut board);
-        ramen::show(world, &mut board);
-        board.doubt();
+        site_recovery::show(objects, &mut board);
+        testudo::show(objects, &mut board);
+        ramen::show(objects, &mut board);
+        board.mark_stale();
         board
     }
 
@@ -76,14 +76,17 @@ impl Board {
         all
     }
 
-    /// A status is only as new as its operator is alive, and as the hub was last heard. Good news of unknown age is no news.
-    fn doubt(&mut self) {
-        let hub = self.gaps.iter().find(|gap| gap.cause == Cause::Unreachable);
-        let silent: Vec<&Component> = (self.components.iter())
+    /// Replaces good news by Unknown where it is stale: its operator is down, or the hub is unreachable.
+    fn mark_stale(&mut self) {
+        let hub = self
+            .gaps
+            .iter()
+            .find(|gap| gap.cause == GapCause::Unreachable);
+        let down: Vec<&Component> = (self.components.iter())
             .filter(|component| component.verdict.health == Health::Critical)
             .collect();
-        let doubt = |verdict: &mut Verdict, (process, namespace): (&str, Option<&str>)| {
-            let writer = silent
+        let mark_stale = |verdict: &mut Verdict, (process, namespace): (&str, Option<&str>)| {
+            let writer = down
                 .iter()
                 .find(|c| c.name == process && namespace.is_none_or(|own| own == c.namespace));
             let why = writer.and_then(|c| c.verdict.message.as_ref());
@@ -91,8 +94,8 @@ impl Board {
                 return false;
             };
             if verdict.health > Health::Unknown {
-                let message = format!("Last known: {}. {why}", verdict.state);
-                *verdict = Health::Unknown.is("Not known").because(message);
+                let message = format!("Last known state: {}. {why}", verdict.state);
+                *verdict = Health::Unknown.is("Unknown").because(message);
             }
             true
         };
@@ -101,7 +104,7 @@ impl Board {
             .chain(self.instances.iter_mut().map(|row| &mut row.subject))
             .chain(self.applications.iter_mut().map(|row| &mut row.subject));
         for subject in subjects {
-            let old = doubt(
+            let old = mark_stale(
                 &mut subject.verdict,
                 writer(subject.engine, &subject.namespace),
             );
@@ -113,46 +116,20 @@ impl Board {
             let namespace = pair.id.split('/').nth(1).unwrap_or_default();
             let sites = pair.sites.iter_mut().map(|site| &mut site.verdict);
             for verdict in sites.chain([&mut pair.link]) {
-                doubt(verdict, writer(pair.engine, namespace));
+                mark_stale(verdict, writer(pair.engine, namespace));
             }
         }
         for zone in &mut self.zones {
-            doubt(&mut zone.verdict, (CONTROLLER_LEASE, None));
+            mark_stale(&mut zone.verdict, (CONTROLLER_LEASE, None));
         }
         for group in &mut self.global_groups {
-            doubt(&mut group.verdict, writer(Engine::Ramen, ""));
+            mark_stale(&mut group.verdict, writer(Engine::Ramen, ""));
         }
     }
 }
 
-fn events(world: &World) -> Vec<Event> {
-    let time = |event: &KubeEvent| {
-        let repeated = event
-            .series
-            .as_ref()
-            .and_then(|s| s.last_observed_time.as_ref());
-        let exact = repeated.or(event.event_time.as_ref()).map(|time| time.0);
-        exact.max(event.last_timestamp.as_ref().map(|time| time.0))
-    };
-    let mut all: Vec<&KubeEvent> = world.all().collect();
-    all.sort_by_key(|event| std::cmp::Reverse(time(event)));
-    let text = |field: &Option<String>| field.clone().unwrap_or_default();
-    let row = |event: &KubeEvent| {
-        let about = &event.involved_object;
-        let namespace = about.namespace.as_ref().map(|name| format!("{name}/"));
-        Event {
-            id: world::id_of(event),
-            time: time(event).map(Time),
-            warning: event.type_.as_deref() == Some("Warning"),
-            reason: text(&event.reason),
-            object: format!(
-                "{} {}{}",
-                text(&about.kind),
-                text(&namespace),
-                text(&about.name)
-            ),
-            message: text(&event.message),
-        }
-    };
-    all.into_iter().take(EVENTS).map(row).collect()
+fn events(objects: &HubObjects) -> Vec<Event> {
+    let mut all: Vec<&Event> = objects.all().collect();
+    all.sort_by_key(|event| std::cmp::Reverse(&event.time));
+    all.into_iter().take(EVENTS).cloned().collect()
 }

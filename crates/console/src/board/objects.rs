@@ -11,9 +11,9 @@ use super::rows::{Engine, Gap};
 /// An object of any kind.
 pub type Object = Arc<dyn Any + Send + Sync>;
 
-/// What was last heard of the hub.
+/// The last known state of the hub.
 #[derive(Clone, Default)]
-pub struct World {
+pub struct HubObjects {
     objects: BTreeMap<TypeId, Vec<Object>>,
     /// The engines that are installed.
     pub engines: Vec<Engine>,
@@ -21,7 +21,7 @@ pub struct World {
     pub gaps: Vec<Gap>,
 }
 
-impl World {
+impl HubObjects {
     /// Adds an object.
     pub fn add(&mut self, object: Object) {
         self.objects

@@ -2,15 +2,14 @@
 
 use farshore_api::meta::{CONTROLLER_LEASE, MANAGER_LEASE};
 use farshore_api::{ramen, testudo};
-use farshore_common::lease;
-use farshore_common::words::Wait;
+use farshore_common::{Problem, lease};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 
-use super::rows::{Cause, Component, Engine};
-use super::world::{id_of, namespace_of};
-use super::{Health, World};
+use super::objects::{id_of, namespace_of};
+use super::rows::{Component, Engine, GapCause};
+use super::{Health, HubObjects};
 
 /// The Leases of the processes.
 pub(crate) const LEASES: [(&str, Engine); 4] = [
@@ -20,26 +19,26 @@ pub(crate) const LEASES: [(&str, Engine); 4] = [
     (ramen::meta::HUB_LEASE, Engine::Ramen),
 ];
 
-pub(crate) fn components(world: &World, now: Timestamp) -> Vec<Component> {
-    // No renewal would be heard of.
-    let deaf = world.gaps.iter().any(|gap| gap.cause == Cause::Unreachable);
+pub(crate) fn components(objects: &HubObjects, now: Timestamp) -> Vec<Component> {
+    // Renewals would not be seen.
+    let hub_down = objects
+        .gaps
+        .iter()
+        .any(|gap| gap.cause == GapCause::Unreachable);
     let row = |lease: &Lease| {
         let (namespace, name) = (namespace_of(lease), lease.name_any());
         let (_, engine) = LEASES.into_iter().find(|(known, _)| *known == name)?;
         let verdict = match lease::expired(lease, now) {
-            _ if deaf => Health::Unknown.is("Not known"),
+            _ if hub_down => Health::Unknown.is("Unknown"),
             None => Health::Ok.is("Running"),
             Some(since) => {
-                let wait = Wait {
-                    what: format!("Nothing that {name} does or reports goes on"),
-                    by: format!("Lease {namespace}/{name} has not been renewed"),
-                    since: Some(since),
-                    next: "What you ask of it begins when it is back",
-                    command: format!("kubectl -n {namespace} get pods -o wide"),
-                };
+                let cause = format!("Lease {namespace}/{name} has expired");
+                let problem = Problem::new(format!("Operator {name} is down"), cause)
+                    .advise("Its statuses are stale, and new operations wait until it is back")
+                    .run(format!("kubectl -n {namespace} get pods -o wide"));
                 Health::Critical
-                    .is("Silent")
-                    .because(wait.to_string())
+                    .is("Down")
+                    .because(problem.to_string())
                     .since(since)
             }
         };
@@ -51,7 +50,7 @@ pub(crate) fn components(world: &World, now: Timestamp) -> Vec<Component> {
             verdict,
         })
     };
-    let mut all: Vec<Component> = world.all().filter_map(row).collect();
+    let mut all: Vec<Component> = objects.all().filter_map(row).collect();
     // A hub has one of each but the managers, so a silent Lease beside a live one is left over from another installation.
     let is_live = |component: &&Component| {
         component.verdict.health == Health::Ok && component.name != MANAGER_LEASE

@@ -1,28 +1,28 @@
-//! Ramen's applications, and who of a global group waits for whom.
+//! The rows of Ramen: applications, global groups and their clusters.
 
 use std::collections::BTreeMap;
 
-use farshore_common::meta::{label, path};
 use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED, VALIDATED};
 use farshore_api::ramen::drpc::{Phase, Progression};
 use farshore_api::ramen::meta::{UNSCHEDULED, labels};
 use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
+use farshore_common::meta::{label, path};
 use farshore_common::{conditions, words};
 use farshore_ramen_core::cluster::certificate_fault;
 use farshore_ramen_core::drpc::describe_action;
 use kube::ResourceExt;
 
+use super::objects::{id, id_of, namespace_of};
 use super::rows::{Application, Camp, Engine, Exposure, GlobalGroup, Pair, Site, Subject};
-use super::world::{id, id_of, namespace_of};
-use super::{Board, Health, Verdict, World, met, unmet};
+use super::{Board, Health, HubObjects, Verdict, met, unmet};
 
-pub(super) fn show(world: &World, board: &mut Board) {
+pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     board
         .pairs
-        .extend(world.all().map(|policy| pair(world, policy)));
+        .extend(objects.all().map(|policy| pair(objects, policy)));
     let mut groups = BTreeMap::<&str, Vec<(&DRPlacementControl, Verdict)>>::new();
-    for drpc in world.all::<DRPlacementControl>() {
-        let row = application(world, drpc);
+    for drpc in objects.all::<DRPlacementControl>() {
+        let row = application(objects, drpc);
         if let Some(group) = group_of(drpc) {
             groups
                 .entry(group)
@@ -42,10 +42,10 @@ pub(crate) fn group_of(drpc: &DRPlacementControl) -> Option<&str> {
     Some(label(&drpc.metadata, labels::GLOBAL_VGR)).filter(|name| !name.is_empty())
 }
 
-fn application(world: &World, drpc: &DRPlacementControl) -> Application {
+fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
     let status = drpc.status.clone().unwrap_or_default();
     let policy_name = drpc.spec.dr_policy_ref.name.as_deref().unwrap_or_default();
-    let policy = world.find::<DRPolicy>("", policy_name);
+    let policy = objects.find::<DRPolicy>("", policy_name);
     let active = status
         .preferred_decision
         .map(|decision| decision.cluster_name);
@@ -72,7 +72,7 @@ fn application(world: &World, drpc: &DRPlacementControl) -> Application {
             engine: Engine::Ramen,
             namespace: namespace_of(drpc).into(),
             name: drpc.name_any(),
-            verdict: verdict(world, drpc, active.as_deref()),
+            verdict: verdict(objects, drpc, active.as_deref()),
             exposure: match status.last_group_sync_time {
                 _ if claims == 0 => Exposure::Everything,
                 Some(time) => Exposure::Since { time },
@@ -94,7 +94,7 @@ fn application(world: &World, drpc: &DRPlacementControl) -> Application {
     }
 }
 
-fn verdict(world: &World, drpc: &DRPlacementControl, active: Option<&str>) -> Verdict {
+fn verdict(objects: &HubObjects, drpc: &DRPlacementControl, active: Option<&str>) -> Verdict {
     let Some((status, phase)) = drpc
         .status
         .as_ref()
@@ -104,14 +104,14 @@ fn verdict(world: &World, drpc: &DRPlacementControl, active: Option<&str>) -> Ve
     };
     let all = &status.conditions;
     let lost = active
-        .map(|name| site(world, name).verdict)
+        .map(|name| site(objects, name).verdict)
         .filter(|site| site.health == Health::Critical);
     if let Some(unavailable) = unmet(all, &[AVAILABLE]) {
         let untrusted =
-            active.and_then(|name| certificate_fault(world.find::<DRCluster>("", name)?));
+            active.and_then(|name| certificate_fault(objects.find::<DRCluster>("", name)?));
         let waits = status.progression == Some(Progression::WaitOnGlobalAction);
         let state = if waits {
-            "Waits for its group"
+            "Waiting for its group"
         } else {
             phase.as_str()
         };
@@ -176,12 +176,12 @@ fn global_group(name: &str, members: &[(&DRPlacementControl, Verdict)]) -> Globa
     }
 }
 
-fn pair(world: &World, policy: &DRPolicy) -> Pair {
+fn pair(objects: &HubObjects, policy: &DRPolicy) -> Pair {
     let sites: Vec<Site> = policy
         .spec
         .dr_clusters
         .iter()
-        .map(|name| site(world, name))
+        .map(|name| site(objects, name))
         .collect();
     let conditions = policy
         .status
@@ -191,18 +191,18 @@ fn pair(world: &World, policy: &DRPolicy) -> Pair {
         conditions::get(conditions, VALIDATED),
         &*policy.spec.scheduling_interval,
     ) {
-        (None, _) => Health::Busy.is("Being checked"),
+        (None, _) => Health::Busy.is("Validating"),
         _ if sites
             .iter()
             .any(|site| site.verdict.health <= Health::Unknown) =>
         {
-            Health::Unknown.is("Not known")
+            Health::Unknown.is("Unknown")
         }
         (Some(validated), _) if validated.status != "True" => {
             Health::Warning.is("Not validated").by(validated)
         }
         (_, "") => Health::Ok.is("Shared storage"),
-        (_, UNSCHEDULED) => Health::Ok.is("By the storage"),
+        (_, UNSCHEDULED) => Health::Ok.is("Scheduled by the storage"),
         (_, interval) => Health::Ok.is(format!("Every {interval}")),
     };
     Pair {
@@ -214,11 +214,11 @@ fn pair(world: &World, policy: &DRPolicy) -> Pair {
     }
 }
 
-fn site(world: &World, name: &str) -> Site {
-    let cluster = world.find::<DRCluster>("", name);
+fn site(objects: &HubObjects, name: &str) -> Site {
+    let cluster = objects.find::<DRCluster>("", name);
     let status = cluster.and_then(|cluster| cluster.status.as_ref());
     let verdict = match status.and_then(|status| conditions::get(&status.conditions, VALIDATED)) {
-        None => Health::Unknown.is("Not known"),
+        None => Health::Unknown.is("Unknown"),
         Some(c) if c.status == "True" => Health::Ok.is("Reachable"),
         Some(c) if c.status == "Unknown" && cluster.and_then(certificate_fault).is_none() => {
             Health::Critical.is("Unreachable").by(c)

@@ -1,4 +1,4 @@
-//! What the console shows, as the API sends it. Rows name moments and never ages, so a quiet world changes none of them.
+//! The rows of the board, as the API sends them. They hold times and no ages, so they change only when an object does.
 
 use farshore_api::ramen::Action;
 use farshore_api::testudo::operation::OperationType;
@@ -7,18 +7,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Verdict;
+use crate::schema::response_types;
 
-/// Declares types that the API sends.
-macro_rules! sent {
-    ($($item:item)+) => {$(
-        #[derive(Clone, Debug, PartialEq, ::serde::Serialize, ::schemars::JsonSchema)]
-        #[serde(rename_all = "camelCase")]
-        $item
-    )+};
-}
-pub(crate) use sent;
-
-/// One of the three ways to protect something.
+/// The disaster recovery engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Engine {
@@ -27,26 +18,26 @@ pub enum Engine {
     Ramen,
 }
 
-/// What a loss of the active cluster would cost now.
+/// The data that would be lost if the active cluster failed now.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase", tag = "lost")]
 pub enum Exposure {
-    /// Every acknowledged write is on both sides.
+    /// None: every acknowledged write is on both sides.
     Nothing,
-    /// The writes that are on their way: protocol A does not wait for the other side.
+    /// The writes in flight: protocol A does not wait for the standby.
     Moments,
-    /// What was written after this moment.
+    /// All writes after this time.
     Since { time: Time },
-    /// There is no usable copy, of some disks at least.
+    /// At least one disk has no usable replica.
     Everything,
-    /// The storage system keeps its own schedule and does not tell it.
+    /// The storage replicates on its own schedule and does not report it.
     Untold,
-    /// Nobody can say.
+    /// Unknown.
     Unknown,
 }
 
-sent! {
-    /// What everything that is protected has, whatever its engine.
+response_types! {
+    /// A protected workload of any engine.
     pub struct Subject {
         /// `<plural>/<namespace>/<name>` of its object on the hub.
         pub id: String,
@@ -55,21 +46,21 @@ sent! {
         pub name: String,
         pub verdict: Verdict,
         pub exposure: Exposure,
-        /// The pair of sites that it lives on, by its id.
+        /// The id of its pair of clusters.
         pub pair: String,
         pub active_cluster: Option<String>,
         pub standby_cluster: Option<String>,
-        /// What it consists of: `2 VMs`.
+        /// What it contains, such as `2 VMs`.
         pub contents: String,
     }
 
-    /// Two clusters that stand in for each other: a ProtectionZone, a DisasterConfig or a DRPolicy.
+    /// A primary and a standby cluster: a ProtectionZone, a DisasterConfig or a DRPolicy.
     pub struct Pair {
         pub id: String,
         pub engine: Engine,
         pub name: String,
         pub sites: Vec<Site>,
-        /// Whether data gets across.
+        /// The health of replication between them.
         pub link: Verdict,
     }
 
@@ -77,7 +68,7 @@ sent! {
     pub struct Site {
         pub name: String,
         pub verdict: Verdict,
-        /// Nodes and versions, in words.
+        /// Node counts and versions, as text.
         pub facts: Vec<String>,
     }
 
@@ -95,13 +86,13 @@ sent! {
         pub conditions: Vec<Condition>,
     }
 
-    /// A credential or certificate that ends.
+    /// The expiry of a credential or certificate.
     pub struct Expiry {
         pub what: String,
         pub time: Time,
     }
 
-    /// A virtual machine under protection. Its name is that of its ProtectionRequest.
+    /// A protected virtual machine. `name` is that of its ProtectionRequest.
     pub struct Vm {
         #[serde(flatten)]
         pub subject: Subject,
@@ -141,9 +132,9 @@ sent! {
         pub out_of_sync_bytes: Option<i64>,
         pub members: Vec<Member>,
         pub hooks: Vec<Hook>,
-        /// Whether it is away from where its first move on record began.
+        /// Whether it is active on another cluster than before its first recorded failover.
         pub can_fail_back: bool,
-        /// When a test failover last ran without a fault.
+        /// When a test failover last passed.
         pub tested: Option<Time>,
         pub conditions: Vec<Condition>,
     }
@@ -157,11 +148,11 @@ sent! {
         pub start_delay_seconds: i32,
     }
 
-    /// A Job around a failover.
+    /// A Job that runs before or after a failover.
     pub struct Hook {
         pub name: String,
         pub namespace: String,
-        /// Whether it runs before the VMs are stopped; else after they were started.
+        /// Whether it runs before the VMs stop; otherwise it runs after they start.
         pub before: bool,
         pub timeout_seconds: i32,
         /// Whether its failure ends the failover.
@@ -173,7 +164,7 @@ sent! {
         #[serde(flatten)]
         pub subject: Subject,
         pub namespaces: Vec<String>,
-        /// What makes sense now.
+        /// The operations that are available now.
         pub operations: Vec<OperationType>,
         pub last_data_sync: Option<Time>,
         pub last_resource_sync: Option<Time>,
@@ -191,13 +182,13 @@ sent! {
         /// The global group that has refused it.
         pub refused_by: Option<String>,
         pub action: Option<Action>,
-        /// The cluster that it asks for.
+        /// The requested cluster.
         pub target: String,
         pub progression: Option<String>,
         pub conditions: Vec<Condition>,
     }
 
-    /// The applications that share a storage replication group, by what they ask for.
+    /// Applications that share a storage replication group, grouped by the action that they request.
     pub struct GlobalGroup {
         /// Its name.
         pub id: String,
@@ -205,17 +196,17 @@ sent! {
         pub camps: Vec<Camp>,
     }
 
-    /// Members of a global group that ask for the same, and are equally far.
+    /// Members of a global group that request the same action and have the same progress.
     pub struct Camp {
         /// `Failover to west`, or `no action`.
         pub wish: String,
-        /// Whether they wait for the other camps.
+        /// Whether they wait for the other members.
         pub waiting: bool,
         /// Each as `namespace/name`.
         pub members: Vec<String>,
     }
 
-    /// A process on the hub, by its Lease.
+    /// An operator on the hub, as reported by its Lease.
     pub struct Component {
         pub id: String,
         pub engine: Engine,
@@ -235,16 +226,17 @@ sent! {
         pub message: String,
     }
 
-    /// Something that the console cannot show. What is missing for that reason is not absent.
+    /// Data that the console cannot show. The missing objects may still exist.
     pub struct Gap {
         pub id: String,
-        pub cause: Cause,
+        pub cause: GapCause,
         pub message: String,
     }
 
-    /// Why something cannot be shown.
-    pub enum Cause {
-        /// The hub does not answer.
+    /// Why data cannot be shown.
+    #[schemars(rename = "Cause")]
+    pub enum GapCause {
+        /// The hub is unreachable.
         Unreachable,
         /// The user may not read it.
         Forbidden,

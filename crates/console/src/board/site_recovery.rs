@@ -15,24 +15,24 @@ use farshore_api::zone::ZonePhase;
 use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
-use farshore_common::words::{self, Wait};
+use farshore_common::{Problem, words};
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
 use farshore_site_recovery_core::zone::access::kubeconfig_fault;
 use kube::ResourceExt;
 
+use super::objects::{id_of, namespace_of};
 use super::operations::{self, Sort};
 use super::rows::{
     Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, Vm, Zone,
 };
-use super::world::{id_of, namespace_of};
-use super::{Board, Health, Verdict, World, met, unmet};
+use super::{Board, Health, HubObjects, Verdict, met, unmet};
 
 /// Conditions of a ProtectionRequest under which data is being damaged.
 const HARMS: [&str; 2] = [RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN];
 
 /// A zone, with what all of its rows need.
-struct Scene<'a> {
-    world: &'a World,
+struct ZoneView<'a> {
+    objects: &'a HubObjects,
     zone: &'a ProtectionZone,
     namespace: &'a str,
     sites: Vec<Site>,
@@ -41,13 +41,13 @@ struct Scene<'a> {
     monitors: BTreeMap<&'a str, &'a ReplicationGroupStatus>,
 }
 
-pub(super) fn show(world: &World, board: &mut Board) {
-    for zone in world.all::<ProtectionZone>() {
+pub(super) fn show(objects: &HubObjects, board: &mut Board) {
+    for zone in objects.all::<ProtectionZone>() {
         // Any other is refused by the controller, and would show the objects of its namespace twice.
         let is_proper = namespace_of(zone) == names::zone_namespace(&zone.name_any());
         board.zones.push(zone_row(zone));
         if is_proper {
-            Scene::of(world, zone).show(board);
+            ZoneView::of(objects, zone).show(board);
         }
     }
 }
@@ -90,7 +90,7 @@ fn zone_row(zone: &ProtectionZone) -> Zone {
     }
 }
 
-fn site(world: &World, zone: &ProtectionZone, name: &str) -> Site {
+fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
     let namespace = namespace_of(zone);
     let probes = zone.status.iter().flat_map(|status| &status.clusters);
     let probe = probes
@@ -101,8 +101,8 @@ fn site(world: &World, zone: &ProtectionZone, name: &str) -> Site {
     let missed = unreachable_since(
         name,
         [zone],
-        world.within(namespace),
-        world.within(namespace),
+        objects.within(namespace),
+        objects.within(namespace),
     );
     let nodes = probe.nodes_ready.zip(probe.nodes_total);
     let verdict = match (missed, nodes) {
@@ -110,18 +110,15 @@ fn site(world: &World, zone: &ProtectionZone, name: &str) -> Site {
             Health::Warning.is("Not usable").because(probe.message)
         }
         (Some(since), _) => {
-            let wait = Wait {
-                what: format!("Nothing is known of what runs on {name}"),
-                by: probe
-                    .message
-                    .unwrap_or_else(|| format!("cluster {name} does not answer the hub")),
-                since: Some(since),
-                next: "Nothing is moved unless you ask",
-                command: format!("kubectl --context {name} get --raw /readyz"),
-            };
+            let cause = probe
+                .message
+                .unwrap_or_else(|| "the hub cannot reach its API server".into());
+            let problem = Problem::new(format!("The state of the VMs on {name} is unknown"), cause)
+                .advise("Failover is not automatic")
+                .run(format!("kubectl --context {name} get --raw /readyz"));
             Health::Critical
                 .is("Unreachable")
-                .because(wait.to_string())
+                .because(problem.to_string())
                 .since(since)
         }
         _ if probe.message.is_some() => Health::Warning.is("Not usable").because(probe.message),
@@ -144,20 +141,20 @@ fn site(world: &World, zone: &ProtectionZone, name: &str) -> Site {
     }
 }
 
-impl<'a> Scene<'a> {
-    fn of(world: &'a World, zone: &'a ProtectionZone) -> Self {
+impl<'a> ZoneView<'a> {
+    fn of(objects: &'a HubObjects, zone: &'a ProtectionZone) -> Self {
         let namespace = namespace_of(zone);
-        let requests = || world.within::<ProtectionRequest>(namespace);
-        let monitors = world.within::<ReplicationGroupStatus>(namespace);
+        let requests = || objects.within::<ProtectionRequest>(namespace);
+        let monitors = objects.within::<ReplicationGroupStatus>(namespace);
         Self {
-            world,
+            objects,
             zone,
             namespace,
             sites: zone
                 .spec
                 .clusters
                 .iter()
-                .map(|c| site(world, zone, &c.name))
+                .map(|c| site(objects, zone, &c.name))
                 .collect(),
             requests: requests()
                 .map(|request| (request.name_any(), request))
@@ -173,17 +170,15 @@ impl<'a> Scene<'a> {
         let mut vms: BTreeMap<String, Vm> = (self.requests.iter())
             .map(|(name, request)| (name.clone(), self.vm(request)))
             .collect();
-        for group in self.world.within::<ProtectionGroup>(self.namespace) {
+        for group in self.objects.within::<ProtectionGroup>(self.namespace) {
             let row = self.group(group, &mut vms, &board.operations);
             board.groups.push(row);
         }
         for vm in vms.values_mut() {
             if vm.group.is_none() && vm.subject.verdict.health == Health::Ok {
                 let message =
-                    "Its disks are copied, but it is in no group, so it cannot fail over.";
-                vm.subject.verdict = Health::Warning
-                    .is("In no group")
-                    .because(message.to_owned());
+                    "The disks are replicated, but the VM cannot fail over until it is in a group.";
+                vm.subject.verdict = Health::Warning.is("No group").because(message.to_owned());
             }
         }
         board.vms.extend(vms.into_values());
@@ -209,7 +204,7 @@ impl<'a> Scene<'a> {
         match () {
             _ if all == 0 => Health::Ok.is("No disks yet"),
             _ if up < all => Health::Warning.is(format!("{up} of {all} disks connected")),
-            _ if self.lost().next().is_some() => Health::Unknown.is("Not known"),
+            _ if self.lost().next().is_some() => Health::Unknown.is("Unknown"),
             _ => Health::Ok.is(format!("{} connected", words::count(all, "disk"))),
         }
     }
@@ -313,7 +308,7 @@ impl<'a> Scene<'a> {
         );
         let verdict = match (verdict.health, &exposure) {
             (Health::Ok, Exposure::Everything) => Health::Warning
-                .is("No whole copy")
+                .is("Incomplete replica")
                 .because(met(conditions, &[UNREPLICATED_VOLUME]).map(|c| c.message.clone())),
             _ => verdict,
         };
@@ -399,14 +394,14 @@ impl<'a> Scene<'a> {
         }
         let active = status.active_cluster.as_deref();
         let moving = met(&status.conditions, &[FAILOVER_IN_PROGRESS]);
-        // That the source is lost is why it moves, and no news any more.
+        // During a failover, a lost source is expected.
         let moving = moving.map(|moving| {
             self.lost_target(group, done)
                 .unwrap_or(Health::Busy.is("Failing over").by(moving))
         });
         let verdict = match harm.or(moving) {
             Some(verdict) => verdict,
-            None => [self.by_sites(active), worst, own_trouble(group, monitor)]
+            None => [self.by_sites(active), worst, own_problem(group, monitor)]
                 .into_iter()
                 .flatten()
                 .min_by_key(|verdict| verdict.health)
@@ -449,8 +444,8 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// What a group says of itself, apart from its sites and members.
-fn own_trouble(
+/// The group's own problem, apart from its sites and members.
+fn own_problem(
     group: &ProtectionGroup,
     monitor: Option<&ReplicationGroupStatus>,
 ) -> Option<Verdict> {
@@ -463,7 +458,7 @@ fn own_trouble(
         (DesiredState::Running, Some(CurrentState::Stopped | CurrentState::Mixed)) => {
             Health::Critical.is("Not all running")
         }
-        (_, None | Some(CurrentState::Unknown)) => Health::Unknown.is("Not known"),
+        (_, None | Some(CurrentState::Unknown)) => Health::Unknown.is("Unknown"),
         _ if told.is_some() => Health::Warning.is("Not ready"),
         _ => {
             let Some(monitor) = monitor else {
@@ -473,7 +468,7 @@ fn own_trouble(
             let verdict = match word {
                 Some(RpoStatus::Violated) => Health::Warning.is("RPO violated"),
                 Some(RpoStatus::AtRisk) => Health::Warning.is("RPO at risk"),
-                _ => Health::Unknown.is("RPO not known"),
+                _ => Health::Unknown.is("RPO unknown"),
             };
             return symptom::replication(monitor).map(|why| verdict.by(why));
         }

@@ -5,22 +5,22 @@ use farshore_api::testudo::config::ConfigPhase;
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
 use farshore_common::text::shell;
-use farshore_common::words;
+use farshore_common::{conditions, words};
 use kube::ResourceExt;
 
+use super::objects::{id, id_of, namespace_of};
 use super::operations::{self, Sort};
 use super::rows::{Engine, Exposure, Instance, Pair, Site, Subject};
-use super::world::{id, id_of, namespace_of};
-use super::{Board, Health, Verdict, World, met, unmet};
+use super::{Board, Health, HubObjects, Verdict, met, unmet};
 
-/// Reason of a Cluster whose API server does not answer.
-const SILENT: &str = "ClientError";
+/// Reason of a Cluster whose API server is unreachable.
+const UNREACHABLE: &str = "ClientError";
 
-pub(super) fn show(world: &World, board: &mut Board) {
+pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     board
         .pairs
-        .extend(world.all().map(|config| pair(world, config)));
-    for instance in world.all::<DisasterInstance>() {
+        .extend(objects.all().map(|config| pair(objects, config)));
+    for instance in objects.all::<DisasterInstance>() {
         let status = instance.status.clone().unwrap_or_default();
         let exposure = match &status.rpo {
             Some(rpo) => Exposure::Since {
@@ -36,7 +36,7 @@ pub(super) fn show(world: &World, board: &mut Board) {
                 engine: Engine::Testudo,
                 namespace: namespace_of(instance).into(),
                 name: instance.name_any(),
-                verdict: verdict(world, instance),
+                verdict: verdict(objects, instance),
                 exposure,
                 pair: id::<DisasterConfig>("", &instance.spec.config),
                 active_cluster: status.primary_cluster,
@@ -54,12 +54,12 @@ pub(super) fn show(world: &World, board: &mut Board) {
     }
 }
 
-fn verdict(world: &World, instance: &DisasterInstance) -> Verdict {
+fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
     let (state, status) = (instance.state(), instance.status.as_ref());
     let conditions = status.map_or(&[][..], |status| &status.conditions);
     let home = instance
         .roles()
-        .map(|(primary, _)| site(world, primary).verdict);
+        .map(|(primary, _)| site(objects, primary).verdict);
     let lost = home.filter(|home| home.health == Health::Critical);
     let health = match (state, lost, met(conditions, &[condition::ROLE_DRIFT])) {
         (FsmState::FailingOver | FsmState::FailingBack, ..) => Health::Busy,
@@ -83,77 +83,62 @@ fn verdict(world: &World, instance: &DisasterInstance) -> Verdict {
         .since(since)
 }
 
-fn pair(world: &World, config: &DisasterConfig) -> Pair {
+fn pair(objects: &HubObjects, config: &DisasterConfig) -> Pair {
     let status = config.status.clone().unwrap_or_default();
-    let through = format!("Through {}", config.spec.repository());
+    let through = format!("Via repository {}", config.spec.repository());
     Pair {
         id: id_of(config),
         engine: Engine::Testudo,
         name: config.name_any(),
         sites: [&config.spec.source_cluster, &config.spec.target_cluster]
-            .map(|name| site(world, name))
+            .map(|name| site(objects, name))
             .into(),
         link: match status.status.unwrap_or(ConfigPhase::Pending) {
             ConfigPhase::Ready => Health::Ok.is(through),
-            ConfigPhase::Pending => Health::Busy.is("Being checked"),
+            ConfigPhase::Pending => Health::Busy.is("Validating"),
             ConfigPhase::NotReady | ConfigPhase::Error => {
-                Health::Warning.is("No syncs").because(status.message)
+                Health::Warning.is("Cannot sync").because(status.message)
             }
         },
     }
 }
 
-/// A Cluster can hold a credential, so many may not read it. A config repeats what is wrong with the first of its two.
-fn by_configs(world: &World, name: &str) -> Verdict {
+/// A Cluster can hold a credential, so many users may not read it. Each config repeats the readiness of its two.
+fn by_configs(objects: &HubObjects, name: &str) -> Verdict {
     let of = |config: &DisasterConfig| {
-        let (spec, status) = (&config.spec, config.status.as_ref()?);
-        let blames = |name: &str| {
-            status
-                .message
-                .as_ref()?
-                .strip_prefix(&format!("Cluster {name} cannot be used. "))
-        };
-        let since = unmet(&status.conditions, &["Ready"]).map(|c| c.last_transition_time.0);
-        match blames(name) {
-            Some(why) if why.starts_with("The probe failed") => Some(
-                Health::Critical
-                    .is("Unreachable")
-                    .because(why.to_owned())
-                    .since(since),
-            ),
-            Some(why) => Some(
-                Health::Warning
-                    .is("Not usable")
-                    .because(why.to_owned())
-                    .since(since),
-            ),
-            None if config.is_ready() => [&spec.source_cluster, &spec.target_cluster]
-                .iter()
-                .any(|own| *own == name)
-                .then(|| Health::Ok.is("Reachable")),
-            None => (spec.source_cluster == name && blames(&spec.target_cluster).is_some())
-                .then(|| Health::Ok.is("Reachable")),
-        }
+        let all = &config.status.as_ref()?.conditions;
+        let is_own = config.spec.source_cluster == name || config.spec.target_cluster == name;
+        Some(
+            match conditions::get(all, &format!("ClusterReady.{name}")) {
+                Some(ready) if ready.status == "True" => Health::Ok.is("Reachable"),
+                Some(ready) if ready.reason == UNREACHABLE => {
+                    Health::Critical.is("Unreachable").by(ready)
+                }
+                Some(ready) => Health::Warning.is("Not usable").by(ready),
+                None if is_own && config.is_ready() => Health::Ok.is("Reachable"),
+                None => return None,
+            },
+        )
     };
     let unknown = || {
-        Health::Unknown.is("Not known").because(format!(
-            "Look with: kubectl describe clusters.testudo.softcdata.com {}",
+        Health::Unknown.is("Unknown").because(format!(
+            "Run: kubectl describe clusters.testudo.softcdata.com {}",
             shell(name)
         ))
     };
-    world
+    objects
         .all()
         .filter_map(of)
         .min_by_key(|verdict| verdict.health)
         .unwrap_or_else(unknown)
 }
 
-fn site(world: &World, name: &str) -> Site {
-    let Some(status) = world
+fn site(objects: &HubObjects, name: &str) -> Site {
+    let Some(status) = objects
         .find::<Cluster>("", name)
         .and_then(|cluster| cluster.status.clone())
     else {
-        let verdict = by_configs(world, name);
+        let verdict = by_configs(objects, name);
         return Site {
             name: name.into(),
             verdict,
@@ -162,7 +147,7 @@ fn site(world: &World, name: &str) -> Site {
     };
     let verdict = match status.status.unwrap_or(ClusterPhase::Pending) {
         ClusterPhase::Ready => Health::Ok.is("Reachable"),
-        ClusterPhase::NotReady if status.reason.as_deref() == Some(SILENT) => {
+        ClusterPhase::NotReady if status.reason.as_deref() == Some(UNREACHABLE) => {
             Health::Critical.is("Unreachable")
         }
         ClusterPhase::NotReady => Health::Warning.is("Not usable"),

@@ -1,33 +1,33 @@
-//! How something is, in one word and one sentence. The sentence is the operator's own: there is no second wording.
+//! The health of a row: a short state, and the operator's own message.
 
 use farshore_common::conditions;
 use farshore_site_recovery_core::explain::symptom::Symptom;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::rows::sent;
+use crate::schema::response_types;
 
-sent! {
-    /// How urgent something is, the worst first.
+response_types! {
+    /// The severity, worst first.
     #[derive(Copy, Eq, PartialOrd, Ord)]
     pub enum Health {
-        /// It does not run, or its data is being damaged.
+        /// The workload is down, or its data is being damaged.
         Critical,
-        /// Nobody can tell.
+        /// The state cannot be determined.
         Unknown,
-        /// It runs, and a disaster would cost more than it should.
+        /// The workload runs, but is not fully protected.
         Warning,
-        /// Work that was asked for is under way.
+        /// An operation is in progress.
         Busy,
         Ok,
     }
 
-    /// How something is.
+    /// The health of an object.
     pub struct Verdict {
         pub health: Health,
-        /// In a word or two.
+        /// A short label for display. Its wording may change.
         pub state: String,
-        /// Why, and what to do.
+        /// The cause and the next step.
         pub message: Option<String>,
         pub since: Option<Time>,
     }

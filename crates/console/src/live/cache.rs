@@ -1,4 +1,4 @@
-//! One watch, and what it has brought.
+//! One watch, and the cache of its objects.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 
 use super::sources::Source;
-use crate::board::world::Object;
-use crate::problem::Problem;
+use crate::board::objects::Object;
+use crate::error::ApiError;
 
-/// A watch is opened anew after so many seconds, and then a right that was taken away is noticed.
+/// A watch is reopened after so many seconds, which also detects a revoked permission.
 const WATCH_SECONDS: u32 = 50;
-/// Pause after a hub that did not answer.
+/// Pause after the hub was unreachable.
 const SOON: Duration = Duration::from_secs(2);
 /// Pause after a refusal.
 const LATER: Duration = Duration::from_secs(15);
 
-/// What a watch tells.
-pub type News = Result<Event<DynamicObject>, Problem>;
+/// An event of a watch, or its error.
+pub type WatchEvent = Result<Event<DynamicObject>, ApiError>;
 
 /// An object, or why it cannot be read.
-type Kept = Result<Object, String>;
+type Parsed = Result<Object, String>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Access {
@@ -40,12 +40,12 @@ pub enum Access {
 }
 
 #[derive(Default)]
-pub struct Shelf {
+pub struct Cache {
     pub access: Access,
     /// By `namespace/name`.
-    pub objects: BTreeMap<String, Kept>,
+    pub objects: BTreeMap<String, Parsed>,
     /// A list that is not whole yet.
-    arriving: BTreeMap<String, Kept>,
+    arriving: BTreeMap<String, Parsed>,
 }
 
 /// Lists and watches without end, from the beginning after each error.
@@ -53,7 +53,7 @@ pub fn follow(
     client: &Client,
     source: &Source,
     namespace: Option<&str>,
-) -> BoxStream<'static, News> {
+) -> BoxStream<'static, WatchEvent> {
     let api: Api<DynamicObject> = match namespace {
         Some(namespace) => Api::namespaced_with(client.clone(), namespace, &source.resource),
         None => Api::all_with(client.clone(), &source.resource),
@@ -66,7 +66,7 @@ pub fn follow(
         events: begin(),
         begin: Box::new(begin),
         pause: None,
-        setbacks: 0,
+        failures: 0,
     };
     stream::unfold(watch, async |mut watch| Some((watch.next().await?, watch))).boxed()
 }
@@ -78,11 +78,11 @@ struct Watch {
     events: Events,
     pause: Option<Duration>,
     /// Errors since the last whole list.
-    setbacks: u32,
+    failures: u32,
 }
 
 impl Watch {
-    async fn next(&mut self) -> Option<News> {
+    async fn next(&mut self) -> Option<WatchEvent> {
         use watcher::Error::*;
         loop {
             if let Some(pause) = self.pause.take() {
@@ -92,7 +92,7 @@ impl Watch {
             let error = match self.events.next().await? {
                 Ok(event) => {
                     if matches!(event, Event::InitDone) {
-                        self.setbacks = 0;
+                        self.failures = 0;
                     }
                     return Some(Ok(event));
                 }
@@ -105,23 +105,23 @@ impl Watch {
             // 410: the watch fell behind. 429: the API server still fills its cache of the kind. Both are usual, for a moment.
             let is_usual =
                 matches!(&error, kube::Error::Api(status) if [410, 429].contains(&status.code));
-            let problem = Problem::from(error);
-            self.pause = Some(if problem.is(StatusCode::SERVICE_UNAVAILABLE) {
+            let error = ApiError::from(error);
+            self.pause = Some(if error.is(StatusCode::SERVICE_UNAVAILABLE) {
                 SOON
             } else {
                 LATER
             });
-            self.setbacks += 1;
-            if !is_usual || self.setbacks > 2 {
-                return Some(Err(problem));
+            self.failures += 1;
+            if !is_usual || self.failures > 2 {
+                return Some(Err(error));
             }
         }
     }
 }
 
-impl Shelf {
+impl Cache {
     /// Returns whether anything that can be seen has changed.
-    pub fn take(&mut self, source: &Source, news: News) -> bool {
+    pub fn take(&mut self, source: &Source, event: WatchEvent) -> bool {
         let key = |object: &DynamicObject| {
             format!(
                 "{}/{}",
@@ -134,7 +134,7 @@ impl Shelf {
             let parsed = serde_json::to_value(&object).and_then(source.parse);
             (key(&object), parsed.map_err(|why| why.to_string()))
         };
-        match news {
+        match event {
             Ok(Event::Init) => self.arriving.clear(),
             Ok(Event::InitApply(object)) => self.arriving.extend([entry(object)]),
             Ok(Event::InitDone) => {
@@ -143,14 +143,14 @@ impl Shelf {
             }
             Ok(Event::Apply(object)) => {
                 self.objects.extend([entry(object)]);
-                return !source.is_restless();
+                return !source.is_lease();
             }
             Ok(Event::Delete(object)) => return self.objects.remove(&key(&object)).is_some(),
-            Err(problem) => {
-                let access = match problem.code {
+            Err(error) => {
+                let access = match error.code {
                     403 => Access::Forbidden,
                     404 => Access::Absent,
-                    _ => Access::Stale(problem.message),
+                    _ => Access::Stale(error.message),
                 };
                 if !matches!(access, Access::Stale(_)) {
                     self.objects.clear();

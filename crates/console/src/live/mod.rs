@@ -1,10 +1,10 @@
 //! The board of each user, kept current. All pages and requests with one token share its watches; no two tokens do, so
 //! nobody is shown what another may see.
 
-mod library;
-mod shelf;
+mod cache;
 mod sources;
 pub mod stream;
+mod watch_set;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -15,25 +15,25 @@ use farshore_runtime::Clock;
 use farshore_runtime::frame::lock;
 use futures::StreamExt;
 use http::StatusCode;
-use library::Library;
 use stream::Rows;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
+use watch_set::WatchSet;
 
 use crate::Console;
 use crate::board::rows::Engine;
 use crate::board::{self, Board};
+use crate::error::{ApiError, Result};
 use crate::hub::Hub;
-use crate::problem::{Problem, Result};
 
-/// Time between two questions to the hub: whether it is there, still takes the token, and which engines it has.
-const PULSE: Duration = Duration::from_secs(4);
+/// Interval of the check whether the hub is reachable, still accepts the token, and which engines it has.
+const HEARTBEAT: Duration = Duration::from_secs(4);
 /// Changes are gathered for so long, and at least four times as long as the last board took to make.
-const GATHER: Duration = Duration::from_millis(200);
+const DEBOUNCE: Duration = Duration::from_millis(200);
 /// Watches outlive their last reader by so much, for the next page or request.
-const LINGER: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Views of one user, and of all: each holds a copy of what it watches.
-const MOST: (usize, usize) = (12, 64);
+const LIMIT: (usize, usize) = (12, 64);
 
 /// A board, with its rows as they are sent.
 pub struct Snapshot {
@@ -72,8 +72,8 @@ impl Console {
             return Ok(entry.boards.subscribe());
         }
         let is_full = |all: &BTreeMap<Key, Entry>| {
-            all.len() >= MOST.1
-                || all.values().filter(|entry| entry.user == hub.user).count() >= MOST.0
+            all.len() >= LIMIT.1
+                || all.values().filter(|entry| entry.user == hub.user).count() >= LIMIT.0
         };
         if is_full(&all) {
             // Anybody with a token can open a view, and one that shows nothing must not keep out one that would.
@@ -89,10 +89,10 @@ impl Console {
         }
         if is_full(&all) {
             let message = format!(
-                "The console watches the hub for {} tokens of a user and {} in all. Close a page, or use kubectl.",
-                MOST.0, MOST.1
+                "Too many open views: the limit is {} per user and {} in total. Close a page, or use kubectl.",
+                LIMIT.0, LIMIT.1
             );
-            return Err(Problem::unavailable(message));
+            return Err(ApiError::unavailable(message));
         }
         let (boards, view) = watch::channel(None);
         let (console, hub, user, own, published) = (
@@ -105,7 +105,7 @@ impl Console {
         let task = tokio::spawn(async move {
             tokio::select! {
                 biased;
-                () = keep(&hub, own.1.clone(), &console.clock, &published) => drop(lock(&console.live.0).remove(&own)),
+                () = publish(&hub, own.1.clone(), &console.clock, &published) => drop(lock(&console.live.0).remove(&own)),
                 () = console.live.abandoned(&own) => {}
             }
         });
@@ -126,11 +126,11 @@ impl Live {
     /// Resolves when nobody has looked at a view for long, and it is removed.
     async fn abandoned(&self, key: &Key) {
         loop {
-            sleep(PULSE).await;
+            sleep(HEARTBEAT).await;
             let mut all = lock(&self.0);
             match all.get_mut(key) {
                 Some(entry) if !entry.boards.is_closed() => entry.used = Instant::now(),
-                Some(entry) if entry.used.elapsed() < LINGER => {}
+                Some(entry) if entry.used.elapsed() < IDLE_TIMEOUT => {}
                 _ => return drop(all.remove(key)),
             }
         }
@@ -144,12 +144,11 @@ pub async fn current(view: &mut View) -> Result<Arc<Snapshot>> {
         .await
         .ok()
         .and_then(|found| found.clone());
-    snapshot
-        .ok_or_else(|| Problem::logged_out("The hub no longer accepts this token. Log in again."))
+    snapshot.ok_or_else(|| ApiError::logged_out("The hub rejects this token. Log in again."))
 }
 
 /// The engines that the hub has, if it answers and takes the token.
-async fn pulse(hub: &Hub) -> Result<Vec<Engine>> {
+async fn heartbeat(hub: &Hub) -> Result<Vec<Engine>> {
     hub.who().await?;
     let groups = hub.read("/apis").await?;
     let served = || items(&groups["groups"]).flat_map(|group| items(&group["versions"]));
@@ -162,43 +161,43 @@ async fn pulse(hub: &Hub) -> Result<Vec<Engine>> {
 }
 
 /// Publishes boards until the hub refuses the token.
-async fn keep(
+async fn publish(
     hub: &Hub,
     namespaces: BTreeSet<String>,
     clock: &Clock,
     boards: &watch::Sender<Option<Arc<Snapshot>>>,
 ) {
-    let mut library = Library::new(hub.client.clone(), namespaces);
+    let mut watch_set = WatchSet::new(hub.client.clone(), namespaces);
     let beat = |pause| async move {
         sleep(pause).await;
-        Some((pulse(hub).await, PULSE))
+        Some((heartbeat(hub).await, HEARTBEAT))
     };
-    let mut pulses = futures::stream::unfold(Duration::ZERO, beat).boxed();
+    let mut heartbeats = futures::stream::unfold(Duration::ZERO, beat).boxed();
     let (mut changed, mut earliest) = (false, Instant::now());
     loop {
         tokio::select! {
             biased;
-            Some(answer) = pulses.next() => {
-                let silence = match answer {
+            Some(answer) = heartbeats.next() => {
+                let outage = match answer {
                     Ok(engines) => {
-                        engines.into_iter().for_each(|engine| library.install(engine));
+                        engines.into_iter().for_each(|engine| watch_set.install(engine));
                         None
                     }
-                    Err(problem) if problem.is(StatusCode::UNAUTHORIZED) => return,
-                    Err(problem) => Some(problem.message),
+                    Err(error) if error.is(StatusCode::UNAUTHORIZED) => return,
+                    Err(error) => Some(error.message),
                 };
-                changed |= std::mem::replace(&mut library.silence, silence) != library.silence;
+                changed |= std::mem::replace(&mut watch_set.outage, outage) != watch_set.outage;
                 // A Lease runs out without anything being written.
-                let components = board::components(&library.world(clock.now()), clock.now());
+                let components = board::components(&watch_set.objects(clock.now()), clock.now());
                 changed |= boards.borrow().as_ref().is_none_or(|last| last.board.components != components);
             }
-            () = sleep_until(earliest), if changed && library.is_loaded() => {
-                let (begun, world) = (Instant::now(), library.world(clock.now()));
-                let board = Board::of(&world, clock.now());
-                boards.send_replace(Some(Arc::new(Snapshot { rows: Rows::of(&board), engines: world.engines, board })));
-                (changed, earliest) = (false, Instant::now() + GATHER.max(begun.elapsed() * 4));
+            () = sleep_until(earliest), if changed && watch_set.is_loaded() => {
+                let (begun, objects) = (Instant::now(), watch_set.objects(clock.now()));
+                let board = Board::of(&objects, clock.now());
+                boards.send_replace(Some(Arc::new(Snapshot { rows: Rows::of(&board), engines: objects.engines, board })));
+                (changed, earliest) = (false, Instant::now() + DEBOUNCE.max(begun.elapsed() * 4));
             }
-            news = library.listen() => changed |= news,
+            changes = watch_set.listen() => changed |= changes,
         }
     }
 }

@@ -10,15 +10,17 @@ use farshore_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     TestFailover,
 };
+use farshore_common::object::{path, text};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Event;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope};
 use kube::api::ApiResource;
 use serde_json::Value;
 
 use crate::board::LEASES;
-use crate::board::rows::Engine;
-use crate::board::world::Object;
+use crate::board::objects::Object;
+use crate::board::rows::{self, Engine};
 use crate::hub::Kind;
 
 /// One kind, or a part of its objects.
@@ -68,7 +70,9 @@ impl Engine {
         };
         all.push(Source {
             fields: format!("involvedObject.apiVersion={}", self.api_version()),
-            ..namespaced::<Event>()
+            resource: ApiResource::erase::<Event>(&()),
+            namespaced: true,
+            parse: |event| Ok(Arc::new(event_row(&event))),
         });
         for (name, _) in LEASES.into_iter().filter(|(_, engine)| *engine == self) {
             all.push(Source {
@@ -98,6 +102,27 @@ fn source<K: Kind + Send + Sync + 'static>(namespaced: bool) -> Source {
     }
 }
 
+/// Only the row of an Event is kept.
+fn event_row(event: &Value) -> rows::Event {
+    let time = |time: &Value| text(time).parse().ok().map(Time);
+    let exact = time(&event["series"]["lastObservedTime"]).or(time(&event["eventTime"]));
+    let about = &event["involvedObject"];
+    let namespace = about["namespace"].as_str().map(|name| format!("{name}/"));
+    rows::Event {
+        id: format!("events/{}", path(event)),
+        time: exact.max(time(&event["lastTimestamp"])),
+        warning: event["type"] == "Warning",
+        reason: text(&event["reason"]).into(),
+        object: format!(
+            "{} {}{}",
+            text(&about["kind"]),
+            namespace.unwrap_or_default(),
+            text(&about["name"])
+        ),
+        message: text(&event["message"]).into(),
+    }
+}
+
 /// The spec of a Cluster may hold a credential, and kubectl repeats it in an annotation.
 fn without_spec(mut cluster: Value) -> serde_json::Result<Object> {
     cluster["spec"] = serde_json::json!({});
@@ -107,7 +132,7 @@ fn without_spec(mut cluster: Value) -> serde_json::Result<Object> {
 
 impl Source {
     /// Leases are renewed every few seconds, and that is no news.
-    pub fn is_restless(&self) -> bool {
+    pub fn is_lease(&self) -> bool {
         self.resource.kind == "Lease"
     }
 

@@ -1,4 +1,4 @@
-//! All watches of one token, and the world that they show. A kind is watched across namespaces, and where that is forbidden,
+//! All watches of one token, and their objects. A kind is watched across namespaces, and where that is forbidden,
 //! in each namespace that is known of.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,39 +9,39 @@ use futures::stream::{BoxStream, SelectAll};
 use jiff::Timestamp;
 use kube::Client;
 
-use super::shelf::{Access, News, Shelf, follow};
+use super::cache::{Access, Cache, WatchEvent, follow};
 use super::sources::Source;
-use crate::board::World;
-use crate::board::rows::{Cause, Engine, Gap};
+use crate::board::HubObjects;
+use crate::board::rows::{Engine, Gap, GapCause};
 
 /// A source by its index, in a namespace or in all.
-type Place = (usize, Option<String>);
+type WatchKey = (usize, Option<String>);
 
-pub struct Library {
+pub struct WatchSet {
     client: Client,
     namespaces: BTreeSet<String>,
     engines: Vec<Engine>,
     sources: Vec<Source>,
-    shelves: BTreeMap<Place, Shelf>,
-    news: SelectAll<BoxStream<'static, (Place, News)>>,
-    /// Why the hub did not answer when it was last asked.
-    pub silence: Option<String>,
-    /// When the hub was last known to be heard.
-    heard: Option<Timestamp>,
+    caches: BTreeMap<WatchKey, Cache>,
+    events: SelectAll<BoxStream<'static, (WatchKey, WatchEvent)>>,
+    /// Why the last heartbeat failed.
+    pub outage: Option<String>,
+    /// When the hub was last reachable.
+    last_reachable: Option<Timestamp>,
 }
 
-impl Library {
+impl WatchSet {
     pub fn new(client: Client, namespaces: BTreeSet<String>) -> Self {
-        let (engines, sources, shelves, news) = Default::default();
+        let (engines, sources, caches, events) = Default::default();
         Self {
             client,
             namespaces,
             engines,
             sources,
-            shelves,
-            news,
-            silence: None,
-            heard: None,
+            caches,
+            events,
+            outage: None,
+            last_reachable: None,
         }
     }
 
@@ -56,26 +56,26 @@ impl Library {
         }
     }
 
-    fn open(&mut self, place: Place) {
-        if !self.shelves.contains_key(&place) {
-            self.shelves.insert(place.clone(), Shelf::default());
-            let news = follow(&self.client, &self.sources[place.0], place.1.as_deref());
-            self.news
-                .push(news.map(move |news| (place.clone(), news)).boxed());
+    fn open(&mut self, place: WatchKey) {
+        if !self.caches.contains_key(&place) {
+            self.caches.insert(place.clone(), Cache::default());
+            let events = follow(&self.client, &self.sources[place.0], place.1.as_deref());
+            self.events
+                .push(events.map(move |events| (place.clone(), events)).boxed());
         }
     }
 
-    /// Takes in the next news, and returns whether anything has changed. Nothing is lost if it is cancelled.
+    /// Applies the next watch event, and returns whether anything has changed. Cancel-safe.
     pub async fn listen(&mut self) -> bool {
-        let Some((place, news)) = self.news.next().await else {
+        let Some((place, events)) = self.events.next().await else {
             return std::future::pending().await;
         };
-        let (source, shelf) = (
+        let (source, cache) = (
             &self.sources[place.0],
-            self.shelves.entry(place.clone()).or_default(),
+            self.caches.entry(place.clone()).or_default(),
         );
-        let changed = shelf.take(source, news);
-        if shelf.access == Access::Forbidden && source.namespaced {
+        let changed = cache.take(source, events);
+        if cache.access == Access::Forbidden && source.namespaced {
             for namespace in self.namespaces.clone() {
                 self.open((place.0, Some(namespace)));
             }
@@ -85,25 +85,25 @@ impl Library {
 
     /// Whether every watch has brought a list or an error, or waiting for that is in vain.
     pub fn is_loaded(&self) -> bool {
-        self.silence.is_some()
+        self.outage.is_some()
             || self
-                .shelves
+                .caches
                 .values()
-                .all(|shelf| shelf.access != Access::Loading)
+                .all(|cache| cache.access != Access::Loading)
     }
 
-    pub fn world(&mut self, now: Timestamp) -> World {
-        let mut world = World::default();
-        world.engines.clone_from(&self.engines);
+    pub fn objects(&mut self, now: Timestamp) -> HubObjects {
+        let mut objects = HubObjects::default();
+        objects.engines.clone_from(&self.engines);
         let (mut forbidden, mut partial, mut unreadable) =
             (Vec::new(), BTreeSet::new(), Vec::new());
-        let mut silence = self.silence.clone();
+        let mut outage = self.outage.clone();
         for (index, source) in self.sources.iter().enumerate() {
-            let mut shelves = self.shelves.range((index, None)..(index + 1, None));
-            let Some(wide) = shelves.next() else { continue };
+            let mut caches = self.caches.range((index, None)..(index + 1, None));
+            let Some(wide) = caches.next() else { continue };
             let shown: Vec<_> = match wide.1.access {
-                Access::Forbidden => shelves
-                    .filter(|(_, shelf)| shelf.access != Access::Forbidden)
+                Access::Forbidden => caches
+                    .filter(|(_, cache)| cache.access != Access::Forbidden)
                     .collect(),
                 _ => vec![wide],
             };
@@ -113,43 +113,73 @@ impl Library {
             {
                 forbidden.push(source.resource.plural.clone());
             }
-            for ((_, namespace), shelf) in shown {
+            for ((_, namespace), cache) in shown {
                 partial.extend(namespace);
-                if let Access::Stale(why) = &shelf.access {
-                    silence.get_or_insert_with(|| why.clone());
+                if let Access::Stale(why) = &cache.access {
+                    outage.get_or_insert_with(|| why.clone());
                 }
-                for (name, object) in &shelf.objects {
+                for (name, object) in &cache.objects {
                     match object {
-                        Ok(object) => world.add(object.clone()),
+                        Ok(object) => objects.add(object.clone()),
                         Err(_) => unreadable.push(format!("{} {name}", source.resource.kind)),
                     }
                 }
             }
         }
-        if silence.is_none() {
-            self.heard = Some(now);
+        if outage.is_none() {
+            self.last_reachable = Some(now);
         }
-        let age = self.heard.map_or("Nothing has been read yet".into(), |at| {
-            format!("What is shown is from {}", moment(at))
-        });
+        let age = self
+            .last_reachable
+            .map_or("No data has been read yet".into(), |at| {
+                format!("The data shown is from {}", moment(at))
+            });
         let some = |names: &[String], say: &dyn Fn(String) -> String| {
             (!names.is_empty()).then(|| say(list(names)))
         };
         let partial: Vec<String> = partial.into_iter().cloned().collect();
         let gaps = [
-            (Cause::Unreachable, silence.map(|why| format!("{why} {age}. The console keeps asking. Look with: kubectl get --raw /readyz"))),
-            (Cause::Forbidden, some(&forbidden, &|kinds| format!("You may not list and watch {kinds}, so they are not shown. Name a namespace in which you may, or ask an administrator of the hub for the role farshore-console-viewer."))),
-            (Cause::Partial, some(&partial, &|names| format!("You may not list across namespaces. Only what is in {names} is shown, and an operator that has died elsewhere goes unnoticed."))),
-            (Cause::Unreadable, some(&unreadable, &|names| format!("{names} cannot be read and is not shown. Run the console in the version of the operators."))),
+            (
+                GapCause::Unreachable,
+                outage.map(|why| {
+                    format!(
+                        "{why} {age}. The console keeps retrying. Run: kubectl get --raw /readyz"
+                    )
+                }),
+            ),
+            (
+                GapCause::Forbidden,
+                some(&forbidden, &|kinds| {
+                    format!(
+                        "You lack the permission to list and watch {kinds}, so they are not shown. Enter a namespace in which you have it, or ask an administrator of the hub for the role farshore-console-viewer."
+                    )
+                }),
+            ),
+            (
+                GapCause::Partial,
+                some(&partial, &|names| {
+                    format!(
+                        "You lack the permission to list across namespaces, so only {names} is shown. An operator that is down in another namespace is not detected."
+                    )
+                }),
+            ),
+            (
+                GapCause::Unreadable,
+                some(&unreadable, &|names| {
+                    format!(
+                        "Cannot read {names}. Use the same version for the console and the operators."
+                    )
+                }),
+            ),
         ];
-        let gap = |(cause, message): (Cause, Option<String>)| {
+        let gap = |(cause, message): (GapCause, Option<String>)| {
             Some(Gap {
                 id: format!("{cause:?}"),
                 message: message?,
                 cause,
             })
         };
-        world.gaps = gaps.into_iter().filter_map(gap).collect();
-        world
+        objects.gaps = gaps.into_iter().filter_map(gap).collect();
+        objects
     }
 }

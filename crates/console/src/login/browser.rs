@@ -7,6 +7,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::{AppendHeaders, IntoResponse, Redirect, Response};
 use axum::routing::get;
+use farshore_common::text::is_name;
 use farshore_runtime::frame::lock;
 use http::StatusCode;
 use http::request::Parts;
@@ -16,9 +17,8 @@ use serde::{Deserialize, Serialize};
 use super::cookie::{self, LOGIN, SESSION};
 use super::provider::{CALLBACK, Flow, Renewal};
 use super::session::Session;
-use crate::api::{body, query};
-use crate::hub::is_name;
-use crate::problem::{Problem, Result, json};
+use crate::error::{ApiError, Result, json};
+use crate::request::{body, query};
 use crate::{Console, audit};
 
 type Shared = State<Arc<Console>>;
@@ -26,16 +26,16 @@ type Shared = State<Arc<Console>>;
 /// How many namespaces a user may name: each takes a watch for each kind.
 const NAMESPACES: usize = 20;
 
-/// Who is logged in, or how to log in.
+/// The current user, or how to log in.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Standing {
-    /// As the hub calls them; absent while nobody is.
+    /// The user's name on the hub; null if not logged in.
     user: Option<String>,
     /// To be sent as `X-CSRF-Token` with every change.
     csrf_token: Option<String>,
     namespaces: BTreeSet<String>,
-    /// Who logs people in at `/auth/login`, if anybody does.
+    /// The login provider behind `/auth/login`, if one is configured.
     provider: Option<&'static str>,
 }
 
@@ -46,7 +46,7 @@ pub struct Credentials {
     token: String,
 }
 
-/// Where a user has rights who may not list across namespaces.
+/// The namespaces to show to a user who may not list across namespaces.
 #[derive(Deserialize, JsonSchema)]
 pub struct Namespaces {
     namespaces: BTreeSet<String>,
@@ -56,10 +56,10 @@ pub fn routes() -> Router<Arc<Console>> {
     Router::new()
         .route(
             "/api/v1/session",
-            get(show).post(log_in).put(look_in).delete(log_out),
+            get(show).post(log_in).put(set_namespaces).delete(log_out),
         )
         .route("/auth/login", get(begin))
-        .route(CALLBACK, get(come_back))
+        .route(CALLBACK, get(callback))
 }
 
 fn standing(console: &Console, session: Option<&Session>) -> Response {
@@ -86,7 +86,7 @@ async fn show(State(console): Shared, request: Parts) -> Response {
     let session = console.session(&request).ok();
     let known = async { caller?.hub.who().await }.await;
     // A hub that is silent has logged nobody out.
-    let refused = known.is_err_and(|problem| problem.is(StatusCode::UNAUTHORIZED));
+    let refused = known.is_err_and(|error| error.is(StatusCode::UNAUTHORIZED));
     standing(&console, session.as_deref().filter(|_| !refused))
 }
 
@@ -111,8 +111,9 @@ async fn log_in(State(console): Shared, request: Request) -> Result<Response> {
     let (request, bytes) = request.into_parts();
     let credentials: Credentials = body(&request, bytes).await?;
     let entered = enter(&console, &request, credentials.token.trim(), None).await;
-    let (name, session) = entered
-        .inspect_err(|problem| audit::stranger(&console, "log in", request.uri.path(), problem))?;
+    let (name, session) = entered.inspect_err(|error| {
+        audit::unauthenticated(&console, "log in", request.uri.path(), error)
+    })?;
     Ok((
         [cookie::set(&console.settings, SESSION, &name)],
         standing(&console, Some(&session)),
@@ -120,13 +121,13 @@ async fn log_in(State(console): Shared, request: Request) -> Result<Response> {
         .into_response())
 }
 
-async fn look_in(State(console): Shared, request: Request) -> Result<Response> {
+async fn set_namespaces(State(console): Shared, request: Request) -> Result<Response> {
     let (request, bytes) = request.into_parts();
     let session = console.session(&request)?;
     let Namespaces { namespaces } = body(&request, bytes).await?;
     if namespaces.len() > NAMESPACES || !namespaces.iter().all(|name| is_name(name)) {
-        return Err(Problem::invalid(format!(
-            "namespaces: name up to {NAMESPACES}, in lower-case letters, digits and '-'."
+        return Err(ApiError::invalid(format!(
+            "namespaces must have at most {NAMESPACES} names, in lower-case letters, digits and '-'."
         )));
     }
     *lock(&session.namespaces) = namespaces;
@@ -155,16 +156,16 @@ async fn begin(State(console): Shared) -> Response {
         let kept = cookie::set(&console.settings, LOGIN, &format!("{state}.{verifier}"));
         Ok((
             [kept],
-            Redirect::to(&flow.authorization_url(&state, &verifier)),
+            Redirect::to(&flow.authorization_url(state, verifier)),
         )
             .into_response())
     };
     begun
         .await
-        .unwrap_or_else(|problem| turn_back(&console, &problem))
+        .unwrap_or_else(|error| redirect_with_error(&console, &error))
 }
 
-async fn come_back(State(console): Shared, request: Parts) -> Response {
+async fn callback(State(console): Shared, request: Parts) -> Response {
     let entered = async {
         let said: BTreeMap<String, String> = query(&request);
         let kept = cookie::get(&console.settings, &request.headers, LOGIN)
@@ -172,12 +173,15 @@ async fn come_back(State(console): Shared, request: Parts) -> Response {
         let Some((_, verifier)) =
             kept.filter(|(state, _)| said.get("state").is_some_and(|said| said == state))
         else {
-            return Err(Problem::forbidden(
-                "this login was not begun in this browser",
+            return Err(ApiError::forbidden(
+                "this login was not started in this browser",
             ));
         };
         let code = said.get("code").ok_or_else(|| {
-            Problem::forbidden(format!("the provider answers {:?}", said.get("error")))
+            ApiError::forbidden(format!(
+                "the provider returned the error {:?}",
+                said.get("error")
+            ))
         })?;
         let (token, renewal) = Flow::discover(&console)
             .await?
@@ -190,11 +194,11 @@ async fn come_back(State(console): Shared, request: Parts) -> Response {
     };
     entered
         .await
-        .unwrap_or_else(|problem| turn_back(&console, &problem))
+        .unwrap_or_else(|error| redirect_with_error(&console, &error))
 }
 
 /// Back to the page with a code: a text in the URL would let anybody put words on it.
-fn turn_back(console: &Console, problem: &Problem) -> Response {
-    audit::stranger(console, "log in", CALLBACK, problem);
-    Redirect::to(&format!("/?login={}", problem.code)).into_response()
+fn redirect_with_error(console: &Console, error: &ApiError) -> Response {
+    audit::unauthenticated(console, "log in", CALLBACK, error);
+    Redirect::to(&format!("/?login={}", error.code)).into_response()
 }

@@ -1,4 +1,4 @@
-//! Who asks: a person with a session, or a program with a bearer token.
+//! Authentication: a user with a session, or a program with a bearer token.
 
 mod browser;
 mod cookie;
@@ -20,15 +20,15 @@ use session::Session;
 pub use session::Sessions;
 
 use crate::Console;
+use crate::error::{ApiError, Result};
 use crate::hub::Hub;
-use crate::problem::{Problem, Result};
 
 /// The header that repeats a session's CSRF token.
 const CSRF: &str = "x-csrf-token";
 /// Pause after a token could not be renewed. The old one may still be good.
 const RETRY: Duration = Duration::from_secs(30);
 /// How long a request waits for a new token before it goes with the old one: the provider may have been on the lost site.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RENEWAL_WAIT: Duration = Duration::from_secs(2);
 
 pub struct Caller {
     pub hub: Hub,
@@ -49,7 +49,7 @@ impl Console {
         }
         let session = self.session(request)?;
         namespaces.extend(lock(&session.namespaces).clone());
-        let due = tokio::time::timeout(PATIENCE, self.renew(&session)).await;
+        let due = tokio::time::timeout(RENEWAL_WAIT, self.renew(&session)).await;
         let due = due.unwrap_or(Some(Instant::now() + RETRY));
         let (hub, until) = (
             lock(&session.hub).clone(),
@@ -80,11 +80,11 @@ impl Console {
                 *lock(&session.hub) = hub;
                 Ok(next)
             };
-            *renewal = renewed.await.unwrap_or_else(|problem: Problem| {
+            *renewal = renewed.await.unwrap_or_else(|error: ApiError| {
                 tracing::warn!(
                     user = &*session.user,
-                    why = problem.message,
-                    "a token was not renewed"
+                    why = error.message,
+                    "cannot renew a token"
                 );
                 Some(Renewal {
                     refresh_token,
@@ -101,7 +101,9 @@ impl Console {
         let name = cookie::get(&self.settings, &request.headers, cookie::SESSION);
         let session = name.and_then(|name| self.sessions.find(name));
         let session = session.ok_or_else(|| {
-            Problem::logged_out("Log in, or send a token of the hub as `Authorization: Bearer …`.")
+            ApiError::logged_out(
+                "Log in, or send a token for the hub as `Authorization: Bearer …`.",
+            )
         })?;
         let shown = request
             .headers
@@ -110,8 +112,8 @@ impl Console {
         if !request.method.is_safe()
             && verify_slices_are_equal(shown, session.csrf.as_bytes()).is_err()
         {
-            return Err(Problem::forbidden(
-                "This request lacks the session's CSRF token. Load the page again.",
+            return Err(ApiError::forbidden(
+                "The session's CSRF token is missing or wrong. Reload the page.",
             ));
         }
         Ok(session)

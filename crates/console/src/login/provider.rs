@@ -3,50 +3,108 @@
 
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
-use form_urlencoded::{Serializer, byte_serialize};
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{Request, Uri};
+use farshore_runtime::failure;
+use http::header::ACCEPT;
+use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Limited};
-use serde::Deserialize;
+use kube::Client;
+use oauth2::basic::{
+    BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse,
+    BasicTokenType,
+};
+use oauth2::{
+    AccessToken, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, EndpointNotSet,
+    EndpointSet, HttpRequest, HttpResponse, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl,
+    RefreshToken, RequestTokenError, Scope, StandardRevocableToken, TokenResponse, TokenUrl,
+};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::Console;
-use crate::hub::sha256;
-use crate::problem::{Problem, Result};
+use crate::error::{ApiError, Result};
 use crate::settings::{Provider, Server};
 
 /// Where the provider sends the browser back to.
 pub const CALLBACK: &str = "/auth/callback";
 /// Largest answer of a provider, in bytes.
-const LARGEST: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// How to get the next token.
 #[derive(Clone)]
 pub struct Renewal {
-    pub refresh_token: String,
+    pub refresh_token: RefreshToken,
     pub due: Instant,
 }
 
 #[derive(Deserialize)]
 struct Endpoints {
-    authorization_endpoint: String,
-    token_endpoint: String,
+    authorization_endpoint: AuthUrl,
+    token_endpoint: TokenUrl,
 }
 
-/// One step of a flow.
+/// More lenient than oauth2's standard response: some providers omit `token_type`, or send `expires_in` as a string.
+#[derive(Debug, Deserialize, Serialize)]
+struct Tokens {
+    access_token: AccessToken,
+    id_token: Option<AccessToken>,
+    refresh_token: Option<RefreshToken>,
+    #[serde(default)]
+    expires_in: Value,
+}
+
+impl TokenResponse for Tokens {
+    type TokenType = BasicTokenType;
+
+    fn access_token(&self) -> &AccessToken {
+        &self.access_token
+    }
+
+    fn token_type(&self) -> &BasicTokenType {
+        &BasicTokenType::Bearer
+    }
+
+    fn expires_in(&self) -> Option<Duration> {
+        self.expires_in.as_u64().map(Duration::from_secs)
+    }
+
+    fn refresh_token(&self) -> Option<&RefreshToken> {
+        self.refresh_token.as_ref()
+    }
+
+    fn scopes(&self) -> Option<&Vec<Scope>> {
+        None
+    }
+}
+
+/// A client with an authorization endpoint and a token endpoint.
+type OAuthClient = oauth2::Client<
+    BasicErrorResponse,
+    Tokens,
+    BasicTokenIntrospectionResponse,
+    StandardRevocableToken,
+    BasicRevocationErrorResponse,
+    EndpointSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointSet,
+>;
+
+type TokenError = RequestTokenError<kube::Error, BasicErrorResponse>;
+
+/// The provider with its discovered endpoints, for one step of a flow.
 pub struct Flow<'a> {
     console: &'a Console,
     provider: &'a Provider,
-    endpoints: Endpoints,
+    oauth: OAuthClient,
 }
 
 impl<'a> Flow<'a> {
     pub async fn discover(console: &'a Console) -> Result<Self> {
         let provider = console.settings.provider.as_ref();
         let provider = provider.ok_or_else(|| {
-            Problem::not_found("This console has no login provider. Log in with a token.")
+            ApiError::not_found("This console has no login provider. Log in with a token.")
         })?;
         let hub = &console.settings.hub;
         let (url, authority) = match &provider.issuer {
@@ -59,159 +117,177 @@ impl<'a> Flow<'a> {
                 &hub.authority,
             ),
         };
-        let document = ask(console, &url, authority, Request::builder(), String::new()).await?;
-        let endpoints = serde_json::from_value(document).map_err(|why| failed(&url, why))?;
+        let request = Request::get(&url)
+            .header(ACCEPT, "application/json")
+            .body(Vec::new());
+        let request = request.map_err(|why| failed(&url, why))?;
+        let response = send(connect(console, &url, authority).await?, request).await;
+        let response = response.map_err(|why| failed(&url, failure::cause(&why)))?;
+        if !response.status().is_success() {
+            return Err(failed(&url, response.status()));
+        }
+        let endpoints: Endpoints =
+            serde_json::from_slice(response.body()).map_err(|why| failed(&url, why))?;
+        let callback = format!(
+            "{}{CALLBACK}",
+            console.settings.url.as_deref().unwrap_or_default()
+        );
+        let mut oauth: OAuthClient = oauth2::Client::new(ClientId::new(provider.client_id.clone()))
+            .set_auth_uri(endpoints.authorization_endpoint)
+            .set_token_uri(endpoints.token_endpoint)
+            .set_redirect_uri(RedirectUrl::new(callback).map_err(|why| failed(&url, why))?);
+        if let Some(secret) = &provider.client_secret {
+            oauth = oauth.set_client_secret(ClientSecret::new(secret.clone()));
+        }
         Ok(Self {
             console,
             provider,
-            endpoints,
+            oauth,
         })
     }
 
-    fn redirect_uri(&self) -> String {
-        format!(
-            "{}{CALLBACK}",
-            self.console.settings.url.as_deref().unwrap_or_default()
-        )
-    }
-
-    /// Where to send the browser.
-    pub fn authorization_url(&self, state: &str, verifier: &str) -> String {
-        let endpoint = &self.endpoints.authorization_endpoint;
-        let query = Serializer::new(String::new())
-            .extend_pairs([
-                ("response_type", "code"),
-                ("client_id", &self.provider.client_id),
-                ("redirect_uri", &self.redirect_uri()),
-                ("scope", &self.provider.scopes),
-                ("state", state),
-                (
-                    "code_challenge",
-                    &BASE64_URL_SAFE_NO_PAD.encode(sha256(verifier)),
-                ),
-                ("code_challenge_method", "S256"),
-            ])
-            .finish();
-        format!(
-            "{endpoint}{}{query}",
-            if endpoint.contains('?') { '&' } else { '?' }
-        )
+    /// Where to send the browser. The verifier has 43 to 128 characters.
+    pub fn authorization_url(&self, state: String, verifier: String) -> String {
+        let challenge =
+            PkceCodeChallenge::from_code_verifier_sha256(&PkceCodeVerifier::new(verifier));
+        let request = self
+            .oauth
+            .authorize_url(|| CsrfToken::new(state))
+            .add_scope(Scope::new(self.provider.scopes.clone()));
+        request.set_pkce_challenge(challenge).url().0.into()
     }
 
     pub async fn redeem(&self, code: &str, verifier: &str) -> Result<(String, Option<Renewal>)> {
-        let redirect = self.redirect_uri();
-        self.token(
-            &[
-                ("grant_type", "authorization_code"),
-                ("code", code),
-                ("code_verifier", verifier),
-                ("redirect_uri", &redirect),
-            ],
-            None,
+        let client = self.token_client().await?;
+        let http = move |request| send(client.clone(), request);
+        let request = self
+            .oauth
+            .exchange_code(AuthorizationCode::new(code.into()))
+            .set_pkce_verifier(PkceCodeVerifier::new(verifier.into()));
+        self.accept(request.request_async(&http).await, None)
+    }
+
+    pub async fn renew(&self, refresh_token: &RefreshToken) -> Result<(String, Option<Renewal>)> {
+        let client = self.token_client().await?;
+        let http = move |request| send(client.clone(), request);
+        let request = self.oauth.exchange_refresh_token(refresh_token);
+        self.accept(request.request_async(&http).await, Some(refresh_token))
+    }
+
+    async fn token_client(&self) -> Result<Client> {
+        connect(
+            self.console,
+            self.oauth.token_uri(),
+            &self.provider.authority,
         )
         .await
     }
 
-    pub async fn renew(&self, refresh_token: &str) -> Result<(String, Option<Renewal>)> {
-        self.token(
-            &[
-                ("grant_type", "refresh_token"),
-                ("refresh_token", refresh_token),
-            ],
-            Some(refresh_token),
-        )
-        .await
-    }
-
-    async fn token(
+    /// The token for the hub, and how to renew it. `previous` stays in use if the provider sent no new refresh token.
+    fn accept(
         &self,
-        grant: &[(&str, &str)],
-        refresh_token: Option<&str>,
+        response: Result<Tokens, TokenError>,
+        previous: Option<&RefreshToken>,
     ) -> Result<(String, Option<Renewal>)> {
-        let (provider, url) = (self.provider, &self.endpoints.token_endpoint);
-        let form = Serializer::new(String::new())
-            .extend_pairs(grant)
-            .append_pair("client_id", &provider.client_id)
-            .finish();
-        let mut request = Request::builder()
-            .method("POST")
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        if let Some(secret) = &provider.client_secret {
-            // RFC 6749, 2.3.1.
-            let pair = [&provider.client_id, secret]
-                .map(|part| String::from_iter(byte_serialize(part.as_bytes())));
-            request = request.header(
-                AUTHORIZATION,
-                format!("Basic {}", BASE64_STANDARD.encode(pair.join(":"))),
-            );
-        }
-        let answer = ask(self.console, url, &provider.authority, request, form).await?;
+        let url = self.oauth.token_uri();
+        let tokens = response.map_err(|error| failed(url, without_secrets(&error)))?;
         // An API server takes the ID token of OpenID Connect, and the access token of OpenShift.
-        let field = if provider.issuer.is_some() {
-            "id_token"
-        } else {
-            "access_token"
+        let token = match self.provider.issuer {
+            Some(_) => tokens
+                .id_token
+                .as_ref()
+                .ok_or_else(|| failed(url, "its response has no id_token"))?,
+            None => tokens.access_token(),
         };
-        let token = answer[field]
-            .as_str()
-            .ok_or_else(|| failed(url, format!("its answer has no {field}")))?;
-        let next = answer["refresh_token"]
-            .as_str()
-            .or(refresh_token)
-            .zip(answer["expires_in"].as_u64());
-        let renewal = next.map(|(refresh_token, seconds)| Renewal {
-            refresh_token: refresh_token.into(),
-            due: Instant::now() + Duration::from_secs(seconds.min(86_400)) * 3 / 4,
+        let next = tokens.refresh_token().or(previous).zip(tokens.expires_in());
+        let renewal = next.map(|(refresh_token, lifetime)| Renewal {
+            refresh_token: refresh_token.clone(),
+            due: Instant::now() + lifetime.min(Duration::from_hours(24)) * 3 / 4,
         });
-        Ok((token.into(), renewal))
+        Ok((token.secret().clone(), renewal))
     }
 }
 
-async fn ask(
-    console: &Console,
-    url: &str,
-    authority: &Option<String>,
-    request: http::request::Builder,
-    body: String,
-) -> Result<Value> {
+/// A provider's description of an error may repeat the grant, and a parser's message may quote a token.
+fn without_secrets(error: &TokenError) -> String {
+    match error {
+        RequestTokenError::ServerResponse(response) => response.error().to_string(),
+        RequestTokenError::Request(error) => failure::cause(error),
+        RequestTokenError::Parse(..) | RequestTokenError::Other(_) => {
+            "its response is not a valid token response".into()
+        }
+    }
+}
+
+/// A client for the host of an HTTPS URL. It sends no credential of its own and follows no redirect.
+async fn connect(console: &Console, url: &str, authority: &Option<String>) -> Result<Client> {
     let uri: Uri = url.parse().map_err(|why| failed(url, why))?;
-    let (Some("https"), Some(host), Some(path)) =
-        (uri.scheme_str(), uri.authority(), uri.path_and_query())
-    else {
-        return Err(failed(url, "it is not reached over HTTPS"));
+    let (Some("https"), Some(host)) = (uri.scheme_str(), uri.authority()) else {
+        return Err(failed(url, "it does not use HTTPS"));
     };
     let server = Server {
         url: format!("https://{host}"),
         authority: authority.clone(),
     };
-    let request = request
-        .uri(path.as_str())
-        .header(ACCEPT, "application/json")
-        .body(body.into_bytes().into());
-    let request = request.map_err(|why| failed(url, why))?;
-    let answer = console
-        .client(&server, None)
-        .await?
-        .send(request)
-        .await
-        .map_err(|why| failed(url, why))?;
-    let status = answer.status();
-    let body = Limited::new(answer.into_body(), LARGEST)
-        .collect()
-        .await
-        .map_err(|why| failed(url, why))?;
-    let said: Value = serde_json::from_slice(&body.to_bytes()).unwrap_or_default();
-    match status.is_success() {
-        true => Ok(said),
-        false => Err(failed(
-            url,
-            format!("{status} {}", said["error"].as_str().unwrap_or_default()),
-        )),
-    }
+    console.client(&server, None).await
 }
 
-fn failed(url: &str, why: impl std::fmt::Display) -> Problem {
-    Problem::unavailable(format!(
-        "The login provider at {url} cannot be used ({why}). Log in with a token until it can."
+async fn send(client: Client, mut request: HttpRequest) -> kube::Result<HttpResponse> {
+    // The client adds scheme and host.
+    *request.uri_mut() = request
+        .uri()
+        .path_and_query()
+        .cloned()
+        .map(Uri::from)
+        .unwrap_or_default();
+    let (head, body) = client.send(request.map(Into::into)).await?.into_parts();
+    let body = Limited::new(body, MAX_BYTES)
+        .collect()
+        .await
+        .map_err(kube::Error::Service)?;
+    Ok(Response::from_parts(head, body.to_bytes().into()))
+}
+
+fn failed(url: &str, why: impl std::fmt::Display) -> ApiError {
+    ApiError::unavailable(format!(
+        "The login provider at {url} failed: {why}. Log in with a token instead."
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::client::Body;
+    use oauth2::basic::BasicClient;
+
+    use super::*;
+
+    async fn error_for(status: u16, body: String) -> String {
+        let provider = tower::service_fn(move |_: Request<Body>| {
+            std::future::ready(
+                Response::builder()
+                    .status(status)
+                    .body(Body::from(body.clone().into_bytes())),
+            )
+        });
+        let client = Client::new(provider, "default");
+        let oauth = BasicClient::new(ClientId::new("console".into()))
+            .set_token_uri(TokenUrl::new("https://id.test/token".into()).unwrap());
+        let http = |request| send(client.clone(), request);
+        let request = oauth.exchange_code(AuthorizationCode::new("TOPSECRET".into()));
+        without_secrets(&request.request_async(&http).await.unwrap_err())
+    }
+
+    #[tokio::test]
+    async fn an_error_repeats_no_secret_and_a_response_has_a_size_limit() {
+        let refusal = r#"{"error": "invalid_grant", "error_description": "TOPSECRET"}"#;
+        assert_eq!(error_for(400, refusal.into()).await, "invalid_grant");
+        assert_eq!(
+            error_for(200, r#""TOPSECRET""#.into()).await,
+            "its response is not a valid token response"
+        );
+        assert_eq!(
+            error_for(200, " ".repeat(MAX_BYTES + 1)).await,
+            "length limit exceeded"
+        );
+    }
 }

@@ -10,15 +10,15 @@ use tokio::time::Instant;
 
 use super::provider::Renewal;
 use crate::Console;
+use crate::error::{ApiError, Result};
 use crate::hub::{Hub, sha256};
-use crate::problem::{Problem, Result};
 
 /// Longer than a night's shift.
 const LIFETIME: Duration = Duration::from_hours(12);
 /// Sessions of one user; a further one ends the oldest.
 const EACH: usize = 20;
 /// Sessions of all users.
-const MOST: usize = 2000;
+const LIMIT: usize = 2000;
 
 pub struct Session {
     pub user: Arc<str>,
@@ -58,7 +58,7 @@ impl Session {
 impl Console {
     pub(super) fn secret(&self) -> Result<String> {
         secret::generate(&self.clock, "console").map_err(|why| {
-            Problem::unavailable(format!("The console has no source of randomness: {why}."))
+            ApiError::unavailable(format!("The console cannot read random bytes: {why}."))
         })
     }
 
@@ -81,9 +81,9 @@ impl Console {
             oldest.ended.cancel();
         }
         all.retain(|_, session| session.is_live());
-        if all.len() >= MOST {
-            return Err(Problem::unavailable(format!(
-                "The console has {MOST} sessions already. Use kubectl or pgctl, or restart its pod."
+        if all.len() >= LIMIT {
+            return Err(ApiError::unavailable(format!(
+                "The console has reached its limit of {LIMIT} sessions. Use kubectl or pgctl, or restart its pod."
             )));
         }
         let session = Arc::new(Session {

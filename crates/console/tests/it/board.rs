@@ -1,14 +1,14 @@
-//! What a world looks like on the board.
+//! What the hub's objects look like on the board.
 
 use std::sync::Arc;
 
 use farshore_api::ramen::{DRCluster, DRPlacementControl};
-use farshore_api::testudo::DisasterInstance;
+use farshore_api::testudo::{DisasterConfig, DisasterInstance};
 use farshore_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
 };
 use farshore_console::board::rows::Exposure;
-use farshore_console::board::{Board, Health, World, history};
+use farshore_console::board::{Board, Health, HubObjects, history};
 use k8s_openapi::api::coordination::v1::Lease;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -18,25 +18,25 @@ use crate::support::condition;
 const THEN: &str = "2026-01-01T00:00:00Z";
 
 fn add<K: DeserializeOwned + Send + Sync + 'static>(
-    world: &mut World,
+    objects: &mut HubObjects,
     path: &str,
     spec: Value,
     status: Value,
 ) {
     let (namespace, name) = path.split_once('/').unwrap();
     let metadata = json!({"namespace": namespace, "name": name, "labels": {"ramendr.openshift.io/global-vgr": "global-g"}});
-    world.add(Arc::new(
+    objects.add(Arc::new(
         serde_json::from_value::<K>(json!({"metadata": metadata, "spec": spec, "status": status}))
             .unwrap(),
     ));
 }
 
-fn board(world: &World) -> Board {
-    Board::of(world, "2026-01-01T00:10:00Z".parse().unwrap())
+fn board(objects: &HubObjects) -> Board {
+    Board::of(objects, "2026-01-01T00:10:00Z".parse().unwrap())
 }
 
 /// A group of one VM that is well, but for what `change` does to the statuses.
-fn zone(change: impl Fn(&mut Value)) -> World {
+fn zone(change: impl Fn(&mut Value)) -> HubObjects {
     let probe = |name: &str| json!({"name": name, "reachable": true, "leaseHeld": true, "nodesReady": 2, "nodesTotal": 2, "lastProbeTime": THEN});
     let mut of = json!({
         "zone": {"phase": "Ready", "clusters": [probe("east"), probe("west")], "conditions": [condition("Ready", "True")]},
@@ -47,47 +47,47 @@ fn zone(change: impl Fn(&mut Value)) -> World {
         "renewed": "2026-01-01T00:09:58.000000Z",
     });
     change(&mut of);
-    let (mut world, cluster) = (
-        World::default(),
+    let (mut objects, cluster) = (
+        HubObjects::default(),
         |name: &str| json!({"name": name, "kubeconfigSecretRef": {"name": name}}),
     );
     add::<ProtectionZone>(
-        &mut world,
+        &mut objects,
         "dr-m/m",
         json!({"clusters": [cluster("east"), cluster("west")]}),
         of["zone"].take(),
     );
     add::<ProtectionRequest>(
-        &mut world,
+        &mut objects,
         "dr-m/db",
         json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east", "replicationProtocol": of["protocol"]}),
         of["vm"].take(),
     );
     add::<ProtectionGroup>(
-        &mut world,
+        &mut objects,
         "dr-m/shop",
         json!({"members": [{"vmRef": {"namespace": "shop", "name": "db"}}]}),
         of["group"].take(),
     );
     add::<ReplicationGroupStatus>(
-        &mut world,
+        &mut objects,
         "dr-m/shop-rgs",
         json!({"protectionGroupRef": {"name": "shop"}}),
         of["monitor"].take(),
     );
     add::<FailoverRequest>(
-        &mut world,
+        &mut objects,
         "dr-m/move",
         json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"}),
         Value::Null,
     );
     add::<Lease>(
-        &mut world,
+        &mut objects,
         "dr-m/tsr-manager",
         json!({"renewTime": of["renewed"], "leaseDurationSeconds": 15}),
         Value::Null,
     );
-    world
+    objects
 }
 
 fn degraded(standby: &str) -> Value {
@@ -97,9 +97,9 @@ fn degraded(standby: &str) -> Value {
 
 #[test]
 fn a_lease_that_another_installation_left_behind_casts_no_doubt() {
-    let mut world = World::default();
+    let mut objects = HubObjects::default();
     application(
-        &mut world,
+        &mut objects,
         "a/wiki",
         Value::Null,
         json!({"phase": "Deployed"}),
@@ -109,12 +109,15 @@ fn a_lease_that_another_installation_left_behind_casts_no_doubt() {
         ("new/ramen-hub", "09:58", Health::Ok),
     ] {
         add::<Lease>(
-            &mut world,
+            &mut objects,
             path,
             json!({"renewTime": format!("2026-01-01T00:{minute}.000000Z"), "leaseDurationSeconds": 15}),
             Value::Null,
         );
-        assert_eq!(board(&world).applications[0].subject.verdict.health, health);
+        assert_eq!(
+            board(&objects).applications[0].subject.verdict.health,
+            health
+        );
     }
 }
 
@@ -144,7 +147,7 @@ fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
         (
             |of| of["vm"]["conditions"] = json!([condition("UnreplicatedVolume", "True")]),
             Health::Warning,
-            "No whole copy",
+            "Incomplete replica",
             "everything",
         ),
         (
@@ -217,7 +220,7 @@ fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
         (
             |of| of["renewed"] = json!("2026-01-01T00:05:00.000000Z"),
             Health::Unknown,
-            "Not known",
+            "Unknown",
             "unknown",
         ),
     ];
@@ -231,6 +234,20 @@ fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
             ),
             (health, state, &json!(lost))
         );
+    }
+}
+
+#[test]
+fn an_abort_that_worked_is_not_shown_as_a_failure() {
+    for (rolled_back, state) in [(true, "Aborted"), (false, "Failed")] {
+        let mut objects = HubObjects::default();
+        add::<FailoverRequest>(
+            &mut objects,
+            "dr-m/f",
+            json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"}),
+            json!({"state": "Failed", "rolledBack": rolled_back, "conditions": [condition("Aborted", "True")]}),
+        );
+        assert_eq!(board(&objects).operations[0].verdict.state, state);
     }
 }
 
@@ -277,10 +294,11 @@ fn a_certificate_error_of_a_drcluster_is_no_lost_site() {
         ("CertificateInvalid", Health::Warning),
         ("DrClustersDeployStatusCheckFailed", Health::Critical),
     ] {
-        let (mut world, mut validated) = (World::default(), condition("Validated", "Unknown"));
+        let (mut objects, mut validated) =
+            (HubObjects::default(), condition("Validated", "Unknown"));
         validated["reason"] = json!(reason);
         add::<DRCluster>(
-            &mut world,
+            &mut objects,
             "/east",
             json!({"s3ProfileName": "s"}),
             json!({"conditions": [validated]}),
@@ -289,42 +307,67 @@ fn a_certificate_error_of_a_drcluster_is_no_lost_site() {
             "phase": "Deployed", "conditions": [condition("Available", "Unknown")],
             "preferredDecision": {"clusterName": "east"},
         });
-        application(&mut world, "a/wiki", Value::Null, status);
+        application(&mut objects, "a/wiki", Value::Null, status);
         assert_eq!(
-            board(&world).applications[0].subject.verdict.health,
+            board(&objects).applications[0].subject.verdict.health,
             health,
             "{reason}"
         );
     }
 }
 
-fn application(world: &mut World, path: &str, action: Value, status: Value) {
+#[test]
+fn a_config_shows_its_clusters_to_a_user_who_may_not_read_them() {
+    for (reason, health) in [
+        ("ClientError", Health::Critical),
+        ("CertificateInvalid", Health::Warning),
+    ] {
+        let (mut objects, mut east) = (
+            HubObjects::default(),
+            condition("ClusterReady.east", "False"),
+        );
+        east["reason"] = json!(reason);
+        add::<DisasterConfig>(
+            &mut objects,
+            "/c",
+            json!({"sourceCluster": "east", "targetCluster": "west"}),
+            json!({"conditions": [east, condition("ClusterReady.west", "True")]}),
+        );
+        let sites = board(&objects).pairs.remove(0).sites;
+        assert_eq!(
+            [sites[0].verdict.health, sites[1].verdict.health],
+            [health, Health::Ok]
+        );
+    }
+}
+
+fn application(objects: &mut HubObjects, path: &str, action: Value, status: Value) {
     let spec = json!({"placementRef": {}, "drPolicyRef": {"name": "p"}, "pvcSelector": {}, "preferredCluster": "east", "failoverCluster": "west", "action": action});
-    add::<DRPlacementControl>(world, path, spec, status);
+    add::<DRPlacementControl>(objects, path, spec, status);
 }
 
 #[test]
 fn the_overview_has_all_engines_with_the_worst_first() {
-    let mut world = zone(|_| {});
+    let mut objects = zone(|_| {});
     add::<ProtectionRequest>(
-        &mut world,
+        &mut objects,
         "dr-m/alone",
         json!({"vmName": "alone", "vmNamespace": "shop", "sourceCluster": "east"}),
         json!({"phase": "Protected", "conditions": [condition("Protected", "True")]}),
     );
     add::<DisasterInstance>(
-        &mut world,
+        &mut objects,
         "disaster-system/blog",
         json!({"config": "c", "namespaces": ["blog"]}),
         json!({"fsmState": "Initializing"}),
     );
     application(
-        &mut world,
+        &mut objects,
         "a/wiki",
         Value::Null,
         json!({"phase": "Deployed", "conditions": [condition("Available", "Unknown")]}),
     );
-    let board = board(&world);
+    let board = board(&objects);
     let told = Vec::from_iter(
         board
             .subjects()
@@ -335,7 +378,7 @@ fn the_overview_has_all_engines_with_the_worst_first() {
         told,
         [
             ("wiki", "Site unreachable"),
-            ("alone", "In no group"),
+            ("alone", "No group"),
             ("blog", "Initializing"),
             ("shop", "Protected")
         ]
@@ -345,21 +388,21 @@ fn the_overview_has_all_engines_with_the_worst_first() {
 
 #[test]
 fn a_global_group_tells_who_waits_for_whom() {
-    let mut world = World::default();
+    let mut objects = HubObjects::default();
     application(
-        &mut world,
+        &mut objects,
         "a/eager",
         json!("Failover"),
         json!({"phase": "Initiating", "progression": "WaitOnGlobalAction", "conditions": [condition("Available", "False")]}),
     );
     application(
-        &mut world,
+        &mut objects,
         "b/idle",
         Value::Null,
         json!({"phase": "Deployed"}),
     );
     assert_eq!(
-        json!(board(&world).global_groups[0].camps),
+        json!(board(&objects).global_groups[0].camps),
         json!([{"wish": "Failover to west", "waiting": true, "members": ["a/eager"]}, {"wish": "no action", "waiting": false, "members": ["b/idle"]}])
     );
 }

@@ -62,7 +62,7 @@ fn secrets(terminal: &Terminal) -> Vec<(String, String)> {
 #[test]
 fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_down() {
     let terminal = Terminal::open();
-    let page = page("docs/site-recovery/gather.md");
+    let page = page("docs/operations/support-bundle.md");
     let commands: Vec<&str> = blocks(&page)
         .into_iter()
         .filter(|b| b.starts_with("\ngather "))
@@ -137,9 +137,13 @@ fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_d
         kubectl --kubeconfig other config set-credentials expired --token=expired
         for user in nobody expired; do kubectl --kubeconfig other config set-context $user --cluster=hub --user=$user; done");
     for (code, command, says) in [
-        (2, plain, "exists already"),
-        (2, "gather --since 5", "with its unit"),
-        (2, "gather --dest-dir a --zone metor", "no zone metor"),
+        (2, plain, "already exists"),
+        (2, "gather --since 5", "with the unit"),
+        (
+            2,
+            "gather --dest-dir a --zone metor",
+            "zone metor not found",
+        ),
         (1, "gather --dest-dir other/b", "--dest-dir"),
         (
             4,

@@ -1,19 +1,26 @@
-//! docs/install.md, typed beside a lab that has no controller.
+//! The commands of docs/install/, in a lab without operators.
 
 use std::collections::BTreeSet;
 
 use farshore_needs::needs;
 
-use crate::terminal::{Terminal, blocks, page};
+use crate::reader::Reader;
+use crate::terminal::Terminal;
 
 #[needs(kubectl, helm)]
 #[test]
 fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() {
     let terminal = Terminal::open_with(&["--bare"]);
-    let page = page("docs/install.md");
+    let mut pages = Reader::of(
+        &terminal,
+        &[
+            "docs/install/site-recovery.md",
+            "docs/install/upgrade.md#Upgrade Site Recovery",
+            "docs/install/upgrade.md#Uninstall Site Recovery",
+        ],
+    );
     let [
         registry,
-        _images,
         install,
         zone,
         vms,
@@ -22,18 +29,31 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         upgrade,
         uninstall,
         plain,
-        _olm,
         policy,
-    ] = blocks(&page)[..]
-    else {
-        panic!("the page has other commands than this test types")
-    };
+    ] = [
+        "export REGISTRY",
+        "helm install",
+        "zone create",
+        "2-vms.yaml",
+        "pgctl protect",
+        "create rolebinding",
+        "helm upgrade",
+        "helm uninstall",
+        "deploy/site-recovery.yaml",
+        "force-policy.yaml",
+    ]
+    .map(|words| pages.take(words));
+    // The first two need podman. `runbook` runs the third.
+    for words in ["cargo install", "olm-bundle", "delete pz"] {
+        pages.take(words);
+    }
+    pages.finish();
     let does = |block: &str| terminal.does(&format!("{registry}{block}"));
     assert!(!does("kubectl get deployments -A").contains("protectionzone"));
-    for block in [install, zone, vms, access] {
+    for block in [&install, &zone, &vms, &access] {
         does(block);
     }
-    assert!(does(protect).contains("Protected"));
+    assert!(does(&protect).contains("Protected"));
 
     let images = does(
         "for c in hub west; do kubectl --context $c get pods -A -o jsonpath='{..image} '; done",
@@ -58,21 +78,40 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
 
     roles_allow_what_the_page_says(&terminal);
 
-    does(upgrade);
+    does(&upgrade);
     does(
         "kubectl --context west -n trilio-site-recovery-system wait daemonset --all --timeout=300s \
         --for=jsonpath='{.spec.template.spec.containers[0].resources.requests.memory}'=48Mi",
     );
-    does(uninstall);
+    does(&uninstall);
     for cluster in ["hub", "east", "west"] {
         let left = does(&format!(
             "kubectl --context {cluster} get deployments,daemonsets -A -o name"
         ));
         assert_eq!(left, "", "{cluster}");
     }
-    for block in [plain, policy, zone] {
+    for block in [&plain, &policy, &zone] {
         does(block);
     }
+    assert!(terminal.close());
+}
+
+#[needs(kubectl, helm)]
+#[test]
+fn testudos_chart_is_installed_and_upgraded_as_documented() {
+    let terminal = Terminal::open_with(&["--testudo", "--bare"]);
+    let mut pages = Reader::of(
+        &terminal,
+        &[
+            "docs/install/testudo.md",
+            "docs/install/upgrade.md#Upgrade Testudo",
+        ],
+    );
+    let install = pages.take("helm install");
+    terminal.does(&format!("REGISTRY=registry.example:5000/dr\n{install}"));
+    pages.follow("helm upgrade", &["REVISION: 2"]);
+    terminal.does("kubectl apply -f .farshore/testudo.yaml -f examples/testudo/1-config.yaml");
+    terminal.does("kubectl wait dc/east-west --for=jsonpath='{.status.status}'=Ready --timeout=2m");
     assert!(terminal.close());
 }
 

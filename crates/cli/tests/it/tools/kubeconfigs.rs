@@ -145,8 +145,8 @@ fn a_certificate_error_of_the_hub_is_named_while_waiting(t: &Terminal) {
         3,
         "pgctl --kubeconfig another-ca status --wait --timeout 2s",
     );
-    says(&out, &["certificate check failed", "Trying again"]);
-    assert!(!out.contains("does not answer"), "{out}");
+    says(&out, &["certificate check failed", "Retrying"]);
+    assert!(!out.contains("is unreachable"), "{out}");
 }
 
 fn another_ca_is_no_lost_site(t: &Terminal) {
@@ -168,7 +168,7 @@ fn another_ca_is_no_lost_site(t: &Terminal) {
     ] {
         let out = t.types(command).1;
         says(&out, &["invalid peer certificate"]);
-        for misleading in ["does not answer", "No answer", "is lost", "unplanned"] {
+        for misleading in ["is unreachable", "does not answer", "is lost", "unplanned"] {
             assert!(
                 !out.contains(misleading),
                 "{command}: {misleading:?} in\n{out}"

@@ -1,20 +1,21 @@
-//! docs/site-recovery/pgctl.md from top to bottom, by a person at a terminal who answers yes.
+//! docs/reference/cli.md from top to bottom, by a person at a terminal who answers yes.
 
 use farshore_needs::needs;
 
-use crate::terminal::{Steps, Terminal, on_tty, says};
+use crate::reader::Reader;
+use crate::terminal::{Terminal, on_tty, says};
 
 #[needs(kubectl, script)]
 #[test]
 fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_other_command() {
     let t = Terminal::open();
-    let mut page = Steps::of("docs/site-recovery/pgctl.md");
+    let mut page = Reader::of(&t, &["docs/reference/cli.md"]);
     // What watches is ended by a reader who has seen enough.
     let mut follow = |words: &str| {
         t.does(&on_tty(
             200,
             "y",
-            &page.with(words).replace("--watch", "--watch | head -1"),
+            &page.take(words).replace("--watch", "--watch | head -1"),
         ))
     };
     let running = |cluster: &str| {
@@ -30,7 +31,7 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
 
     follow("2-vms.yaml");
     let walk = follow("zone create");
-    let (plan, progress) = walk.split_once("to cluster west (planned)? [y/N]").unwrap();
+    let (plan, progress) = walk.split_once("to west (planned)? [y/N]").unwrap();
     says(
         plan,
         &["Stop VMs shop/web01, then shop/db01 on cluster east"],
@@ -41,7 +42,7 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
     assert_eq!((running("east"), running("west")), (2, 0));
     says(
         &t.exits(4, "pgctl failback shop --yes"),
-        &["has failed back to cluster east already"],
+        &["has already failed back to east"],
     );
 
     says(
@@ -59,14 +60,14 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
     );
     t.fault("link cut");
     requests("jsonpath='{.status.phase}'=Degraded pr/db01 pr/web01");
-    says(&follow("abort"), &["It waits in", "Failed"]);
+    says(&follow("abort"), &["It waits in", "Aborted"]);
     assert_eq!((running("east"), running("west")), (2, 0));
 
     // The site is cut off and lives on: both sides write.
     t.fault("wire partition --process tsr-manager --to east --for 1h");
     says(
         &follow("unplanned"),
-        &["only cut off", "Completed", "Data at risk"],
+        &["only disconnected", "Completed", "Data at risk"],
     );
     t.fault("wire heal");
     t.fault("link heal");
@@ -90,7 +91,7 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
     says(
         &follow("test start"),
         &[
-            "The copies are in namespace site-recovery-shop-",
+            "The test VMs run in namespace site-recovery-shop-",
             "Completed",
         ],
     );
@@ -112,6 +113,6 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
         &["shop is stopped", "shop is running"],
     );
     assert_eq!(t.does("kubectl -n dr-metro get pg,pr -o name"), "");
-    page.end();
+    page.finish();
     assert!(t.close());
 }

@@ -1,10 +1,11 @@
-//! The life of a credential, as docs/site-recovery/credentials.md tells it, and what goes wrong on the way.
+//! The life of a credential, as docs/operations/security.md tells it, and what goes wrong on the way.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use farshore_needs::needs;
 use serde_json::Value;
 
-use crate::terminal::{Running, Steps, Terminal, says};
+use crate::reader::Reader;
+use crate::terminal::{Running, Terminal, says};
 
 /// C36.
 #[test]
@@ -70,7 +71,7 @@ fn is_revoked(t: &Terminal, cluster: &str, token: &str) {
 fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     let terminal = Terminal::open();
     let t = &terminal;
-    let mut page = Steps::of("docs/site-recovery/credentials.md");
+    let mut page = Reader::of(t, &["docs/operations/security.md"]);
     // The lab has granted the rights already.
     t.does("kubectl --context east delete --ignore-not-found -f charts/zone-access.yaml");
     says(
@@ -96,7 +97,7 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     );
     assert_eq!(valid_tokens(t, "east"), 0);
 
-    let mut printed = t.does(&page.with("create"));
+    let mut printed = t.does(&page.take("create"));
     says(
         &printed,
         &["secret/east-kubeconfig created in dr-metro (cluster east, expires 2"],
@@ -122,7 +123,7 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
         &t.exits(4, &tsrctl("rotate --cluster east --source-context west")),
         &["is cluster west, not cluster east"],
     );
-    printed += &t.does(&page.with("inspect"));
+    printed += &t.does(&page.take("inspect"));
     printed += &t.does(&tsrctl("inspect -o json"));
     says(
         &printed,
@@ -138,7 +139,7 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     pause(true);
     says(
         &t.exits(1, &tsrctl("rotate --cluster east --timeout 1s --grace 0")),
-        &["old one is back"],
+        &["old one is restored"],
     );
     assert_eq!(
         (token(t, "east"), valid_tokens(t, "east")),
@@ -159,9 +160,9 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     assert_eq!(valid_tokens(t, "east"), 2);
     says(
         &t.does(&tsrctl("inspect --cluster east")),
-        &["a rotation has not ended"],
+        &["a rotation is unfinished"],
     );
-    printed += &t.does(&page.with("rotate"));
+    printed += &t.does(&page.take("rotate"));
     for old in [&first, &second] {
         is_revoked(t, "east", old);
     }
@@ -178,11 +179,11 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     );
 
     each_fault_of_a_credential_is_named(t);
-    t.does(&page.with("--source-context west"));
+    t.does(&page.take("--source-context west"));
     t.does(&tsrctl("inspect"));
 
-    t.does(&page.with("delete"));
-    t.does(&page.with("/dev/stdin"));
+    t.does(&page.take("delete"));
+    t.does(&page.take("/dev/stdin"));
     t.does(&tsrctl("inspect --cluster east"));
     says(
         &t.exits(4, &tsrctl("rotate --cluster east")),
@@ -192,7 +193,7 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
         &t.does(&tsrctl("rotate --cluster east --source-context east")),
         &["cannot be revoked"],
     );
-    page.end();
+    page.finish();
 
     t.exits(2, &tsrctl("delete --cluster west"));
     t.does(&tsrctl("delete --cluster west --revoke --yes"));
@@ -207,7 +208,7 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     t.fault("west down");
     says(
         &t.exits(3, &tsrctl("inspect")),
-        &["cluster west", "cannot be reached", "unknown"],
+        &["cluster west", "is unreachable", "unknown"],
     );
     assert!(terminal.close());
 }

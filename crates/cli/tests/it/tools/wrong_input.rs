@@ -43,18 +43,28 @@ fn mistakes(t: &Terminal) {
         (
             2,
             "config set-hub a --file .farshore/kubeconfig",
-            "not a configuration",
+            "not a pgctl configuration",
         ),
-        (2, "status ../secrets", "a name has"),
+        (2, "status ../secrets", "a name consists of"),
         (1, "status --zone metor", "zone list"),
-        (1, "events shoe", "it has shop"),
-        (1, "failover shoe --to west", "it has shop"),
-        (2, "failover shop --to north", "it has east"),
+        (1, "events shoe", "available: shop"),
+        (1, "failover shoe --to west", "available: shop"),
+        (2, "failover shop --to north", "available: east"),
         (4, "failover shop --to east --yes", "already"),
         (2, "failover shop --to west", "--yes"),
+        (
+            4,
+            "failover shop --to west --budget 5s --yes",
+            "--budget must be between 1m and 1h",
+        ),
+        (
+            4,
+            "test start shop --ttl 30d",
+            "--ttl must be between 1m and 7d",
+        ),
         (4, "failback shop --yes", "--to CLUSTER"),
         (2, "protect web01", "NAMESPACE/web01"),
-        (0, "protect shop/db01", "left as it is"),
+        (0, "protect shop/db01", "unchanged"),
         (1, "protect elsewhere/db01 --wait", "cannot be protected"),
         (2, "protect shop/web01 --reuse-standby --yes", "--source"),
         (
@@ -65,11 +75,11 @@ fn mistakes(t: &Terminal) {
         (
             4,
             "protect elsewhere/db01 --reuse-standby --source east --yes",
-            "made without --reuse-standby",
+            "created without --reuse-standby",
         ),
-        (2, "unprotect elsewhere/db01", "Zone metro of hub"),
+        (2, "unprotect elsewhere/db01", "Zone metro on hub"),
         (2, "config set-hub a -n dr-metro", "with --zone"),
-        (2, "unprotect db01 --yes", "name one in full"),
+        (2, "unprotect db01 --yes", "is ambiguous"),
         (0, "unprotect elsewhere/db01 --yes --wait", "deleted"),
         (
             4,
@@ -93,7 +103,7 @@ fn mistakes(t: &Terminal) {
             "--type unplanned",
         ),
         // The hub that is in use is really the one that is asked, unless a flag names another.
-        (0, "config set-cluster quorum --context east", "in use"),
+        (0, "config set-cluster quorum --context east", "the default"),
         (1, "status", "with --context"),
         (0, "status --context hub", "Compliant"),
         (0, "config delete-hub quorum", "deleted"),
@@ -186,7 +196,7 @@ fn waits_that_end_badly(t: &Terminal) {
         5,
         "pgctl failover shop --to west --yes --wait --timeout 1s --skip-plan --queue --budget 9m",
     );
-    says(&out, &["go on with: pgctl failover status shop-to-west-"]);
+    says(&out, &["Run: pgctl failover status shop-to-west-"]);
     assert!(!out.contains('\x1b'), "{out}");
     says(
         &t.exits(
@@ -201,7 +211,10 @@ fn waits_that_end_badly(t: &Terminal) {
     assert_eq!(failed["status"]["state"], "Failed");
     assert_eq!(failed["spec"]["queue"], true);
     assert_eq!(failed["spec"]["timeoutSeconds"], 540);
-    says(&t.exits(4, "pgctl abort shop"), &["has ended already"]);
+    says(
+        &t.exits(4, "pgctl abort shop"),
+        &["has already ended (Aborted)"],
+    );
 
     // The hub goes down in the middle of two waits: one outlasts that, the other does not.
     let mut patient = Running::start(t, "pgctl status shop --wait");
@@ -212,18 +225,18 @@ fn waits_that_end_badly(t: &Terminal) {
     );
     hasty.says("created");
     t.fault("hub down");
-    patient.says("does not answer");
-    hasty.says("The outcome is not known");
+    patient.says("is unreachable");
+    hasty.says("The outcome is unknown");
     hasty.exits(3);
     says(
         &t.exits(3, "pgctl status"),
-        &["cannot be reached", "try again"],
+        &["is unreachable", "try again"],
     );
     let mut late = Running::start(t, "pgctl status shop --wait");
-    late.says("does not answer");
+    late.says("is unreachable");
     says(
         &t.exits(3, "pgctl failover status shop --wait --timeout 1s"),
-        &["The outcome is not known"],
+        &["The outcome is unknown"],
     );
     t.fault("link heal");
     t.fault("hub up");

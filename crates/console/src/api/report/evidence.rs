@@ -10,16 +10,16 @@ use http::StatusCode;
 use serde_json::Value;
 
 use crate::api::Call;
-use crate::board::operations::{Details, Operation, Recorded};
-use crate::board::rows::sent;
+use crate::board::operations::{Details, Operation, OperationRecord};
+use crate::error::{ApiError, Result};
 use crate::hub::{self, Kind, sha256};
-use crate::problem::{Problem, Result};
+use crate::schema::response_types;
 
 /// The parts of a spec that may hold a credential: hooks carry commands and environments, and rules rewrite Secrets.
 const PRIVATE: [&str; 4] = ["hooks", "veleroHooks", "restorePolicy", "drillConfig"];
 
-sent! {
-    /// An object as it was when the report was made.
+response_types! {
+    /// An object as it was when the report was generated.
     pub struct Evidence {
         /// `Kind namespace/name`.
         pub object: String,
@@ -69,14 +69,15 @@ pub fn public(key: &Ed25519KeyPair) -> String {
 
 /// The operation that the path names, among the objects of the kind with this plural, and its object.
 pub async fn find(call: &Call, plural: &str) -> Result<(Details, Value)> {
-    async fn of<K: Recorded + Kind>(call: &Call) -> Result<(Details, Value)> {
+    async fn of<K: OperationRecord + Kind>(call: &Call) -> Result<(Details, Value)> {
         let object = call
             .hub()
             .read(&hub::path::<K>(&call.namespace(), call.name("name"))?)
             .await?;
         let details = hub::parse::<K>(object.clone())?.details();
         Ok((
-            details.ok_or_else(|| Problem::not_found("This object records no operation."))?,
+            details
+                .ok_or_else(|| ApiError::not_found("This object has no operation on record."))?,
             object,
         ))
     }
@@ -86,8 +87,8 @@ pub async fn find(call: &Call, plural: &str) -> Result<(Details, Value)> {
         "disasteroperations" => of::<DisasterOperation>(call).await,
         "disasterdrills" => of::<DisasterDrill>(call).await,
         "drplacementcontrols" => of::<DRPlacementControl>(call).await,
-        _ => Err(Problem::not_found(
-            "The kinds of operations are failoverrequests, testfailovers, disasteroperations, disasterdrills and drplacementcontrols.",
+        _ => Err(ApiError::not_found(
+            "The kind must be failoverrequests, testfailovers, disasteroperations, disasterdrills or drplacementcontrols.",
         )),
     }
 }
@@ -102,7 +103,7 @@ pub async fn subject(call: &Call, operation: &Operation) -> Result<Option<Value>
     };
     let Ok(path) = path else { return Ok(None) };
     match call.hub().read(&path).await {
-        Err(problem) if problem.is(StatusCode::NOT_FOUND) => Ok(None),
+        Err(error) if error.is(StatusCode::NOT_FOUND) => Ok(None),
         found => found.map(Some),
     }
 }

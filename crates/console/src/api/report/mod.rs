@@ -9,12 +9,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::api::Call;
 use crate::board::operations::Details;
-use crate::board::rows::sent;
-use crate::problem::Result;
+use crate::error::Result;
+use crate::schema::response_types;
 use evidence::Evidence;
 
-sent! {
-    /// What was done, by whom, when, and with what result.
+response_types! {
+    /// The audit report of an operation: what was done, by whom, when, and with what result.
     pub struct Report {
         #[serde(flatten)]
         details: Details,
@@ -25,7 +25,7 @@ sent! {
         duration_seconds: Option<i64>,
         generated_at: Time,
         generated_for: String,
-        /// The objects that it was made from.
+        /// The objects that the report is based on.
         evidence: Vec<Evidence>,
         /// The Ed25519 key that checks the signatures, in base64; absent if the console has none.
         public_key: Option<String>,

@@ -10,9 +10,10 @@ use farshore_api::{FailoverRequest, TestFailover};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{Resource, ResourceExt};
 
-use super::rows::{Engine, sent};
-use super::world::{id_of, namespace_of};
-use super::{Health, Verdict, World};
+use super::objects::{id_of, namespace_of};
+use super::rows::Engine;
+use super::{Health, HubObjects, Verdict};
+use crate::schema::response_types;
 
 /// Annotation: the user who asked for an operation through the console. Whoever may write the object can write it too.
 pub const REQUESTED_BY: &str = "farshore/requested-by";
@@ -21,19 +22,19 @@ pub const REQUESTED_GENERATION: &str = "farshore/requested-generation";
 /// Annotation of a DRPC: its `lastGroupSyncTime` when a failover was asked for. The new primary overwrites that.
 pub const RECOVERY_POINT: &str = "farshore/recovery-point";
 
-sent! {
+response_types! {
     /// What an operation is for.
     #[derive(Copy)]
     pub enum Sort {
-        /// It moves something to the other site.
+        /// A failover, failback or relocation.
         Failover,
         /// A test failover or a drill.
         Test,
-        /// A sync, a pause, a reprotect and the like.
+        /// A sync, pause, reprotect or similar operation.
         Other,
     }
 
-    /// Something that was asked for once, and has a beginning and an end.
+    /// A failover, test or other one-time operation.
     pub struct Operation {
         /// `<plural>/<namespace>/<name>`.
         pub id: String,
@@ -45,12 +46,12 @@ sent! {
         pub name: String,
         /// `Planned failover`, `Drill`.
         pub title: String,
-        /// The id of what it is done to.
+        /// The id of the workload that it acts on.
         pub subject: String,
         pub source_cluster: Option<String>,
         pub target_cluster: Option<String>,
         pub verdict: Verdict,
-        /// Whether nothing more will happen.
+        /// Whether it has ended.
         pub ended: bool,
         /// Whether it can be aborted, or cleaned up if it is a test.
         pub stoppable: bool,
@@ -60,14 +61,14 @@ sent! {
         pub end_time: Option<Time>,
     }
 
-    /// An operation with all that it has recorded.
+    /// An operation with its steps and results.
     pub struct Details {
         #[serde(flatten)]
         pub operation: Operation,
         pub steps: Vec<Step>,
         /// The VMs; for the other engines, the application.
         pub workloads: Vec<Workload>,
-        /// Lock, safety check, reason and the like.
+        /// Further details, such as the lock, the safety check and the reason.
         pub facts: Vec<Fact>,
         /// Its conditions.
         pub checks: Vec<Condition>,
@@ -82,19 +83,19 @@ sent! {
         pub message: Option<String>,
     }
 
-    /// How far a step is.
+    /// The state of a step.
     #[derive(Copy)]
     pub enum StepState { Pending, Running, Done, Skipped, Failed }
 
-    /// What an operation does to one VM or application.
+    /// The result of an operation for one VM or application.
     pub struct Workload {
         pub name: String,
         pub verdict: Verdict,
-        /// Seconds from the order to stop it, or for a test to start its copy, until it was seen running on the target.
+        /// Seconds from the stop request (for a test: from its start) until the workload ran on the target.
         pub rto_seconds: Option<i64>,
-        /// Seconds of writes that it started without; absent where nobody measured that.
+        /// Seconds of lost writes; null if not measured.
         pub rpo_seconds: Option<i64>,
-        /// What is known of lost data, in words.
+        /// A description of the data loss.
         pub rpo_note: Option<String>,
     }
 
@@ -106,23 +107,23 @@ sent! {
 }
 
 /// A kind whose objects record an operation.
-pub(crate) trait Recorded: Resource<DynamicType = ()> + Sized + 'static {
+pub(crate) trait OperationRecord: Resource<DynamicType = ()> + Sized + 'static {
     /// None if this object records none.
     fn details(&self) -> Option<Details>;
 }
 
 /// All operations, the newest first.
-pub(super) fn all(world: &World) -> Vec<Operation> {
-    fn of<K: Recorded>(world: &World) -> impl Iterator<Item = Operation> {
-        world
+pub(super) fn all(objects: &HubObjects) -> Vec<Operation> {
+    fn of<K: OperationRecord>(objects: &HubObjects) -> impl Iterator<Item = Operation> {
+        objects
             .all::<K>()
             .filter_map(|object| Some(object.details()?.operation))
     }
-    let mut all: Vec<Operation> = of::<FailoverRequest>(world)
-        .chain(of::<TestFailover>(world))
-        .chain(of::<DisasterOperation>(world))
-        .chain(of::<DisasterDrill>(world))
-        .chain(of::<DRPlacementControl>(world))
+    let mut all: Vec<Operation> = of::<FailoverRequest>(objects)
+        .chain(of::<TestFailover>(objects))
+        .chain(of::<DisasterOperation>(objects))
+        .chain(of::<DisasterDrill>(objects))
+        .chain(of::<DRPlacementControl>(objects))
         .collect();
     all.sort_by(|one, other| other.creation_time.cmp(&one.creation_time));
     all
@@ -140,7 +141,7 @@ pub(crate) fn last_good<'a>(
 
 impl Operation {
     /// One that has not begun.
-    fn of<K: Recorded>(
+    fn of<K: OperationRecord>(
         object: &K,
         engine: Engine,
         sort: Sort,

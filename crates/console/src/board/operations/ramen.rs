@@ -1,36 +1,36 @@
 //! The last action of a DRPlacementControl: it keeps no record of earlier ones.
 
-use farshore_common::meta::{annotation, path};
 use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
 use farshore_api::ramen::drpc::{Phase, Progression, Stage};
 use farshore_api::ramen::{Action, DRPlacementControl};
 use farshore_common::conditions;
+use farshore_common::meta::{annotation, path};
 use farshore_common::words::moment;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
-    Details, Operation, RECOVERY_POINT, REQUESTED_GENERATION, Recorded, Sort, StepState, Workload,
-    facts, seconds, untimed,
+    Details, Operation, OperationRecord, RECOVERY_POINT, REQUESTED_GENERATION, Sort, StepState,
+    Workload, facts, seconds, untimed,
 };
+use crate::board::objects::id_of;
 use crate::board::ramen::group_of;
 use crate::board::rows::Engine;
-use crate::board::world::id_of;
 use crate::board::{Health, unmet};
 
 const FAILOVER: [&str; 3] = [
-    "Agree and check",
-    "Promote the target and start there",
+    "Wait for the group and run checks",
+    "Promote and start on the target",
     "Clean up the source",
 ];
 const RELOCATE: [&str; 4] = [
-    "Agree and check",
-    "Stop, and send the last writes",
-    "Promote the target and start there",
-    "See the source follow",
+    "Wait for the group and run checks",
+    "Stop and send the last writes",
+    "Promote and start on the target",
+    "Wait for the source to become the standby",
 ];
 
-impl Recorded for DRPlacementControl {
+impl OperationRecord for DRPlacementControl {
     fn details(&self) -> Option<Details> {
         let (action, target) = (
             self.spec
@@ -97,17 +97,17 @@ impl Recorded for DRPlacementControl {
         let (rpo_seconds, rpo_note) = match (action, &point) {
             _ if at + 1 < names.len() => (None, None),
             (Action::Relocate, _) if ours || status.failovers.unwrap_or(0) == 0 => (Some(0), None),
-            (Action::Relocate, _) => (None, Some("A relocation loses nothing. But if a failover had taken it there already, these are the times of that failover.".into())),
+            (Action::Relocate, _) => (None, Some("A relocation loses no data. If an earlier failover had already placed the application there, the times shown are that failover's.".into())),
             (Action::Failover, Some(time)) => (
                 seconds(Some(time), start),
                 Some(format!(
-                    "The last sync that the hub knew of was at {}.",
+                    "The last sync reported to the hub was at {}.",
                     moment(time.0)
                 )),
             ),
             (Action::Failover, None) => (
                 None,
-                Some("The time of the last sync before it is not on record.".into()),
+                Some("The time of the last sync was not recorded.".into()),
             ),
         };
         let title = if action == Action::Failover {

@@ -12,13 +12,13 @@ use farshore_common::words::{list, moment};
 use kube::ResourceExt;
 
 use super::{
-    Details, Operation, Recorded, Sort, Step, StepState, Workload, facts, seconds, untimed,
+    Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds, untimed,
 };
+use crate::board::objects::{id, namespace_of};
 use crate::board::rows::Engine;
-use crate::board::world::{id, namespace_of};
 use crate::board::{Health, met, unmet};
 
-impl Recorded for FailoverRequest {
+impl OperationRecord for FailoverRequest {
     fn details(&self) -> Option<Details> {
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
         let state = status.state.unwrap_or(FailoverState::Pending);
@@ -26,7 +26,17 @@ impl Recorded for FailoverRequest {
             state.is_terminal(spec.queue),
             spec.failover_type == FailoverType::Planned,
         );
+        // The API records an abort that worked as Failed.
+        let aborted = state == FailoverState::Failed
+            && status.rolled_back != Some(false)
+            && conditions::is_true(&status.conditions, failover::ABORTED);
+        let shown = if aborted {
+            failover::ABORTED
+        } else {
+            state.as_str()
+        };
         let health = match state {
+            _ if aborted => Health::Warning,
             FailoverState::Completed => Health::Ok,
             FailoverState::Failed if status.rolled_back != Some(true) => Health::Critical,
             FailoverState::Failed | FailoverState::Blocked | FailoverState::RollingBack => {
@@ -61,7 +71,7 @@ impl Recorded for FailoverRequest {
             let held = conditions::is_true(&status.conditions, failover::LOCKED);
             let now = if held { "held" } else { "released" };
             format!(
-                "Lease {}, taken at {}, {now}",
+                "Lease {}, acquired at {}, {now}",
                 lock.lease_name,
                 moment(lock.acquired_at.0)
             )
@@ -69,7 +79,9 @@ impl Recorded for FailoverRequest {
         let safety = status.safety_check.as_ref().map(|check| {
             let outcome = match (check.conflicts.is_empty(), check.forced) {
                 (true, _) => "No conflict".into(),
-                (false, true) => format!("Overridden by force, despite {}", list(&check.conflicts)),
+                (false, true) => {
+                    format!("Forced despite a conflict with {}", list(&check.conflicts))
+                }
                 (false, false) => format!("Conflict with {}", list(&check.conflicts)),
             };
             let said = check.message.as_deref().unwrap_or_default();
@@ -104,7 +116,7 @@ impl Recorded for FailoverRequest {
             operation: Operation {
                 source_cluster: status.source_cluster,
                 target_cluster: Some(spec.target_cluster.clone()),
-                verdict: health.is(state).because(status.message),
+                verdict: health.is(shown).because(status.message),
                 ended,
                 stoppable: !ended
                     && !spec.abort
@@ -149,7 +161,7 @@ fn workload(vm: &FailoverVmStatus) -> Workload {
     }
 }
 
-impl Recorded for TestFailover {
+impl OperationRecord for TestFailover {
     fn details(&self) -> Option<Details> {
         use TestPhase::{
             CleaningUp, Completed, Failed, Pending, Provisioning, Running, Snapshotting, Starting,
@@ -166,7 +178,7 @@ impl Recorded for TestFailover {
             (None, Running | Completed) if started => Health::Ok.is(phase),
             (None, Running | Completed | Failed) => Health::Warning
                 .is(phase)
-                .because("Not every copy was seen running.".to_owned()),
+                .because("Some test VMs were not confirmed running.".to_owned()),
             (None, _) => Health::Busy
                 .is(phase)
                 .because(unmet(all, &[test::STARTED, test::COMPLETE]).map(|c| c.message.clone())),
@@ -198,7 +210,7 @@ impl Recorded for TestFailover {
             _ => Vec::new(),
         };
         let copy = |vm| Workload {
-            rpo_note: Some("The copy starts from a snapshot of the standby's disks.".into()),
+            rpo_note: Some("Each test VM starts from a snapshot of the standby's disks.".into()),
             ..workload(vm)
         };
         let group = id::<ProtectionGroup>(namespace_of(self), &self.spec.protection_group_ref.name);
@@ -206,20 +218,20 @@ impl Recorded for TestFailover {
             steps,
             workloads: status.vm_statuses.iter().map(copy).collect(),
             facts: facts([
-                ("Namespace of the copies", status.test_namespace),
+                ("Test namespace", status.test_namespace),
                 (
                     "Network isolation",
                     status.isolation.map(|word| word.to_string()),
                 ),
                 (
-                    "Cleaned up by itself at",
+                    "Automatic cleanup",
                     status
                         .expiry_time
                         .filter(|_| !ended)
                         .map(|time| moment(time.0)),
                 ),
                 (
-                    "Still to be removed",
+                    "Not yet removed",
                     Some(list(&status.leftovers)).filter(|_| !status.leftovers.is_empty()),
                 ),
             ]),

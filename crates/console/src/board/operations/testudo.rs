@@ -5,12 +5,12 @@ use farshore_api::testudo::operation::{self, OperationState, OperationType, Step
 use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
 use farshore_common::words::{list, moment};
 
-use super::{Details, Operation, Recorded, Sort, Step, StepState, Workload, facts, seconds};
+use super::{Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds};
 use crate::board::Health;
+use crate::board::objects::{id, namespace_of};
 use crate::board::rows::Engine;
-use crate::board::world::{id, namespace_of};
 
-impl Recorded for DisasterOperation {
+impl OperationRecord for DisasterOperation {
     fn details(&self) -> Option<Details> {
         use OperationType::*;
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
@@ -18,7 +18,7 @@ impl Recorded for DisasterOperation {
             // A drill tells of these itself.
             Drill | DrillCleanup if self.metadata.owner_references.is_some() => return None,
             Drill => (Sort::Test, "Drill"),
-            DrillCleanup => (Sort::Other, "Clean-up of a drill"),
+            DrillCleanup => (Sort::Other, "Drill cleanup"),
             Failover if spec.force => (Sort::Failover, "Forced failover"),
             Failover => (Sort::Failover, "Failover"),
             Undo => (Sort::Other, "Undo"),
@@ -54,7 +54,7 @@ impl Recorded for DisasterOperation {
                 rpo_seconds: seconds(point, stopped),
                 rpo_note: point.map(|time| {
                     format!(
-                        "It started with what was written before {}.",
+                        "The application started with the data written before {}.",
                         moment(time.0)
                     )
                 }),
@@ -79,7 +79,7 @@ impl Recorded for DisasterOperation {
             workloads: moved.collect(),
             facts: facts([
                 ("Recovery point", point.map(|time| moment(time.0))),
-                ("Rolled back because", status.auto_cancel_reason),
+                ("Rollback reason", status.auto_cancel_reason),
             ]),
             operation: Operation {
                 source_cluster: status.source_cluster,
@@ -101,7 +101,7 @@ impl Recorded for DisasterOperation {
     }
 }
 
-impl Recorded for DisasterDrill {
+impl OperationRecord for DisasterDrill {
     fn details(&self) -> Option<Details> {
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
         let state = status.state.unwrap_or(DrillState::Pending);
@@ -125,7 +125,7 @@ impl Recorded for DisasterDrill {
             rpo_seconds: None,
             rpo_note: synced.map(|time| {
                 format!(
-                    "The copy starts from the backup of the sync that ended at {}.",
+                    "The drill starts from the backup of the sync that ended at {}.",
                     moment(time.0)
                 )
             }),
@@ -150,15 +150,15 @@ impl Recorded for DisasterDrill {
                     Some(list(&mapping)).filter(|_| !mapping.is_empty()),
                 ),
                 (
-                    "Target cluster answered",
+                    "Target cluster reachable",
                     checked.map(|checked| yes(checked.cluster_reachable)),
                 ),
                 (
-                    "Instance could be drilled",
+                    "Instance ready for a drill",
                     checked.map(|checked| yes(checked.instance_valid)),
                 ),
                 (
-                    "Backups were there",
+                    "Backups available",
                     checked.map(|checked| yes(checked.backup_available)),
                 ),
             ]),

@@ -1,0 +1,154 @@
+//! Finds what is wrong with a collected object, for the summary.
+
+use farshore_api::conditions::{failover, request};
+use farshore_common::object::{items, name, text};
+use farshore_common::words::count;
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::bundle::{Bundle, Topic};
+
+/// Notes what is wrong with an object, or with the items of a list, that is kept under this path.
+pub fn examine(bundle: &Bundle, path: &str, object: &Value) {
+    for object in items(&object["items"]).chain([object]) {
+        if let Some((topic, what)) = trouble(object, bundle.now()) {
+            let what = what.trim_end_matches([':', ' ']);
+            bundle.found(
+                topic,
+                &format!(
+                    "[{} {}]({path}) {what}",
+                    text(&object["kind"]),
+                    name(object)
+                ),
+            );
+        }
+    }
+}
+
+fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
+    let status = &object["status"];
+    let condition = |kind: &str| {
+        items(&status["conditions"])
+            .find(|c| c["type"] == kind)
+            .unwrap_or(&Value::Null)
+    };
+    let holds = |kind: &str| condition(kind)["status"] == "True";
+    let told = |kind: &str| match condition(kind)["lastTransitionTime"].as_str() {
+        Some(since) => format!("since {since}: {}", text(&condition(kind)["message"])),
+        None => String::new(),
+    };
+    let state = status["phase"]
+        .as_str()
+        .or(status["state"].as_str())
+        .unwrap_or("Pending");
+    let (made, message) = (
+        text(&object["metadata"]["creationTimestamp"]),
+        text(&status["message"]),
+    );
+    Some(match (text(&object["kind"]), state) {
+        ("ProtectionRequest", _) if holds(request::SPLIT_BRAIN) => {
+            (Topic::SplitBrain, told(request::SPLIT_BRAIN))
+        }
+        ("ProtectionRequest", "Protected") => {
+            let flaws = [
+                request::RUNS_ON_BOTH_CLUSTERS,
+                request::UNREPLICATED_VOLUME,
+                request::DEPENDENCIES_MISSING,
+            ];
+            let flaw = flaws.into_iter().find(|flaw| holds(flaw))?;
+            (Topic::Unprotected, format!("has {flaw} {}", told(flaw)))
+        }
+        ("ProtectionRequest", _) => (
+            Topic::Unprotected,
+            format!("is {state} {}", told(request::PROTECTED)),
+        ),
+        ("FailoverRequest", "Failed")
+            if holds(failover::ABORTED) && status["rolledBack"] != false =>
+        {
+            return None;
+        }
+        ("FailoverRequest" | "TestFailover", "Failed" | "Blocked") => (
+            Topic::Failed,
+            format!("is {state} (created {made}): {message}"),
+        ),
+        ("FailoverRequest", "Completed") | ("Pod", "Succeeded") => return None,
+        ("FailoverRequest", _) => {
+            let overdue = text(&status["deadline"])
+                .parse()
+                .is_ok_and(|end: Timestamp| end < now);
+            let stuck = if overdue {
+                " and past its deadline"
+            } else {
+                ""
+            };
+            (
+                Topic::Unfinished,
+                format!("is {state}{stuck} (created {made}): {message}"),
+            )
+        }
+        ("Node" | "Pod", _) if !holds("Ready") => {
+            let waits = text(&status["containerStatuses"][0]["state"]["waiting"]["reason"]);
+            (
+                Topic::Process,
+                format!("is not ready {} {waits}", told("Ready")),
+            )
+        }
+        ("Pod", _) => {
+            let containers = items(&status["containerStatuses"]);
+            let restarts = containers
+                .filter_map(|c| c["restartCount"].as_u64())
+                .max()
+                .filter(|n| *n > 0)?;
+            (
+                Topic::Process,
+                format!("had {}", count(restarts as usize, "restart")),
+            )
+        }
+        ("Deployment", _) if status["availableReplicas"].as_u64().unwrap_or(0) == 0 => {
+            (Topic::Process, "has no available pod".into())
+        }
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn split_brain_and_stuck_failovers_are_told_apart_from_what_is_well() {
+        let now = "2026-01-01T12:00:00Z".parse().unwrap();
+        let of = |kind: &str, status: Value| trouble(&json!({"kind": kind, "status": status}), now);
+        let split = |is: &str| json!({"phase": "Degraded", "conditions": [{"type": "SplitBrain", "status": is}]});
+        assert_eq!(
+            of("ProtectionRequest", split("True")).unwrap().0,
+            Topic::SplitBrain
+        );
+        assert_eq!(
+            of("ProtectionRequest", split("False")).unwrap().0,
+            Topic::Unprotected
+        );
+        let failover = |state: &str, hour: u8| {
+            of(
+                "FailoverRequest",
+                json!({"state": state, "deadline": format!("2026-01-01T{hour}:00:00Z")}),
+            )
+        };
+        assert!(
+            failover("PromotingTarget", 11)
+                .unwrap()
+                .1
+                .contains("past its deadline")
+        );
+        assert!(
+            !failover("PromotingTarget", 13)
+                .unwrap()
+                .1
+                .contains("past its deadline")
+        );
+        assert_eq!(failover("Failed", 11).unwrap().0, Topic::Failed);
+        assert_eq!(failover("Completed", 11), None);
+    }
+}

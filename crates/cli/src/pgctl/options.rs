@@ -1,0 +1,64 @@
+//! The flags that several commands share.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::cluster::{Access, name};
+use crate::output::Format;
+use crate::time;
+
+#[derive(clap::Args)]
+pub struct GlobalOptions {
+    /// Output format
+    #[arg(
+        short,
+        long,
+        global = true,
+        value_enum,
+        default_value = "table",
+        value_name = "FORMAT",
+        display_order = 100
+    )]
+    pub output: Format,
+    /// Zone [default: the hub's only zone]
+    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
+    pub zone: Option<String>,
+    /// Zone by its namespace, dr-ZONE; for `protect NAME`, the VM's namespace
+    #[arg(short, long, global = true, value_parser = name, help_heading = "Connection")]
+    pub namespace: Option<String>,
+    /// Hub saved with `config set-hub`
+    #[arg(long, global = true, value_name = "NAME", help_heading = "Connection")]
+    pub hub: Option<String>,
+    #[command(flatten)]
+    pub access: Access,
+    /// File of the saved hubs [default: ~/.pgctl/config.yaml]
+    #[arg(
+        long,
+        alias = "file",
+        global = true,
+        env = "PGCTL_CONFIG",
+        value_name = "FILE",
+        help_heading = "Connection"
+    )]
+    pub config: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, clap::Args)]
+pub struct WaitOptions {
+    /// Wait for the end and show progress; the exit code reports the outcome
+    #[arg(long)]
+    pub wait: bool,
+    /// How long to wait; the operation continues after that
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = time::duration, requires = "wait")]
+    pub timeout: Duration,
+}
+
+/// The name that the user typed: kubectl runs a link named `kubectl-pg` as its plugin.
+pub fn program() -> &'static str {
+    let called = std::path::PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    if called.file_stem().is_some_and(|name| name == "kubectl-pg") {
+        "kubectl pg"
+    } else {
+        "pgctl"
+    }
+}

@@ -1,0 +1,38 @@
+//! An administrator's access to a workload cluster. It is used for one command, and never stored.
+
+use std::path::PathBuf;
+
+use crate::cluster::{Access, Cluster};
+use crate::exit;
+
+#[derive(clap::Args)]
+pub struct Source {
+    /// Kubeconfig with administrator access to the workload cluster [default: the hub's file]
+    #[arg(long, value_name = "FILE")]
+    source_kubeconfig: Option<PathBuf>,
+    /// Context with administrator access to the workload cluster
+    #[arg(long, value_name = "NAME")]
+    source_context: Option<String>,
+}
+
+impl Source {
+    pub fn is_named(&self) -> bool {
+        self.source_kubeconfig.is_some() || self.source_context.is_some()
+    }
+
+    /// Without a flag, it is the context that has the cluster's name.
+    pub async fn connect(&self, hub: &Access, cluster: &str) -> anyhow::Result<Cluster> {
+        let access = Access {
+            kubeconfig: self.source_kubeconfig.clone().or(hub.kubeconfig.clone()),
+            context: if self.is_named() {
+                self.source_context.clone()
+            } else {
+                Some(cluster.into())
+            },
+        };
+        let connected = access.connect(&format!("cluster {cluster}")).await;
+        connected.map_err(|error| exit::advise(&error, AS_ADMINISTRATOR))
+    }
+}
+
+pub const AS_ADMINISTRATOR: &str = "Select administrator access to the workload cluster with --source-context or --source-kubeconfig.";
