@@ -9,6 +9,7 @@ pub mod drbd;
 pub mod explain;
 pub mod failover;
 pub mod group;
+pub mod kinds;
 pub mod needs;
 pub mod placement;
 pub mod protection;

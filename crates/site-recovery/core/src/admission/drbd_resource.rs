@@ -21,7 +21,7 @@ use farshore_common::Seen;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::Role;
 
-use super::{Asked, Change, Ours, Stop, Verdict, fixed, known_all, name, namespace};
+use super::{Asked, Change, Denial, OwnIdentities, Verdict, fixed, known_all, name, namespace};
 
 /// Annotation with the value `true`: a person makes or deletes this DRBDResource by hand. Proposed.
 pub const BREAK_GLASS: &str = "siterecovery.trilio.io/break-glass";
@@ -30,7 +30,7 @@ pub const BREAK_GLASS: &str = "siterecovery.trilio.io/break-glass";
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The product on this cluster.
-    pub ours: Ours,
+    pub ours: OwnIdentities,
     /// The DRBDResources of this cluster; those that share a port with it are enough.
     pub others: Seen<Vec<DRBDResource>>,
 }
@@ -75,7 +75,7 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
 }
 
 /// DR-2.
-fn made_by(resource: &DRBDResource, ours: bool) -> Result<(), Stop> {
+fn made_by(resource: &DRBDResource, ours: bool) -> Result<(), Denial> {
     let annotations = resource.metadata.annotations.as_ref();
     let broken = annotations
         .and_then(|a| a.get(BREAK_GLASS))
@@ -84,14 +84,14 @@ fn made_by(resource: &DRBDResource, ours: bool) -> Result<(), Stop> {
         return Ok(());
     }
     let message = "DRBDResource is managed by Site Recovery";
-    Err(Stop::forbidden("", message).help(format!(
+    Err(Denial::forbidden("", message).help(format!(
         "Create or delete a ProtectionRequest instead. If none is left that could do it, set the annotation {BREAK_GLASS} to true on DRBDResource {}/{} first.",
         namespace(&resource.metadata),
         name(&resource.metadata)
     )))
 }
 
-fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts) -> Result<(), Stop> {
+fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts) -> Result<(), Denial> {
     let (was, is) = (&old.spec, &new.spec);
     if was.node_name.is_some() {
         let message = "spec.nodeName is immutable once set";
@@ -113,7 +113,7 @@ fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts) -> Result<(), S
             "spec.roleEpoch cannot go back from {} to {}: the agent has carried out the later one",
             was.role_epoch, is.role_epoch
         );
-        return Err(Stop::invalid("spec.roleEpoch", message));
+        return Err(Denial::invalid("spec.roleEpoch", message));
     }
     if was.volumes == is.volumes && was.joining == is.joining {
         return Ok(());
@@ -122,7 +122,7 @@ fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts) -> Result<(), S
 }
 
 /// DR-4: within the resource, and beside all others of the cluster.
-fn ports(new: &DRBDResource, facts: &Facts) -> Result<(), Stop> {
+fn ports(new: &DRBDResource, facts: &Facts) -> Result<(), Denial> {
     let others = known_all(&facts.others, "the DRBDResources of this cluster")?;
     let mut taken = BTreeMap::new();
     for other in others {
@@ -149,7 +149,7 @@ fn ports(new: &DRBDResource, facts: &Facts) -> Result<(), Stop> {
                 "{field}: port {} is taken by {holder}; choose one that no other volume of this cluster has",
                 volume.port
             );
-            return Err(Stop::invalid(&field, message));
+            return Err(Denial::invalid(&field, message));
         }
         taken.insert(volume.port, format!("{path} itself"));
     }

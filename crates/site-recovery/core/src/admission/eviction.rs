@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
 use super::virtual_machine::title;
-use super::{Asked, Change, Reviewed, Stop, Verdict};
+use super::{Asked, Change, Denial, Reviewed, Verdict};
 
 /// On KubeVirt's launcher pods: name of the VirtualMachine.
 const VM_NAME: &str = "vm.kubevirt.io/name";
@@ -56,7 +56,7 @@ fn is_held(resource: &DRBDResource, pod: &Pod) -> bool {
         || runs == Some(&resource.spec.vm_ref.name)
 }
 
-fn refusal(resource: &DRBDResource) -> Stop {
+fn refusal(resource: &DRBDResource) -> Denial {
     let namespace = resource.metadata.namespace.as_deref().unwrap_or_default();
     let vm = format!("VirtualMachine {namespace}/{}", resource.spec.vm_ref.name);
     let node = resource.spec.node_name.as_deref().unwrap_or("(not known)");
@@ -64,14 +64,14 @@ fn refusal(resource: &DRBDResource) -> Stop {
         let message = format!(
             "node {node} cannot be emptied: {vm} is protected by Site Recovery, and its disks are there alone on this cluster"
         );
-        return Stop::forbidden("metadata.name", message).help(
+        return Denial::forbidden("metadata.name", message).help(
             "Move the VM's group to the other site with a FailoverRequest first. A node that holds standby disks alone can be restarted at any time.",
         );
     }
     let message = format!(
         "node {node} holds the standby disks of {vm}, which is protected by Site Recovery: this pod keeps them attached"
     );
-    Stop::forbidden("metadata.name", message).help(format!(
+    Denial::forbidden("metadata.name", message).help(format!(
         "Leave it there: kubectl drain {node} --ignore-daemonsets --pod-selector='!{}'. What the node misses is copied when it is back.",
         labels::PROTECTION_REQUEST
     ))

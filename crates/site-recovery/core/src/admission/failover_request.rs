@@ -23,7 +23,9 @@ use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
 
-use super::{Asked, Change, Stop, Verdict, any_zone, clusters, known, known_all, name, namespace};
+use super::{
+    Asked, Change, Denial, Verdict, any_zone, clusters, known, known_all, name, namespace,
+};
 use crate::failover::resolve_members;
 
 /// What the answers depend on. Creation: zone and group; the failover and the requests where the group is
@@ -52,11 +54,11 @@ pub fn judge(asked: &Asked<FailoverRequest>, facts: &Facts) -> Verdict {
     }
 }
 
-fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Stop> {
+fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     let seconds = new.spec.drain_timeout_seconds;
     if seconds.is_some_and(|s| !(0..=3600).contains(&s)) {
         let message = "spec.drainTimeoutSeconds must be between 0 and 3600";
-        return Err(Stop::invalid("spec.drainTimeoutSeconds", message));
+        return Err(Denial::invalid("spec.drainTimeoutSeconds", message));
     }
     let group = existing_group(
         &facts.group,
@@ -71,7 +73,7 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Stop> {
             "spec.targetCluster \"{target}\" is not a cluster of ProtectionZone {}",
             name(&zone.metadata)
         );
-        return Err(Stop::invalid("spec.targetCluster", message)
+        return Err(Denial::invalid("spec.targetCluster", message)
             .help(format!("Set it to {}.", all.join(" or "))));
     }
     if at_rest_on(target, group, facts)? {
@@ -85,26 +87,26 @@ pub(super) fn existing_group<'a>(
     group: &'a Seen<ProtectionGroup>,
     named: &str,
     namespace: &str,
-) -> Result<&'a ProtectionGroup, Stop> {
+) -> Result<&'a ProtectionGroup, Denial> {
     known(group, &format!("ProtectionGroup {named}"))?.ok_or_else(|| {
         let message = format!("ProtectionGroup {named} not found in namespace {namespace}");
-        Stop::invalid("spec.protectionGroupRef.name", message).help(format!(
+        Denial::invalid("spec.protectionGroupRef.name", message).help(format!(
             "Name one of: kubectl -n {namespace} get protectiongroups"
         ))
     })
 }
 
 /// FR-3.
-pub(super) fn already_active(target: &str, group: &ProtectionGroup) -> Stop {
+pub(super) fn already_active(target: &str, group: &ProtectionGroup) -> Denial {
     let message = format!(
         "spec.targetCluster \"{target}\" is already the active cluster of ProtectionGroup {}",
         name(&group.metadata)
     );
-    Stop::invalid("spec.targetCluster", message)
+    Denial::invalid("spec.targetCluster", message)
 }
 
 /// Whether the group is where the request wants it and nothing is left to do there.
-fn at_rest_on(target: &str, group: &ProtectionGroup, facts: &Facts) -> Result<bool, Stop> {
+fn at_rest_on(target: &str, group: &ProtectionGroup, facts: &Facts) -> Result<bool, Denial> {
     let Some(status) = &group.status else {
         return Ok(false);
     };
@@ -146,18 +148,18 @@ fn creation_warnings(new: &FailoverRequest, facts: &Facts) -> Vec<String> {
 }
 
 /// FR-4.
-fn update(old: &FailoverRequest, new: &FailoverRequest) -> Result<(), Stop> {
+fn update(old: &FailoverRequest, new: &FailoverRequest) -> Result<(), Denial> {
     let mut kept = new.spec.clone();
     kept.abort = old.spec.abort;
     if kept != old.spec {
         let message = "FailoverRequest spec is immutable";
-        return Err(Stop::invalid("spec", message).help(
+        return Err(Denial::invalid("spec", message).help(
             "Create a new FailoverRequest; spec.abort can be set to true to stop this one.",
         ));
     }
     if old.spec.abort && !new.spec.abort {
         let message = "spec.abort cannot be taken back";
-        return Err(Stop::invalid("spec.abort", message));
+        return Err(Denial::invalid("spec.abort", message));
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ pub struct Subjects {
 /// The product's own identities on the cluster whose webhook is asked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Ours {
+pub struct OwnIdentities {
     /// The zone's manager. On the hub it is a ServiceAccount; on a workload cluster it is whoever the
     /// kubeconfig of the zone authenticates as, which only the zone can tell. A kubeconfig that people
     /// share makes the manager of them all.
@@ -29,7 +29,7 @@ pub struct Ours {
     pub local: Subjects,
 }
 
-impl Ours {
+impl OwnIdentities {
     /// On the hub: a zone's manager, and the zone controller with the namespace that it runs in.
     pub fn on_hub(zone_namespace: &str, controller_namespace: &str) -> Self {
         Self {

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::DRBDResource;
 use serde_json::Value;
 
 use super::virtual_machine::{Protection, title};
-use super::{Asked, Change, Stop, Verdict, known};
+use super::{Asked, Change, Denial, Verdict, known};
 
 /// What a creation depends on; nothing else is asked about.
 #[derive(Clone, Debug)]
@@ -29,7 +29,7 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
     super::verdict(create(new, facts), Vec::new())
 }
 
-fn create(new: &Value, facts: &Facts) -> Result<(), Stop> {
+fn create(new: &Value, facts: &Facts) -> Result<(), Denial> {
     let instance = new.pointer("/spec/vmiName").and_then(Value::as_str);
     let Some(instance) = instance.filter(|i| !i.is_empty()) else {
         // KubeVirt refuses it in its own words.
@@ -48,7 +48,7 @@ fn create(new: &Value, facts: &Facts) -> Result<(), Stop> {
                 "live migration of {vm} is not allowed: it is protected by Site Recovery and pinned to node {}",
                 node(facts).unwrap_or("(not known)")
             );
-            return Err(Stop::forbidden("spec.vmiName", message).help(
+            return Err(Denial::forbidden("spec.vmiName", message).help(
                 "To empty the node, move the VM's group to the other site with a FailoverRequest, or stop the VM.",
             ));
         }

@@ -27,6 +27,7 @@
 pub mod drbd_resource;
 pub mod eviction;
 pub mod failover_request;
+mod identity;
 pub mod migration;
 pub mod policy;
 pub mod protection_group;
@@ -36,7 +37,6 @@ pub mod rpo_event;
 mod source_cluster;
 pub mod test_failover;
 pub mod virtual_machine;
-mod who;
 pub mod zone;
 
 use farshore_common::Seen;
@@ -44,11 +44,11 @@ pub use farshore_common::admission::{
     Asked, Change, Reason, Refusal, Requester, Reviewed, Verdict,
 };
 use farshore_site_recovery_api::ProtectionZone;
+pub use identity::{OwnIdentities, Subjects};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-pub use who::{Ours, Subjects};
 
 /// The verdict of rules that ran until the first refusal.
-fn verdict(rules: Result<(), Stop>, warnings: Vec<String>) -> Verdict {
+fn verdict(rules: Result<(), Denial>, warnings: Vec<String>) -> Verdict {
     match rules {
         Ok(()) => Verdict {
             refusal: None,
@@ -63,12 +63,12 @@ fn verdict(rules: Result<(), Stop>, warnings: Vec<String>) -> Verdict {
 
 /// A rule's no, with what the reader can do about it.
 #[derive(Debug)]
-struct Stop {
+struct Denial {
     refusal: Refusal,
     help: Option<String>,
 }
 
-impl Stop {
+impl Denial {
     fn new(reason: Reason, field: &str, message: impl Into<String>) -> Self {
         Self {
             refusal: Refusal {
@@ -100,11 +100,11 @@ impl Stop {
 }
 
 /// A fact that the answer depends on: there, or known not to be there.
-fn known<'a, T>(fact: &'a Seen<T>, what: &str) -> Result<Option<&'a T>, Stop> {
+fn known<'a, T>(fact: &'a Seen<T>, what: &str) -> Result<Option<&'a T>, Denial> {
     match fact {
         Seen::Present(value) => Ok(Some(value)),
         Seen::Absent => Ok(None),
-        Seen::Unknown(why) => Err(Stop::new(
+        Seen::Unknown(why) => Err(Denial::new(
             Reason::Unavailable,
             "",
             format!(
@@ -115,16 +115,16 @@ fn known<'a, T>(fact: &'a Seen<T>, what: &str) -> Result<Option<&'a T>, Stop> {
 }
 
 /// A list of which none is as good as empty.
-fn known_all<'a, T>(fact: &'a Seen<Vec<T>>, what: &str) -> Result<&'a [T], Stop> {
+fn known_all<'a, T>(fact: &'a Seen<Vec<T>>, what: &str) -> Result<&'a [T], Denial> {
     Ok(known(fact, what)?.map_or(&[], Vec::as_slice))
 }
 
 /// A field that keeps the value it was created with.
-fn fixed<T: PartialEq>(old: &T, new: &T, field: &str, message: &str) -> Result<(), Stop> {
+fn fixed<T: PartialEq>(old: &T, new: &T, field: &str, message: &str) -> Result<(), Denial> {
     if old == new {
         return Ok(());
     }
-    Err(Stop::invalid(field, message))
+    Err(Denial::invalid(field, message))
 }
 
 fn name(metadata: &ObjectMeta) -> &str {
@@ -139,18 +139,18 @@ fn namespace(metadata: &ObjectMeta) -> &str {
 fn open_zone<'a>(
     zone: &'a Seen<ProtectionZone>,
     namespace: &str,
-) -> Result<&'a ProtectionZone, Stop> {
+) -> Result<&'a ProtectionZone, Denial> {
     let zone = any_zone(zone, namespace)?;
     let named = name(&zone.metadata);
     if zone.is_leaving() {
         let message = format!(
             "ProtectionZone {named} is being deleted; create nothing new in namespace {namespace} until it is made again"
         );
-        return Err(Stop::forbidden("metadata.namespace", message));
+        return Err(Denial::forbidden("metadata.namespace", message));
     }
     match crate::protection::zone_refusal(zone) {
         None => Ok(zone),
-        Some(message) => Err(Stop::forbidden("metadata.namespace", message).help(format!(
+        Some(message) => Err(Denial::forbidden("metadata.namespace", message).help(format!(
             "Try again when its condition ClustersValidated is True: kubectl -n {namespace} describe protectionzone {named}"
         ))),
     }
@@ -160,13 +160,13 @@ fn open_zone<'a>(
 fn any_zone<'a>(
     zone: &'a Seen<ProtectionZone>,
     namespace: &str,
-) -> Result<&'a ProtectionZone, Stop> {
+) -> Result<&'a ProtectionZone, Denial> {
     let what = format!("the ProtectionZone of namespace {namespace}");
     known(zone, &what)?.ok_or_else(|| {
         let message = format!(
             "there is no ProtectionZone in namespace {namespace}; create one first, or use the namespace of a zone"
         );
-        Stop::forbidden("metadata.namespace", message)
+        Denial::forbidden("metadata.namespace", message)
     })
 }
 

@@ -16,7 +16,8 @@ use farshore_site_recovery_api::replication_policy::{OnNoQuorum, SplitBrainPolic
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 
 use super::{
-    Asked, Change, Ours, Reviewed, Stop, Verdict, fixed, known, known_all, name, namespace,
+    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, fixed, known, known_all, name,
+    namespace,
 };
 use crate::protection::policy::default_of;
 
@@ -25,7 +26,7 @@ use crate::protection::policy::default_of;
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The product on the hub.
-    pub ours: Ours,
+    pub ours: OwnIdentities,
     /// The zone of the namespace.
     pub zone: Seen<ProtectionZone>,
     /// The policies of the namespace.
@@ -61,7 +62,7 @@ fn update(
     new: &DRBDReplicationPolicy,
     ours: bool,
     facts: &Facts,
-) -> Result<(), Stop> {
+) -> Result<(), Denial> {
     fixed(
         &old.spec.net.shared_secret_ref,
         &new.spec.net.shared_secret_ref,
@@ -76,7 +77,7 @@ fn update(
 }
 
 /// There is no other default.
-fn only_default(new: &DRBDReplicationPolicy, facts: &Facts) -> Result<(), Stop> {
+fn only_default(new: &DRBDReplicationPolicy, facts: &Facts) -> Result<(), Denial> {
     if !new.spec.is_default {
         return Ok(());
     }
@@ -102,14 +103,14 @@ fn only_default(new: &DRBDReplicationPolicy, facts: &Facts) -> Result<(), Stop> 
                 "namespace {namespace} already has a default DRBDReplicationPolicy {}",
                 name(&other.metadata)
             );
-            Err(Stop::forbidden("spec.isDefault", message)
+            Err(Denial::forbidden("spec.isDefault", message)
                 .help("Change the parameters of that one, or set spec.isDefault to false here."))
         }
     }
 }
 
 /// It is not the default that a zone, which stays, keeps.
-fn not_of_zone(old: &DRBDReplicationPolicy, field: &str, facts: &Facts) -> Result<(), Stop> {
+fn not_of_zone(old: &DRBDReplicationPolicy, field: &str, facts: &Facts) -> Result<(), Denial> {
     let what = format!(
         "the ProtectionZone of namespace {}",
         namespace(&old.metadata)
@@ -123,7 +124,7 @@ fn not_of_zone(old: &DRBDReplicationPolicy, field: &str, facts: &Facts) -> Resul
                 "policy {policy} is managed by ProtectionZone {}",
                 name(&zone.metadata)
             );
-            Err(Stop::forbidden(field, message)
+            Err(Denial::forbidden(field, message)
                 .help("Its parameters may be changed; it goes with the zone."))
         }
         _ => Ok(()),

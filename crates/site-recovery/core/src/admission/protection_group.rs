@@ -17,7 +17,9 @@ use farshore_common::Seen;
 use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 
-use super::{Asked, Change, Reviewed, Stop, Verdict, known, known_all, name, namespace, open_zone};
+use super::{
+    Asked, Change, Denial, Reviewed, Verdict, known, known_all, name, namespace, open_zone,
+};
 use crate::failover::resolve_members;
 use crate::group;
 
@@ -41,9 +43,9 @@ pub fn judge(asked: &Asked<ProtectionGroup>, facts: &Facts) -> Verdict {
         return Verdict::default();
     }
     match &asked.change {
-        Change::Create { new } => super::verdict(create(new, facts), budget_warnings(new, facts)),
+        Change::Create { new } => super::verdict(create(new, facts), timeout_warnings(new, facts)),
         Change::Update { old, new } => {
-            let mut warnings = budget_warnings(new, facts);
+            let mut warnings = timeout_warnings(new, facts);
             if let Seen::Present(failover) = &facts.failover
                 && old.spec.desired_state != new.spec.desired_state
             {
@@ -57,10 +59,10 @@ pub fn judge(asked: &Asked<ProtectionGroup>, facts: &Facts) -> Verdict {
     }
 }
 
-fn create(new: &ProtectionGroup, facts: &Facts) -> Result<(), Stop> {
+fn create(new: &ProtectionGroup, facts: &Facts) -> Result<(), Denial> {
     if !is_label(name(&new.metadata)) {
         let message = "metadata.name must be a DNS-1123 label";
-        return Err(Stop::invalid("metadata.name", message).help(
+        return Err(Denial::invalid("metadata.name", message).help(
             "Use at most 63 lower-case letters, digits and -, with a letter or digit at both ends.",
         ));
     }
@@ -69,7 +71,7 @@ fn create(new: &ProtectionGroup, facts: &Facts) -> Result<(), Stop> {
     joining(new, all, facts)
 }
 
-fn update(old: &ProtectionGroup, new: &ProtectionGroup, facts: &Facts) -> Result<(), Stop> {
+fn update(old: &ProtectionGroup, new: &ProtectionGroup, facts: &Facts) -> Result<(), Denial> {
     let members = old.spec.members != new.spec.members;
     if members || old.spec.sla != new.spec.sla {
         let field = if members { "spec.members" } else { "spec.sla" };
@@ -89,15 +91,17 @@ fn same(a: &GroupMember, b: &GroupMember) -> bool {
 }
 
 /// PG-4.
-fn unlocked(group: &ProtectionGroup, field: &str, facts: &Facts) -> Result<(), Stop> {
+fn unlocked(group: &ProtectionGroup, field: &str, facts: &Facts) -> Result<(), Denial> {
     let named = name(&group.metadata);
     let what = format!("whether a failover moves ProtectionGroup {named}");
     match known(&facts.failover, &what)? {
         None => Ok(()),
-        Some(failover) => Err(Stop::conflict(field, locked(named, failover)).help(format!(
-            "Change it when that has ended: kubectl -n {} get failoverrequest {failover}",
-            namespace(&group.metadata)
-        ))),
+        Some(failover) => Err(
+            Denial::conflict(field, locked(named, failover)).help(format!(
+                "Change it when that has ended: kubectl -n {} get failoverrequest {failover}",
+                namespace(&group.metadata)
+            )),
+        ),
     }
 }
 
@@ -111,7 +115,7 @@ fn joining<'a>(
     new: &ProtectionGroup,
     members: impl Iterator<Item = (usize, &'a GroupMember)>,
     facts: &Facts,
-) -> Result<(), Stop> {
+) -> Result<(), Denial> {
     let mut members = members.peekable();
     if members.peek().is_none() {
         return Ok(());
@@ -144,7 +148,7 @@ fn joining<'a>(
                     "Take it out of that group first: kubectl -n {namespace} edit protectiongroup {other_name}"
                 ),
             };
-            return Err(Stop::forbidden(&format!("spec.members[{index}]"), message).help(help));
+            return Err(Denial::forbidden(&format!("spec.members[{index}]"), message).help(help));
         }
     }
     one_source(new, requests)
@@ -168,7 +172,7 @@ fn title(request: Option<&ProtectionRequest>, member: &GroupMember) -> String {
 }
 
 /// PG-5, about the members that have a request and stay.
-fn one_source(new: &ProtectionGroup, requests: &[ProtectionRequest]) -> Result<(), Stop> {
+fn one_source(new: &ProtectionGroup, requests: &[ProtectionRequest]) -> Result<(), Denial> {
     let (found, _) = resolve_members(new, requests);
     let mut staying = found.iter().filter(|r| !r.is_leaving());
     let Some(first) = staying.next() else {
@@ -184,7 +188,7 @@ fn one_source(new: &ProtectionGroup, requests: &[ProtectionRequest]) -> Result<(
             let say = |r: &ProtectionRequest| {
                 format!("{} is on {}", name(&r.metadata), r.spec.source_cluster)
             };
-            Err(Stop::invalid("spec.members", message).help(format!(
+            Err(Denial::invalid("spec.members", message).help(format!(
                 "{}, {}: move one with a group of its own first.",
                 say(first),
                 say(other)
@@ -194,7 +198,7 @@ fn one_source(new: &ProtectionGroup, requests: &[ProtectionRequest]) -> Result<(
 }
 
 /// Limits that the zone's budget cuts short; a FailoverRequest may bring a longer one.
-fn budget_warnings(new: &ProtectionGroup, facts: &Facts) -> Vec<String> {
+fn timeout_warnings(new: &ProtectionGroup, facts: &Facts) -> Vec<String> {
     let Some(zone) = facts.zone.present() else {
         return Vec::new();
     };

@@ -25,7 +25,7 @@ use jiff::Timestamp;
 pub use super::request_facts::Facts;
 use super::source_cluster::in_zone;
 use super::{
-    Asked, Change, Stop, Verdict, fixed, known, known_all, name, namespace, open_zone,
+    Asked, Change, Denial, Verdict, fixed, known, known_all, name, namespace, open_zone,
     source_cluster,
 };
 use crate::protection::{disks, policy};
@@ -57,7 +57,7 @@ pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
     }
 }
 
-fn create(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
+fn create(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     terms(new, facts)?;
     let zone = open_zone(&facts.zone, namespace(&new.metadata))?;
     in_zone(&new.spec.source_cluster, zone)?;
@@ -66,7 +66,7 @@ fn create(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
 }
 
 /// PR-1 and PR-2: what no state of the world makes possible comes first.
-fn terms(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
+fn terms(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let spec = &new.spec;
     if spec.replication_protocol == Protocol::A {
         let what = format!(
@@ -76,19 +76,19 @@ fn terms(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
         let zone = known(&facts.zone, &what)?;
         if !zone.is_some_and(|z| policy::gate(z, "ReplicationProtocolA")) {
             let message = "ReplicationProtocolA is not supported yet";
-            return Err(Stop::invalid("spec.replicationProtocol", message)
+            return Err(Denial::invalid("spec.replicationProtocol", message)
                 .help("Leave spec.replicationProtocol out, or set it to C."));
         }
     }
     if spec.rpo != 0 && spec.replication_protocol == Protocol::C {
         let message = "spec.rpo must be 0 when spec.replicationProtocol is C";
-        return Err(Stop::invalid("spec.rpo", message));
+        return Err(Denial::invalid("spec.rpo", message));
     }
     Ok(())
 }
 
 /// PR-5. A request that was refused holds nothing and does not keep out the one that corrects it.
-fn alone(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
+fn alone(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let what = format!(
         "the ProtectionRequests of namespace {}",
         namespace(&new.metadata)
@@ -107,13 +107,13 @@ fn alone(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
                 new.vm(),
                 name(&other.metadata)
             );
-            Err(Stop::forbidden("spec.vmName", message))
+            Err(Denial::forbidden("spec.vmName", message))
         }
     }
 }
 
 /// PR-6. The VM is looked at again before anything is done to it.
-fn few_disks(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
+fn few_disks(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let vm = new.vm();
     let what = format!("VirtualMachine {vm} (cluster {})", new.spec.source_cluster);
     let Some(machine) = known(&facts.vm, &what)? else {
@@ -126,7 +126,7 @@ fn few_disks(new: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
         return Ok(());
     }
     let message = format!("VirtualMachine {vm} has {n} disks; at most {MOST_DISKS} are supported");
-    Err(Stop::invalid("spec.vmName", message).help(format!(
+    Err(Denial::invalid("spec.vmName", message).help(format!(
         "Detach {} of them, or put their data on fewer disks.",
         n - MOST_DISKS
     )))
@@ -154,7 +154,7 @@ fn ignored_policy(new: &ProtectionRequest, facts: &Facts) -> Option<String> {
 }
 
 /// PR-7.
-fn chosen(old: &ProtectionRequest, new: &ProtectionRequest) -> Result<(), Stop> {
+fn chosen(old: &ProtectionRequest, new: &ProtectionRequest) -> Result<(), Denial> {
     let (was, is) = (&old.spec, &new.spec);
     const VM: &str = "spec.vmName and spec.vmNamespace are immutable";
     fixed(&was.vm_name, &is.vm_name, "spec.vmName", VM)?;
@@ -187,7 +187,7 @@ fn chosen(old: &ProtectionRequest, new: &ProtectionRequest) -> Result<(), Stop> 
 }
 
 /// PR-9. The finalizer waits for the same; this says so before the deletion has begun for good.
-fn delete(old: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
+fn delete(old: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let request = name(&old.metadata);
     let what = format!("whether a failover moves ProtectionRequest {request}");
     match known(&facts.failover, &what)? {
@@ -195,7 +195,7 @@ fn delete(old: &ProtectionRequest, facts: &Facts) -> Result<(), Stop> {
         Some(failover) => {
             let message =
                 format!("ProtectionRequest {request} is part of active FailoverRequest {failover}");
-            Err(Stop::conflict("", message).help(format!(
+            Err(Denial::conflict("", message).help(format!(
                 "Delete it when that has ended: kubectl -n {} get failoverrequest {failover}",
                 namespace(&old.metadata)
             )))

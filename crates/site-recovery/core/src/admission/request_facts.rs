@@ -6,7 +6,7 @@ use farshore_site_recovery_api::{
 };
 use serde_json::Value;
 
-use super::Ours;
+use super::OwnIdentities;
 
 /// What the answers depend on. Creation: zone, requests, VM, and policies for a warning. A changed
 /// `sourceCluster`: zone, failover, and for the members of a group in need also requests and groups.
@@ -14,7 +14,7 @@ use super::Ours;
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The product on the hub.
-    pub ours: Ours,
+    pub ours: OwnIdentities,
     /// The zone of the namespace.
     pub zone: Seen<ProtectionZone>,
     /// Its policies.

@@ -29,13 +29,13 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 
 use super::request_facts::Facts;
-use super::{Requester, Reviewed, Stop, any_zone, clusters, known, known_all, name, namespace};
+use super::{Denial, Requester, Reviewed, any_zone, clusters, known, known_all, name, namespace};
 use crate::group;
 
 const REFUSAL: &str = "spec.sourceCluster can only be changed by a FailoverRequest";
 
 /// PR-4.
-pub(super) fn in_zone(cluster: &str, zone: &ProtectionZone) -> Result<(), Stop> {
+pub(super) fn in_zone(cluster: &str, zone: &ProtectionZone) -> Result<(), Denial> {
     let all = clusters(zone);
     if all.contains(&cluster) {
         return Ok(());
@@ -44,7 +44,7 @@ pub(super) fn in_zone(cluster: &str, zone: &ProtectionZone) -> Result<(), Stop> 
         "spec.sourceCluster \"{cluster}\" is not a cluster of ProtectionZone {}",
         name(&zone.metadata)
     );
-    Err(Stop::invalid("spec.sourceCluster", message)
+    Err(Denial::invalid("spec.sourceCluster", message)
         .help(format!("Set it to {}.", all.join(" or "))))
 }
 
@@ -54,7 +54,7 @@ pub(super) fn judge(
     new: &ProtectionRequest,
     by: &Requester,
     facts: &Facts,
-) -> Result<(), Stop> {
+) -> Result<(), Denial> {
     if facts.ours.manager.has(by) {
         // A failover takes its target from the zone; nothing else is to be checked while it writes.
         return if facts.failover.is_absent() {
@@ -84,8 +84,8 @@ pub(super) fn judge(
     )))
 }
 
-fn refuse() -> Stop {
-    Stop::forbidden("spec.sourceCluster", REFUSAL)
+fn refuse() -> Denial {
+    Denial::forbidden("spec.sourceCluster", REFUSAL)
 }
 
 /// Whether the request itself is in a state that only a change of the field leaves, or that it does not
@@ -119,7 +119,7 @@ fn group_in_need(
     old: &ProtectionRequest,
     new: &ProtectionRequest,
     facts: &Facts,
-) -> Result<bool, Stop> {
+) -> Result<bool, Denial> {
     let of = |kind: &str| format!("the {kind} of namespace {}", namespace(&old.metadata));
     // A request without a group has no other members, whatever the requests are.
     let groups = known_all(&facts.groups, &of("ProtectionGroups"))?;

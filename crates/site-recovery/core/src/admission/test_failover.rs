@@ -15,13 +15,15 @@ use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
 
 use super::failover_request::{already_active, existing_group};
 use super::protection_group::locked;
-use super::{Asked, Change, Ours, Reviewed, Stop, Verdict, known, known_all, name, namespace};
+use super::{
+    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, known, known_all, name, namespace,
+};
 
 /// What the answers depend on. Creation: all of them. The rest: none.
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The product on the hub.
-    pub ours: Ours,
+    pub ours: OwnIdentities,
     /// The group that the test names.
     pub group: Seen<ProtectionGroup>,
     /// The TestFailovers of the namespace.
@@ -63,7 +65,7 @@ fn without_effect(new: &TestFailover) -> Vec<String> {
         .collect()
 }
 
-fn create(new: &TestFailover, facts: &Facts) -> Result<(), Stop> {
+fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {
     let named = &new.spec.protection_group_ref.name;
     let group = existing_group(&facts.group, named, namespace(&new.metadata))?;
     let active = group
@@ -79,7 +81,7 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Stop> {
     let what = format!("whether a failover moves ProtectionGroup {named}");
     if let Some(failover) = known(&facts.failover, &what)? {
         let message = locked(named, failover);
-        return Err(Stop::forbidden("spec.protectionGroupRef.name", message)
+        return Err(Denial::forbidden("spec.protectionGroupRef.name", message)
             .help("Create it anew when that has ended."));
     }
     let what = format!(
@@ -108,16 +110,16 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Stop> {
                     name(&other.metadata)
                 )
             };
-            Err(Stop::forbidden("spec.protectionGroupRef.name", message).help(help))
+            Err(Denial::forbidden("spec.protectionGroupRef.name", message).help(help))
         }
     }
 }
 
-fn namespace_kept(old: &TestFailover, new: &TestFailover) -> Result<(), Stop> {
+fn namespace_kept(old: &TestFailover, new: &TestFailover) -> Result<(), Denial> {
     let of = |t: &TestFailover| t.status.as_ref().and_then(|s| s.test_namespace.clone());
     if of(old) == of(new) {
         return Ok(());
     }
     let message = "status.testNamespace is written by Site Recovery alone; leave it as it is";
-    Err(Stop::forbidden("status.testNamespace", message))
+    Err(Denial::forbidden("status.testNamespace", message))
 }

@@ -25,7 +25,7 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
 
-use super::{Asked, Change, Ours, Reviewed, Stop, Verdict, known};
+use super::{Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, known};
 use crate::protection::disks;
 use crate::vm::{self, Source};
 
@@ -34,7 +34,7 @@ use crate::vm::{self, Source};
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The product on this cluster.
-    pub ours: Ours,
+    pub ours: OwnIdentities,
     /// The DRBDResource of the VM: the one of its namespace whose `vmRef` names it.
     pub resource: Seen<DRBDResource>,
 }
@@ -78,7 +78,7 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
 }
 
 /// The rules for a VM if it is protected.
-fn guarded(vm: &Value, facts: &Facts, rules: impl FnOnce() -> Result<(), Stop>) -> Verdict {
+fn guarded(vm: &Value, facts: &Facts, rules: impl FnOnce() -> Result<(), Denial>) -> Verdict {
     match Protection::of(Some(vm), &facts.resource) {
         Protection::Yes => super::verdict(rules(), Vec::new()),
         Protection::No => Verdict::default(),
@@ -107,7 +107,7 @@ fn update(old: &Value, new: &Value, facts: &Facts) -> Verdict {
                 "VirtualMachine {} is protected by Site Recovery: node placement cannot be changed",
                 title(old)
             );
-            return Err(Stop::forbidden(
+            return Err(Denial::forbidden(
                 &format!("spec.template.spec.{field}"),
                 message,
             ));
@@ -138,7 +138,7 @@ fn placed<'a>(vm: &'a Value, field: &str) -> Option<&'a Value> {
 }
 
 /// VM-3. Replicated is what runs from its replicated disk already, and what the resource names.
-fn replicated_volumes(old: &Value, new: &Value, facts: &Facts) -> Result<(), Stop> {
+fn replicated_volumes(old: &Value, new: &Value, facts: &Facts) -> Result<(), Denial> {
     let originals = disks::unprotected_volumes(old);
     let named = |name: &str| {
         let resource = facts.resource.present();
@@ -158,7 +158,7 @@ fn replicated_volumes(old: &Value, new: &Value, facts: &Facts) -> Result<(), Sto
                 "VirtualMachine {} is protected by Site Recovery: replicated volumes cannot be changed; unprotect it first",
                 title(old)
             );
-            return Err(Stop::forbidden("spec.template.spec.volumes", message));
+            return Err(Denial::forbidden("spec.template.spec.volumes", message));
         }
     }
     Ok(())
@@ -180,7 +180,7 @@ fn added(old: &Value, new: &Value) -> Vec<String> {
 }
 
 /// VM-4. `vm` is what stands there, or shall.
-fn start(vm: &Value, facts: &Facts) -> Result<(), Stop> {
+fn start(vm: &Value, facts: &Facts) -> Result<(), Denial> {
     let what = format!("the DRBDResource of VirtualMachine {}", title(vm));
     match known(&facts.resource, &what)? {
         Some(resource) if resource.spec.role == Role::Secondary => {
@@ -188,7 +188,7 @@ fn start(vm: &Value, facts: &Facts) -> Result<(), Stop> {
                 "VirtualMachine {} is the standby copy; it can only be started by a failover",
                 title(vm)
             );
-            Err(Stop::forbidden("spec", message).help(format!(
+            Err(Denial::forbidden("spec", message).help(format!(
                 "Create a FailoverRequest whose spec.targetCluster is {} in namespace {} of the hub.",
                 resource.spec.cluster,
                 names::zone_namespace(&resource.spec.zone)
@@ -199,13 +199,13 @@ fn start(vm: &Value, facts: &Facts) -> Result<(), Stop> {
 }
 
 /// VM-5.
-fn no_deletion(vm: &Value) -> Stop {
+fn no_deletion(vm: &Value) -> Denial {
     let message = format!(
         "VirtualMachine {} is protected by Site Recovery; delete its ProtectionRequest first",
         title(vm)
     );
     let owner = disks::owner(vm).unwrap_or("of this VM");
-    Stop::forbidden("", message).help(format!(
+    Denial::forbidden("", message).help(format!(
         "ProtectionRequest {owner} is on the hub. If it is gone for good: remove the DRBDResource of this VM and the annotation {}.",
         annotations::PROTECTED_BY
     ))

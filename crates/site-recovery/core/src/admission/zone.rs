@@ -15,7 +15,7 @@ use farshore_common::{Seen, words};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::zone::{Distribution, ZoneCluster};
 
-use super::{Asked, Change, Stop, Verdict, fixed, known, name, namespace};
+use super::{Asked, Change, Denial, Verdict, fixed, known, name, namespace};
 
 /// Gates that the product asks for.
 const GATES: [&str; 2] = ["CustomReplicationPolicy", "ReplicationProtocolA"];
@@ -47,21 +47,21 @@ pub fn judge(asked: &Asked<ProtectionZone>, facts: &Facts) -> Verdict {
     }
 }
 
-fn create(new: &ProtectionZone) -> Result<(), Stop> {
+fn create(new: &ProtectionZone) -> Result<(), Denial> {
     let (namespace, zone) = (namespace(&new.metadata), name(&new.metadata));
     if let Some(fault) = crate::zone::namespace_fault(namespace, zone) {
         let message = "a ProtectionZone must be created in a namespace named dr-<name>";
-        return Err(Stop::forbidden("metadata.namespace", message).help(fault.command));
+        return Err(Denial::forbidden("metadata.namespace", message).help(fault.command));
     }
     unique(&new.spec.clusters)?;
     gates(None, new)
 }
 
-fn unique(clusters: &[ZoneCluster]) -> Result<(), Stop> {
+fn unique(clusters: &[ZoneCluster]) -> Result<(), Denial> {
     for (index, cluster) in clusters.iter().enumerate() {
         if clusters[..index].iter().any(|c| c.name == cluster.name) {
             let field = format!("spec.clusters[{index}].name");
-            return Err(Stop::invalid(
+            return Err(Denial::invalid(
                 &field,
                 "spec.clusters: cluster names must be unique",
             ));
@@ -71,12 +71,12 @@ fn unique(clusters: &[ZoneCluster]) -> Result<(), Stop> {
 }
 
 /// Gates that are set anew; one that stands there from another version stays.
-fn gates(old: Option<&ProtectionZone>, new: &ProtectionZone) -> Result<(), Stop> {
+fn gates(old: Option<&ProtectionZone>, new: &ProtectionZone) -> Result<(), Denial> {
     let stood = |gate: &str| old.is_some_and(|o| o.spec.feature_gates.contains_key(gate));
     let mut all = new.spec.feature_gates.keys();
     match all.find(|g| !GATES.contains(&g.as_str()) && !stood(g)) {
         None => Ok(()),
-        Some(gate) => Err(Stop::invalid(
+        Some(gate) => Err(Denial::invalid(
             &format!("spec.featureGates.{gate}"),
             format!(
                 "spec.featureGates: there is no feature gate \"{gate}\"; there are {}",
@@ -107,7 +107,7 @@ fn warnings(old: &[ZoneCluster], new: &ProtectionZone) -> Vec<String> {
     warnings
 }
 
-fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(), Stop> {
+fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(), Denial> {
     let names = |z: &ProtectionZone| -> Vec<String> {
         z.spec.clusters.iter().map(|c| c.name.clone()).collect()
     };
@@ -135,7 +135,7 @@ fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(
                     name(&old.metadata),
                     words::count(protected, "ProtectionRequest")
                 );
-                return Err(Stop::invalid(&field, message));
+                return Err(Denial::invalid(&field, message));
             }
         }
     }
@@ -145,12 +145,12 @@ fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(
             "spec.ports can only be widened: it must hold {} to {}",
             was.start, was.end
         );
-        return Err(Stop::invalid("spec.ports", message));
+        return Err(Denial::invalid("spec.ports", message));
     }
     gates(Some(old), new)
 }
 
-fn requests(zone: &ProtectionZone, facts: &Facts) -> Result<usize, Stop> {
+fn requests(zone: &ProtectionZone, facts: &Facts) -> Result<usize, Denial> {
     let what = format!(
         "the ProtectionRequests of namespace {}",
         namespace(&zone.metadata)
@@ -158,7 +158,7 @@ fn requests(zone: &ProtectionZone, facts: &Facts) -> Result<usize, Stop> {
     Ok(known(&facts.requests, &what)?.copied().unwrap_or(0))
 }
 
-fn delete(old: &ProtectionZone, facts: &Facts) -> Result<(), Stop> {
+fn delete(old: &ProtectionZone, facts: &Facts) -> Result<(), Denial> {
     // One that was never let into its namespace holds nothing there: the requests are another zone's.
     if old.metadata.finalizers.iter().flatten().next().is_none() {
         return Ok(());
@@ -171,7 +171,7 @@ fn delete(old: &ProtectionZone, facts: &Facts) -> Result<(), Stop> {
                 name(&old.metadata),
                 words::count(n, "ProtectionRequest")
             );
-            Err(Stop::conflict("", message).help(format!(
+            Err(Denial::conflict("", message).help(format!(
                 "Look with: kubectl -n {} get protectionrequests",
                 namespace(&old.metadata)
             )))

@@ -1,11 +1,11 @@
 //! Why an object is not well: the chains of causes from it down to what nothing else explains.
 //!
-//! Every kind says what is wrong with it ([`trouble`]), and the reason of that says which others it comes from
+//! Every kind says what is wrong with it ([`symptom`]), and the reason of that says which others it comes from
 //! (`part`). The last one of a chain is what a person has to mend.
 
+mod objects;
 mod part;
-pub mod trouble;
-mod world;
+pub mod symptom;
 
 #[cfg(test)]
 mod tests;
@@ -14,13 +14,13 @@ use std::fmt;
 
 use farshore_common::words::{self, moment};
 use jiff::Timestamp;
+pub use objects::{ClusterObjects, ZoneObjects, unreachable_since};
 use part::Part;
 use serde::Serialize;
-pub use world::{Site, World, missed_since};
 
 /// What can be asked about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum ObjectKind {
     ProtectionZone,
     ProtectionGroup,
     ProtectionRequest,
@@ -71,17 +71,17 @@ pub enum Explanation {
     /// There is no such object.
     NotFound,
     /// Nothing was found to be wrong with it.
-    Well,
+    Healthy,
     /// Why it is not: one chain for each cause, those that explain most of it first.
-    Ails(Vec<Chain>),
+    Unhealthy(Vec<Chain>),
 }
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let chains = match self {
             Self::NotFound => return f.write_str("there is no such object"),
-            Self::Well => return f.write_str("nothing was found to be wrong with it"),
-            Self::Ails(chains) => chains,
+            Self::Healthy => return f.write_str("nothing was found to be wrong with it"),
+            Self::Unhealthy(chains) => chains,
         };
         for (n, chain) in chains.iter().enumerate() {
             if n > 0 {
@@ -101,7 +101,7 @@ impl fmt::Display for Explanation {
 }
 
 /// Explains an object of the zone's namespace on the hub.
-pub fn explain(world: &World, kind: Asked, name: &str) -> Explanation {
+pub fn explain(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Explanation {
     let Some(part) = world.find(kind, name) else {
         return Explanation::NotFound;
     };
@@ -113,11 +113,11 @@ pub fn explain(world: &World, kind: Asked, name: &str) -> Explanation {
     for part in &from {
         descend(world, part, None, &mut Vec::new(), &mut found);
     }
-    if let Some(since) = world.manager_silent {
+    if let Some(since) = world.manager_down_since {
         found.insert(0, vec![silent_manager(world, since)]);
     }
     if found.is_empty() {
-        return Explanation::Well;
+        return Explanation::Healthy;
     }
     let mut causes: Vec<(usize, Chain)> = Vec::new();
     for chain in found {
@@ -128,11 +128,11 @@ pub fn explain(world: &World, kind: Asked, name: &str) -> Explanation {
         }
     }
     causes.sort_by_key(|(times, _)| std::cmp::Reverse(*times));
-    Explanation::Ails(causes.into_iter().map(|(_, chain)| chain).collect())
+    Explanation::Unhealthy(causes.into_iter().map(|(_, chain)| chain).collect())
 }
 
 /// Nobody looks at anything, and nothing fails over, while the manager does not run.
-fn silent_manager(world: &World, since: Timestamp) -> Link {
+fn silent_manager(world: &ZoneObjects, since: Timestamp) -> Link {
     let zone = world.zones.first().map(|z| &z.metadata);
     let namespace = zone
         .and_then(|m| m.namespace.as_deref())
@@ -147,7 +147,7 @@ fn silent_manager(world: &World, since: Timestamp) -> Link {
 
 /// Follows what is not well. What began after `until` explains nothing of something that had ended by then.
 fn descend(
-    world: &World,
+    world: &ZoneObjects,
     part: &Part,
     until: Option<Timestamp>,
     path: &mut Chain,

@@ -13,16 +13,16 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::Asked;
+use super::ObjectKind;
 use super::part::Part;
 use crate::failover::resolve_members;
 use crate::zone::access;
 
 /// A zone: the objects of its namespace on the hub, and its workload clusters.
 #[derive(Clone, Debug, Default)]
-pub struct World {
+pub struct ZoneObjects {
     /// Since when the zone's manager has not renewed its Lease, if it should have: what everything says of itself is as old.
-    pub manager_silent: Option<Timestamp>,
+    pub manager_down_since: Option<Timestamp>,
     pub zones: Vec<ProtectionZone>,
     pub groups: Vec<ProtectionGroup>,
     pub requests: Vec<ProtectionRequest>,
@@ -30,42 +30,42 @@ pub struct World {
     pub tests: Vec<TestFailover>,
     pub replication: Vec<ReplicationGroupStatus>,
     /// By name; Unknown says why one could not be looked at.
-    pub sites: BTreeMap<String, Seen<Site>>,
+    pub sites: BTreeMap<String, Seen<ClusterObjects>>,
 }
 
 /// A workload cluster.
 #[derive(Clone, Debug, Default)]
-pub struct Site {
+pub struct ClusterObjects {
     /// Those of the zone.
     pub resources: Vec<DRBDResource>,
     pub nodes: Vec<Node>,
 }
 
-impl World {
-    pub(super) fn find(&self, kind: Asked, name: &str) -> Option<Part<'_>> {
+impl ZoneObjects {
+    pub(super) fn find(&self, kind: ObjectKind, name: &str) -> Option<Part<'_>> {
         Some(match kind {
-            Asked::ProtectionZone => Part::Zone(named(&self.zones, name, |o| &o.metadata)?),
-            Asked::ProtectionGroup => Part::Group(named(&self.groups, name, |o| &o.metadata)?),
-            Asked::ProtectionRequest => {
+            ObjectKind::ProtectionZone => Part::Zone(named(&self.zones, name, |o| &o.metadata)?),
+            ObjectKind::ProtectionGroup => Part::Group(named(&self.groups, name, |o| &o.metadata)?),
+            ObjectKind::ProtectionRequest => {
                 Part::Request(named(&self.requests, name, |o| &o.metadata)?)
             }
-            Asked::FailoverRequest => {
+            ObjectKind::FailoverRequest => {
                 Part::Failover(named(&self.failovers, name, |o| &o.metadata)?)
             }
-            Asked::VirtualMachine => {
+            ObjectKind::VirtualMachine => {
                 let names =
                     |r: &&ProtectionRequest| r.spec.vm_name == name || r.vm().to_string() == name;
                 Part::Request(self.requests.iter().find(names)?)
             }
-            Asked::TestFailover => Part::Test(named(&self.tests, name, |o| &o.metadata)?),
-            Asked::ReplicationGroupStatus => {
+            ObjectKind::TestFailover => Part::Test(named(&self.tests, name, |o| &o.metadata)?),
+            ObjectKind::ReplicationGroupStatus => {
                 Part::Replication(named(&self.replication, name, |o| &o.metadata)?)
             }
-            Asked::DRBDResource => {
+            ObjectKind::DRBDResource => {
                 let is = |r: &&DRBDResource| r.metadata.name.as_deref() == Some(name);
                 self.worst(self.resources().filter(is).map(Part::Resource))?
             }
-            Asked::DRBDVolume => {
+            ObjectKind::DRBDVolume => {
                 let of = |r: &&ProtectionRequest| {
                     let status = r.status.as_ref();
                     let resource = status.and_then(|s| s.drbd_resource_name.as_deref());
@@ -75,7 +75,7 @@ impl World {
                 };
                 Part::Request(self.requests.iter().find(of)?)
             }
-            Asked::Node => {
+            ObjectKind::Node => {
                 let on = |r: &&DRBDResource| r.spec.node_name.as_deref() == Some(name);
                 self.worst(self.resources().filter(on).map(Part::Node))?
             }
@@ -95,7 +95,7 @@ impl World {
 
     /// The clusters that do not answer. What only this look does not reach says more of who looks.
     pub(super) fn silent(&self) -> Vec<Part<'_>> {
-        let silent = |(name, why)| Some(Part::Cluster(name, why, self.missed_since(name)?));
+        let silent = |(name, why)| Some(Part::Cluster(name, why, self.unreachable_since(name)?));
         self.unknown().filter_map(silent).collect()
     }
 
@@ -103,7 +103,7 @@ impl World {
     pub fn unseen(&self) -> Vec<String> {
         let here = self
             .unknown()
-            .filter(|(name, _)| self.missed_since(name).is_none());
+            .filter(|(name, _)| self.unreachable_since(name).is_none());
         here.map(|(name, why)| {
             format!(
                 "Cluster {name} could not be looked at from here ({why}). The hub has not reported it as unreachable; the above relies on what the hub knows."
@@ -128,8 +128,8 @@ impl World {
         sites.filter_map(|(name, site)| Some((name.as_str(), site.unknown()?)))
     }
 
-    fn missed_since(&self, cluster: &str) -> Option<Timestamp> {
-        missed_since(cluster, &self.zones, &self.groups, &self.replication)
+    fn unreachable_since(&self, cluster: &str) -> Option<Timestamp> {
+        unreachable_since(cluster, &self.zones, &self.groups, &self.replication)
     }
 
     /// The node of one side of a pair: Absent when its cluster answers and does not have it.
@@ -201,7 +201,7 @@ impl World {
 }
 
 /// Since when the hub has had no answer from a cluster, by the objects of its zone; None if it answers.
-pub fn missed_since<'a>(
+pub fn unreachable_since<'a>(
     cluster: &str,
     zones: impl IntoIterator<Item = &'a ProtectionZone>,
     groups: impl IntoIterator<Item = &'a ProtectionGroup>,

@@ -11,8 +11,8 @@ use farshore_site_recovery_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::trouble::{self, Trouble};
-use super::{Link, World};
+use super::symptom::{self, Symptom};
+use super::{Link, ZoneObjects};
 
 /// Reasons that speak of the members of a group, or of the two sides of a VM.
 const OF_PARTS: [&str; 14] = [
@@ -52,30 +52,30 @@ pub(super) enum Part<'a> {
 
 impl<'a> Part<'a> {
     /// What is wrong with it; None when it is well.
-    pub fn trouble(&self, world: &World) -> Option<Trouble> {
+    pub fn trouble(&self, world: &ZoneObjects) -> Option<Symptom> {
         match self {
-            Self::Zone(o) => trouble::zone(o),
-            Self::Group(o) => trouble::group(o),
-            Self::Request(o) => trouble::request(o),
-            Self::Failover(o) => trouble::failover(o),
-            Self::Test(o) => trouble::test(o),
-            Self::Replication(o) => trouble::replication(o),
-            Self::Cluster(name, why, since) => Some(Trouble {
+            Self::Zone(o) => symptom::zone(o),
+            Self::Group(o) => symptom::group(o),
+            Self::Request(o) => symptom::request(o),
+            Self::Failover(o) => symptom::failover(o),
+            Self::Test(o) => symptom::test(o),
+            Self::Replication(o) => symptom::replication(o),
+            Self::Cluster(name, why, since) => Some(Symptom {
                 what: world.describe(name, why).0,
                 since: Some(*since),
-                ..Trouble::default()
+                ..Symptom::default()
             }),
-            Self::Resource(o) => trouble::resource(o),
-            Self::Node(o) => trouble::node(world.node(o), o, world.peer(o)),
-            Self::Connection(one, other) => Some(trouble::connection(one, other)),
+            Self::Resource(o) => symptom::resource(o),
+            Self::Node(o) => symptom::node(world.node(o), o, world.peer(o)),
+            Self::Connection(one, other) => Some(symptom::connection(one, other)),
         }
     }
 
     /// What its trouble can come from: the reason says where to look. Whatever has a reason that is not named here
     /// says itself what to do.
-    pub fn leans_on(&self, world: &'a World, reason: &str) -> Vec<Self> {
+    pub fn leans_on(&self, world: &'a ZoneObjects, reason: &str) -> Vec<Self> {
         match reason {
-            trouble::UNTOUCHED | request::ZONE_NOT_VALIDATED | request::NO_DEFAULT_POLICY => {
+            symptom::UNTOUCHED | request::ZONE_NOT_VALIDATED | request::NO_DEFAULT_POLICY => {
                 world.zones()
             }
             request::CLUSTER_UNREACHABLE | group::MIRRORS_NOT_IN_STEP => world.silent(),
@@ -92,7 +92,7 @@ impl<'a> Part<'a> {
     }
 
     /// What can be wrong although it says that it is well: its status may be old, and does not speak of everything.
-    pub fn may_hide(&self, world: &'a World) -> Vec<Self> {
+    pub fn may_hide(&self, world: &'a ZoneObjects) -> Vec<Self> {
         match self {
             // These have done what they were for.
             Self::Failover(_) | Self::Test(_) => vec![],
@@ -106,7 +106,7 @@ impl<'a> Part<'a> {
     }
 
     /// The members of a group, or the two sides of a VM.
-    fn parts(&self, world: &'a World) -> Vec<Self> {
+    fn parts(&self, world: &'a ZoneObjects) -> Vec<Self> {
         match self {
             Self::Request(o) => world.pair(o).map(Self::Resource).collect(),
             _ => self.group().map_or(vec![], |group| world.members(group)),
@@ -114,13 +114,13 @@ impl<'a> Part<'a> {
     }
 
     /// The first thing that keeps one side of a pair from being well: what comes after it suffers by it too.
-    fn below(side: &'a DRBDResource, world: &'a World, reason: &str) -> Vec<Self> {
+    fn below(side: &'a DRBDResource, world: &'a ZoneObjects, reason: &str) -> Vec<Self> {
         let mut all = vec![Self::Node(side)];
         if reason == resource::PEER_NOT_CONNECTED {
             match world.peer(side) {
                 Some(peer) => all.extend([
                     Self::Node(peer),
-                    match trouble::apart_since(peer) {
+                    match symptom::apart_since(peer) {
                         Some(_) => Self::Connection(side, peer),
                         None => Self::Resource(peer),
                     },
@@ -156,7 +156,7 @@ impl<'a> Part<'a> {
         }
     }
 
-    pub fn link(&self, world: &World, trouble: Trouble) -> Link {
+    pub fn link(&self, world: &ZoneObjects, trouble: Symptom) -> Link {
         Link {
             object: self.name(),
             trouble: trouble.what,
@@ -186,7 +186,7 @@ impl<'a> Part<'a> {
                 format!("Node {node} (cluster {})", o.spec.cluster)
             }
             Self::Connection(one, other) => {
-                let mut ends = [trouble::end(one), trouble::end(other)];
+                let mut ends = [symptom::end(one), symptom::end(other)];
                 ends.sort();
                 format!("Connection between {}", ends.join(" and "))
             }
@@ -194,7 +194,7 @@ impl<'a> Part<'a> {
     }
 
     /// The command that shows it.
-    fn look(&self, world: &World) -> String {
+    fn look(&self, world: &ZoneObjects) -> String {
         let on_hub = |kind: &str, meta: &ObjectMeta| {
             let (namespace, name) = (&meta.namespace, &meta.name);
             format!(

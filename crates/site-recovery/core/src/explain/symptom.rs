@@ -21,7 +21,7 @@ pub(super) const UNTOUCHED: &str = "Untouched";
 
 /// What is wrong with an object.
 #[derive(Default)]
-pub struct Trouble {
+pub struct Symptom {
     /// Reason of the condition that says so: it tells where to look further.
     pub reason: String,
     /// The same for a person.
@@ -30,7 +30,7 @@ pub struct Trouble {
     pub since: Option<Timestamp>,
 }
 
-impl From<&Condition> for Trouble {
+impl From<&Condition> for Symptom {
     fn from(condition: &Condition) -> Self {
         let what = if condition.message.is_empty() {
             format!(
@@ -49,20 +49,20 @@ impl From<&Condition> for Trouble {
 }
 
 /// What the first of these conditions says that is there and not True.
-fn first(all: &[Condition], types: &[&str]) -> Option<Trouble> {
+fn first(all: &[Condition], types: &[&str]) -> Option<Symptom> {
     let not_true = |type_: &&str| conditions::get(all, type_).filter(|c| c.status != "True");
-    types.iter().find_map(not_true).map(Trouble::from)
+    types.iter().find_map(not_true).map(Symptom::from)
 }
 
 /// What a condition says that is True when something is wrong.
-fn said(all: &[Condition], type_: &str) -> Option<Trouble> {
+fn said(all: &[Condition], type_: &str) -> Option<Symptom> {
     let found = conditions::get(all, type_).filter(|c| c.status == "True");
-    found.map(Trouble::from)
+    found.map(Symptom::from)
 }
 
 /// Nobody has written a condition yet.
-fn untouched(meta: &ObjectMeta, by: &str) -> Option<Trouble> {
-    Some(Trouble {
+fn untouched(meta: &ObjectMeta, by: &str) -> Option<Symptom> {
+    Some(Symptom {
         reason: UNTOUCHED.into(),
         what: format!("{by} has said nothing of it yet"),
         since: meta.creation_timestamp.as_ref().map(|t| t.0),
@@ -70,7 +70,7 @@ fn untouched(meta: &ObjectMeta, by: &str) -> Option<Trouble> {
 }
 
 /// What is wrong with a zone, if anything.
-pub fn zone(o: &ProtectionZone) -> Option<Trouble> {
+pub fn zone(o: &ProtectionZone) -> Option<Symptom> {
     match o.status.as_ref().filter(|s| !s.conditions.is_empty()) {
         None => untouched(&o.metadata, "the zone controller"),
         Some(status) => first(&status.conditions, &[zone::READY]),
@@ -78,13 +78,13 @@ pub fn zone(o: &ProtectionZone) -> Option<Trouble> {
 }
 
 /// What is wrong with a group, if anything.
-pub fn group(o: &ProtectionGroup) -> Option<Trouble> {
+pub fn group(o: &ProtectionGroup) -> Option<Symptom> {
     let Some(status) = &o.status else {
         return untouched(&o.metadata, "the zone's manager");
     };
     let idle = || {
         let message = status.vms.iter().find_map(|vm| vm.message.clone());
-        message.map(|what| Trouble {
+        message.map(|what| Symptom {
             reason: failover::IN_PROGRESS.into(),
             what,
             since: None,
@@ -94,7 +94,7 @@ pub fn group(o: &ProtectionGroup) -> Option<Trouble> {
 }
 
 /// What is wrong with a VM's protection, if anything.
-pub fn request(o: &ProtectionRequest) -> Option<Trouble> {
+pub fn request(o: &ProtectionRequest) -> Option<Symptom> {
     let Some(status) = o.status.as_ref().filter(|s| !s.conditions.is_empty()) else {
         return untouched(&o.metadata, "the zone's manager");
     };
@@ -121,7 +121,7 @@ pub fn request(o: &ProtectionRequest) -> Option<Trouble> {
     }
 }
 
-pub(super) fn failover(o: &FailoverRequest) -> Option<Trouble> {
+pub(super) fn failover(o: &FailoverRequest) -> Option<Symptom> {
     let Some(status) = &o.status else {
         return untouched(&o.metadata, "the zone's manager");
     };
@@ -131,14 +131,14 @@ pub(super) fn failover(o: &FailoverRequest) -> Option<Trouble> {
     }
     let message = status.message.clone().unwrap_or_default();
     let cause = first(&status.conditions, &[failover::COMPLETE]);
-    Some(Trouble {
+    Some(Symptom {
         reason: cause.unwrap_or_default().reason,
         what: format!("it is {state}: {message}"),
         since: status.steps.last().map(|s| s.start_time.0),
     })
 }
 
-pub(super) fn test(o: &TestFailover) -> Option<Trouble> {
+pub(super) fn test(o: &TestFailover) -> Option<Symptom> {
     let Some(status) = &o.status else {
         return untouched(&o.metadata, "the zone's manager");
     };
@@ -150,7 +150,7 @@ pub(super) fn test(o: &TestFailover) -> Option<Trouble> {
 }
 
 /// What is wrong with a group's replication, if anything.
-pub fn replication(o: &ReplicationGroupStatus) -> Option<Trouble> {
+pub fn replication(o: &ReplicationGroupStatus) -> Option<Symptom> {
     match &o.status {
         None => untouched(&o.metadata, "the zone's manager"),
         Some(status) => first(
@@ -174,7 +174,7 @@ const RUNS: [&str; 4] = [
     resource::UP_TO_DATE,
 ];
 
-pub(super) fn resource(o: &DRBDResource) -> Option<Trouble> {
+pub(super) fn resource(o: &DRBDResource) -> Option<Symptom> {
     let Some(status) = &o.status else {
         return untouched(&o.metadata, "placement");
     };
@@ -182,7 +182,7 @@ pub(super) fn resource(o: &DRBDResource) -> Option<Trouble> {
         let state = first(&status.conditions, &RUNS);
         // What the agent fails at, which no condition need show: a device that is held open, for one.
         match status.message.clone() {
-            Some(what) => Some(Trouble {
+            Some(what) => Some(Symptom {
                 what,
                 ..state.unwrap_or_default()
             }),
@@ -202,12 +202,12 @@ pub(super) fn node(
     node: Seen<&Node>,
     side: &DRBDResource,
     peer: Option<&DRBDResource>,
-) -> Option<Trouble> {
+) -> Option<Symptom> {
     let told = |what: String, since| {
-        Some(Trouble {
+        Some(Symptom {
             what,
             since,
-            ..Trouble::default()
+            ..Symptom::default()
         })
     };
     let node = match node {
@@ -230,22 +230,22 @@ pub(super) fn node(
     // A node that lost power is called Ready for another 40 s, and its DRBD Connected for as long as it is away.
     let since = peer.and_then(apart_since)?;
     let state = side.status.as_ref().and_then(|s| s.connection_state);
-    (state == Some(ConnectionState::Connected)).then(|| Trouble {
+    (state == Some(ConnectionState::Connected)).then(|| Symptom {
         what: "it has not reported that its peer lost the connection, and may be down".into(),
         since: Some(since),
-        ..Trouble::default()
+        ..Symptom::default()
     })
 }
 
 /// Two devices that are up and apart, on nodes that report.
-pub(super) fn connection(one: &DRBDResource, other: &DRBDResource) -> Trouble {
+pub(super) fn connection(one: &DRBDResource, other: &DRBDResource) -> Symptom {
     let refuses = |r: &DRBDResource| {
         let state = r.status.as_ref().and_then(|s| s.connection_state);
         state == Some(ConnectionState::StandAlone)
     };
     let volumes = one.spec.volumes.iter();
     let ports: Vec<String> = volumes.map(|v| v.port.to_string()).collect();
-    Trouble {
+    Symptom {
         what: if refuses(one) || refuses(other) {
             "DRBD is up on both nodes and refuses the connection: they do not share one secret, or not one history of the data".into()
         } else {
@@ -255,7 +255,7 @@ pub(super) fn connection(one: &DRBDResource, other: &DRBDResource) -> Trouble {
             )
         },
         since: apart_since(one).min(apart_since(other)),
-        ..Trouble::default()
+        ..Symptom::default()
     }
 }
 

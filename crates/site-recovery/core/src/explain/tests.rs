@@ -8,12 +8,12 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 use world::{THEN, condition, degrade, failed, failover, hide, lose, part, read, say, site, world};
 
-use super::{Asked, Explanation, World, explain};
+use super::{Explanation, ObjectKind, ZoneObjects, explain};
 
 /// The objects of each chain.
-fn chains(world: &World, kind: Asked, name: &str) -> Vec<Vec<String>> {
+fn chains(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Vec<Vec<String>> {
     match explain(world, kind, name) {
-        Explanation::Ails(chains) => chains
+        Explanation::Unhealthy(chains) => chains
             .into_iter()
             .map(|chain| chain.into_iter().map(|l| l.object).collect())
             .collect(),
@@ -22,7 +22,7 @@ fn chains(world: &World, kind: Asked, name: &str) -> Vec<Vec<String>> {
 }
 
 /// What each chain ends in.
-fn causes(world: &World, kind: Asked, name: &str) -> Vec<String> {
+fn causes(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Vec<String> {
     let chains = chains(world, kind, name);
     chains.into_iter().filter_map(|mut c| c.pop()).collect()
 }
@@ -31,15 +31,15 @@ fn causes(world: &World, kind: Asked, name: &str) -> Vec<String> {
 fn nothing_is_wrong_in_a_well_world() {
     let world = world();
     for (kind, name) in [
-        (Asked::ProtectionGroup, "shop"),
-        (Asked::ProtectionRequest, "a"),
-        (Asked::VirtualMachine, "b"),
-        (Asked::VirtualMachine, "shop/b"),
-        (Asked::ProtectionZone, "m"),
+        (ObjectKind::ProtectionGroup, "shop"),
+        (ObjectKind::ProtectionRequest, "a"),
+        (ObjectKind::VirtualMachine, "b"),
+        (ObjectKind::VirtualMachine, "shop/b"),
+        (ObjectKind::ProtectionZone, "m"),
     ] {
-        assert_eq!(explain(&world, kind, name), Explanation::Well, "{name}");
+        assert_eq!(explain(&world, kind, name), Explanation::Healthy, "{name}");
     }
-    for kind in [Asked::ProtectionGroup, Asked::VirtualMachine] {
+    for kind in [ObjectKind::ProtectionGroup, ObjectKind::VirtualMachine] {
         assert_eq!(explain(&world, kind, "shopp"), Explanation::NotFound);
     }
 }
@@ -56,19 +56,28 @@ fn a_lost_node_is_the_one_cause_of_all_that_it_held() {
         "Node west-1 (cluster west)",
     ]];
     // In its first seconds nobody but its peers misses it.
-    assert_eq!(chains(&world, Asked::ProtectionGroup, "shop"), expected);
+    assert_eq!(
+        chains(&world, ObjectKind::ProtectionGroup, "shop"),
+        expected
+    );
     let ready = site(&mut world, "west").nodes[0].status.as_mut().unwrap();
     ready.conditions.as_mut().unwrap()[0].status = "Unknown".into();
-    assert_eq!(chains(&world, Asked::ProtectionGroup, "shop"), expected);
+    assert_eq!(
+        chains(&world, ObjectKind::ProtectionGroup, "shop"),
+        expected
+    );
     site(&mut world, "west").nodes.clear();
-    assert_eq!(chains(&world, Asked::ProtectionGroup, "shop"), expected);
+    assert_eq!(
+        chains(&world, ObjectKind::ProtectionGroup, "shop"),
+        expected
+    );
 }
 
 #[test]
 fn a_manager_that_is_not_heard_of_is_the_first_cause_of_everything() {
     let mut world = world();
-    world.manager_silent = Some("2026-01-01T00:00:00Z".parse().unwrap());
-    let told = causes(&world, Asked::ProtectionGroup, "shop");
+    world.manager_down_since = Some("2026-01-01T00:00:00Z".parse().unwrap());
+    let told = causes(&world, ObjectKind::ProtectionGroup, "shop");
     assert_eq!(told, ["Deployment dr-m/manager-control-plane"]);
 }
 
@@ -76,12 +85,12 @@ fn a_manager_that_is_not_heard_of_is_the_first_cause_of_everything() {
 fn what_lies_on_a_workload_cluster_can_be_asked_about_too() {
     let mut world = world();
     let asked = [
-        (Asked::Node, "west-1"),
-        (Asked::DRBDResource, "drbd-b"),
-        (Asked::DRBDVolume, "drbd-b-v0"),
+        (ObjectKind::Node, "west-1"),
+        (ObjectKind::DRBDResource, "drbd-b"),
+        (ObjectKind::DRBDVolume, "drbd-b-v0"),
     ];
     for (kind, name) in asked {
-        assert_eq!(explain(&world, kind, name), Explanation::Well, "{name}");
+        assert_eq!(explain(&world, kind, name), Explanation::Healthy, "{name}");
     }
     degrade(&mut world, "PeerDisconnected");
     part(&mut world, "east", ConnectionState::Connecting);
@@ -94,7 +103,10 @@ fn what_lies_on_a_workload_cluster_can_be_asked_about_too() {
             "{name}"
         );
     }
-    for (kind, name) in [(Asked::Node, "west-9"), (Asked::DRBDVolume, "drbd-b-v7")] {
+    for (kind, name) in [
+        (ObjectKind::Node, "west-9"),
+        (ObjectKind::DRBDVolume, "drbd-b-v7"),
+    ] {
         assert_eq!(explain(&world, kind, name), Explanation::NotFound);
     }
 }
@@ -114,8 +126,8 @@ fn a_connection_is_blamed_when_both_ends_are_up_and_miss_it() {
         degrade(&mut world, "PeerDisconnected");
         part(&mut world, "east", ConnectionState::Connecting);
         part(&mut world, "west", state);
-        assert_eq!(chains(&world, Asked::ProtectionRequest, "b"), expected);
-        let told = explain(&world, Asked::ProtectionRequest, "b").to_string();
+        assert_eq!(chains(&world, ObjectKind::ProtectionRequest, "b"), expected);
+        let told = explain(&world, ObjectKind::ProtectionRequest, "b").to_string();
         assert!(told.contains(what), "{told}");
     }
 }
@@ -128,8 +140,8 @@ fn a_lost_site_is_the_one_cause_of_what_no_longer_reaches_it() {
         part(&mut world, "east", ConnectionState::Connecting);
         lose(&mut world, "west", THEN);
         for (kind, name) in [
-            (Asked::ProtectionGroup, "shop"),
-            (Asked::ProtectionRequest, "a"),
+            (ObjectKind::ProtectionGroup, "shop"),
+            (ObjectKind::ProtectionRequest, "a"),
         ] {
             assert_eq!(causes(&world, kind, name), ["Cluster west"], "{reason}");
         }
@@ -141,8 +153,8 @@ fn a_lost_site_is_the_one_cause_of_what_no_longer_reaches_it() {
 fn a_cluster_that_only_this_look_misses_is_told_and_not_blamed() {
     let mut world = world();
     hide(&mut world, "west");
-    let said = explain(&world, Asked::ProtectionGroup, "shop");
-    assert_eq!(said, Explanation::Well);
+    let said = explain(&world, ObjectKind::ProtectionGroup, "shop");
+    assert_eq!(said, Explanation::Healthy);
     let unseen = world.unseen();
     assert!(
         unseen.len() == 1 && unseen[0].contains("west") && unseen[0].contains("timed out"),
@@ -155,7 +167,7 @@ fn a_cluster_that_only_this_look_misses_is_told_and_not_blamed() {
         "False",
         "KubeVirtNotInstalled",
     );
-    let told = causes(&world, Asked::ProtectionZone, "m");
+    let told = causes(&world, ObjectKind::ProtectionZone, "m");
     assert_eq!(told, ["ProtectionZone dr-m/m"]);
 }
 
@@ -171,14 +183,14 @@ fn what_says_itself_what_to_do_blames_nothing_else() {
         degrade(&mut world, reason);
         part(&mut world, "east", ConnectionState::StandAlone);
         site(&mut world, "west").resources.clear();
-        let told = causes(&world, Asked::ProtectionRequest, "a");
+        let told = causes(&world, ObjectKind::ProtectionRequest, "a");
         assert_eq!(told, ["ProtectionRequest dr-m/a"], "{reason}");
     }
     let mut world = world();
     degrade(&mut world, "ClusterUnreachable");
     lose(&mut world, "east", THEN);
     world.failovers = vec![failed("HookFailed", "2026-01-02T00:00:00Z")];
-    let told = causes(&world, Asked::FailoverRequest, "f");
+    let told = causes(&world, ObjectKind::FailoverRequest, "f");
     assert_eq!(told, ["FailoverRequest dr-m/f"]);
     let zone = world.zones[0].status.as_mut().unwrap();
     say(&mut zone.conditions, "Ready", "False", "Renewing");
@@ -186,7 +198,7 @@ fn what_says_itself_what_to_do_blames_nothing_else() {
     status.phase = Some(ProtectionPhase::Failed);
     let all = &mut status.conditions;
     say(all, "Validated", "False", "StorageClassNotMapped");
-    let told = causes(&world, Asked::ProtectionRequest, "a");
+    let told = causes(&world, ObjectKind::ProtectionRequest, "a");
     assert_eq!(told, ["ProtectionRequest dr-m/a"]);
 }
 
@@ -196,7 +208,7 @@ fn what_a_group_that_is_well_does_not_speak_of_is_told() {
     let status = world.requests[1].status.as_mut().unwrap();
     let all = &mut status.conditions;
     say(all, "DependenciesMissing", "True", "NotOnStandby");
-    let told = causes(&world, Asked::ProtectionGroup, "shop");
+    let told = causes(&world, ObjectKind::ProtectionGroup, "shop");
     assert_eq!(told, ["ProtectionRequest dr-m/b"]);
 }
 
@@ -204,21 +216,21 @@ fn what_a_group_that_is_well_does_not_speak_of_is_told() {
 fn a_manager_that_does_not_run_is_found_behind_what_nobody_looks_at() {
     let mut world = world();
     world.requests[0].status = Some(read(json!({"phase": "Pending"})));
-    let told = causes(&world, Asked::ProtectionRequest, "a");
+    let told = causes(&world, ObjectKind::ProtectionRequest, "a");
     assert_eq!(told, ["ProtectionRequest dr-m/a"]);
     let zone = world.zones[0].status.as_mut().unwrap();
     say(&mut zone.conditions, "Ready", "False", "RolloutPending");
     world.failovers = vec![failover("new", json!(null))];
     for (kind, name) in [
-        (Asked::FailoverRequest, "new"),
-        (Asked::ProtectionGroup, "shop"),
-        (Asked::ProtectionRequest, "a"),
+        (ObjectKind::FailoverRequest, "new"),
+        (ObjectKind::ProtectionGroup, "shop"),
+        (ObjectKind::ProtectionRequest, "a"),
     ] {
         let told = causes(&world, kind, name);
         assert_eq!(told, ["ProtectionZone dr-m/m"], "{name}");
     }
     world.zones[0].status = None;
-    let told = chains(&world, Asked::ProtectionZone, "m");
+    let told = chains(&world, ObjectKind::ProtectionZone, "m");
     assert_eq!(told, [["ProtectionZone dr-m/m"]]);
 }
 
@@ -229,16 +241,16 @@ fn a_role_change_that_stands_still_leads_to_the_side_that_does_not_follow() {
     status.phase = Some(ProtectionPhase::FailingOver);
     say(&mut status.conditions, "Protected", "False", "FailingOver");
     // That it takes a moment is nothing wrong.
-    let said = explain(&world, Asked::ProtectionRequest, "a");
-    assert_eq!(said, Explanation::Well);
+    let said = explain(&world, ObjectKind::ProtectionRequest, "a");
+    assert_eq!(said, Explanation::Healthy);
     let open = "the device is held open";
     let side = &mut site(&mut world, "west").resources[0];
     side.status.as_mut().unwrap().message = Some(open.into());
     let status = world.requests[0].status.as_mut().unwrap();
     say(&mut status.conditions, "Protected", "False", "NotSecondary");
-    let told = explain(&world, Asked::ProtectionRequest, "a").to_string();
+    let told = explain(&world, ObjectKind::ProtectionRequest, "a").to_string();
     assert!(told.contains(open), "{told}");
-    let told = causes(&world, Asked::ProtectionRequest, "a");
+    let told = causes(&world, ObjectKind::ProtectionRequest, "a");
     assert_eq!(told, ["DRBDResource shop/drbd-a (cluster west)"]);
 }
 
@@ -251,7 +263,7 @@ fn placement_tells_itself_why_a_side_has_no_disks() {
     status.message = Some("the pod does not run on this node yet".into());
     let all = &mut status.conditions;
     say(all, "BackingReady", "False", "AnchorNotRunning");
-    let told = explain(&world, Asked::ProtectionRequest, "a").to_string();
+    let told = explain(&world, ObjectKind::ProtectionRequest, "a").to_string();
     assert!(told.contains("AnchorNotRunning"), "{told}");
     assert!(!told.contains("does not run on this node"), "{told}");
 }
@@ -274,18 +286,18 @@ fn what_broke_after_something_had_ended_did_not_end_it() {
     for (ended, depth) in [(before, 1), (after, 4)] {
         world.failovers = vec![failed("NotInSync", ended)];
         world.tests = vec![test(ended)];
-        for kind in [Asked::FailoverRequest, Asked::TestFailover] {
+        for kind in [ObjectKind::FailoverRequest, ObjectKind::TestFailover] {
             let told = chains(&world, kind, "f");
             assert!(told.iter().all(|c| c.len() == depth), "{told:?}");
         }
     }
     // Nobody knows when a node went that is gone, and the site was lost the day after.
     site(&mut world, "west").nodes.clear();
-    let told = causes(&world, Asked::FailoverRequest, "f");
+    let told = causes(&world, ObjectKind::FailoverRequest, "f");
     assert!(!told.iter().any(|c| c.starts_with("Node")), "{told:?}");
     lose(&mut world, "west", "2026-01-03T00:00:00Z");
     world.failovers = vec![failed("ClusterUnreachable", after)];
-    let told = causes(&world, Asked::FailoverRequest, "f");
+    let told = causes(&world, ObjectKind::FailoverRequest, "f");
     assert_eq!(told, ["FailoverRequest dr-m/f"]);
 }
 
@@ -304,17 +316,20 @@ fn those_that_wait_are_explained_by_the_one_that_goes_first() {
         "FailoverInProgress",
     );
     let first = "FailoverRequest dr-m/f000";
-    assert_eq!(chains(&world, Asked::FailoverRequest, "f000"), [[first]]);
     assert_eq!(
-        chains(&world, Asked::FailoverRequest, "f199"),
+        chains(&world, ObjectKind::FailoverRequest, "f000"),
+        [[first]]
+    );
+    assert_eq!(
+        chains(&world, ObjectKind::FailoverRequest, "f199"),
         [["FailoverRequest dr-m/f199", first]]
     );
-    assert_eq!(causes(&world, Asked::ProtectionGroup, "shop"), [first]);
+    assert_eq!(causes(&world, ObjectKind::ProtectionGroup, "shop"), [first]);
     // Whoever has the lock goes on, however late it was made.
     let runs = world.failovers[7].status.as_mut().unwrap();
     runs.state =
         Some(farshore_site_recovery_api::failover_request::FailoverState::StoppingOnSource);
-    let told = causes(&world, Asked::FailoverRequest, "f199");
+    let told = causes(&world, ObjectKind::FailoverRequest, "f199");
     assert_eq!(told, ["FailoverRequest dr-m/f007"]);
 }
 
@@ -330,6 +345,6 @@ fn a_test_that_is_not_to_be_isolated_says_why_its_copies_do_not_start() {
         "spec": {"protectionGroupRef": {"name": "shop"}},
         "status": {"phase": "Starting", "conditions": all},
     }))];
-    let told = explain(&world, Asked::TestFailover, "t").to_string();
+    let told = explain(&world, ObjectKind::TestFailover, "t").to_string();
     assert!(told.contains("Started is False"), "{told}");
 }

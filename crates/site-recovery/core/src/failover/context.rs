@@ -11,10 +11,10 @@ use super::observed::Observed;
 /// A look at the world together with the failover's VMs. They are fixed when validation is over: a
 /// VM that joins the group later was not looked at, and stays where it is; one whose request
 /// vanished is still waited for.
-pub struct Scene<'a> {
+pub struct FailoverContext<'a> {
     seen: &'a Observed,
     /// The VMs of this failover.
-    pub cast: Vec<Member<'a>>,
+    pub vms: Vec<Member<'a>>,
 }
 
 /// One VM of a failover.
@@ -28,7 +28,7 @@ pub struct Member<'a> {
     pub in_group: bool,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> FailoverContext<'a> {
     /// Finds the VMs of the failover in what was seen.
     pub fn new(seen: &'a Observed) -> Self {
         let stored = seen.request.status.as_ref();
@@ -40,7 +40,7 @@ impl<'a> Scene<'a> {
             )
         );
         let of_group = seen.members.iter().map(|m| (m.vm(), m));
-        let cast = match stored.filter(|_| !open) {
+        let vms = match stored.filter(|_| !open) {
             None => of_group
                 .map(|(vm, request)| Member {
                     vm,
@@ -72,11 +72,11 @@ impl<'a> Scene<'a> {
                     .collect()
             }
         };
-        Self { seen, cast }
+        Self { seen, vms }
     }
 }
 
-impl Deref for Scene<'_> {
+impl Deref for FailoverContext<'_> {
     type Target = Observed;
 
     fn deref(&self) -> &Observed {

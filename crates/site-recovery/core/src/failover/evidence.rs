@@ -9,13 +9,13 @@ use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationSt
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
 
+use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
-use super::scene::{Member, Scene};
 use crate::protection::health::volume_lost;
 
 /// Whether the source's mirror was told to stop and reports that all its VMs have stopped. Err says
 /// what was seen instead; unknown is not stopped.
-pub fn source_stopped(seen: &Scene) -> Result<(), String> {
+pub fn source_stopped(seen: &FailoverContext) -> Result<(), String> {
     if let Some(gap) = mirror_gap(seen, &seen.source) {
         return Err(gap);
     }
@@ -28,10 +28,10 @@ pub fn source_stopped(seen: &Scene) -> Result<(), String> {
 }
 
 /// Whether DRBD is Primary on this side for every VM. Err tells how both sides are.
-pub fn all_primary(seen: &Scene, side: &Side) -> Result<(), String> {
+pub fn all_primary(seen: &FailoverContext, side: &Side) -> Result<(), String> {
     // VMs of one group are mostly in the same state: it is told once.
     let mut lagging: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for Member { vm, .. } in &seen.cast {
+    for Member { vm, .. } in &seen.vms {
         if is_primary(side, vm).is_err() {
             lagging
                 .entry(both_sides(seen, vm))
@@ -39,7 +39,7 @@ pub fn all_primary(seen: &Scene, side: &Side) -> Result<(), String> {
                 .push(vm.to_string());
         }
     }
-    if lagging.is_empty() && !seen.cast.is_empty() {
+    if lagging.is_empty() && !seen.vms.is_empty() {
         return Ok(());
     }
     let lagging: Vec<_> = lagging.into_iter().collect();
@@ -128,7 +128,7 @@ pub fn is_up_to_date(side: &Side, vm: &VmRef) -> bool {
 }
 
 /// Role, disk and connection of a VM on both sides, for a person.
-fn both_sides(seen: &Scene, vm: &VmRef) -> String {
+fn both_sides(seen: &FailoverContext, vm: &VmRef) -> String {
     let side = |side: &Side| {
         let told = match side.resource(vm) {
             Seen::Absent => "no DRBDResource".into(),
@@ -210,7 +210,7 @@ pub fn hears_peer(side: &Side, vm: &VmRef) -> bool {
 }
 
 /// The VMs that write to disks of which the target has no copy at all, with what was seen of that.
-pub fn uncopied(seen: &Observed) -> Vec<(VmRef, String)> {
+pub fn unreplicated(seen: &Observed) -> Vec<(VmRef, String)> {
     let told = |member: &ProtectionRequest| {
         let conditions = &member.status.as_ref()?.conditions;
         let told = conditions::get(conditions, request::UNREPLICATED_VOLUME)?;
@@ -277,7 +277,7 @@ pub fn reports(mirror: &ProtectionGroup, told: DesiredState, state: CurrentState
 /// Whether a side's mirror names every VM of this failover, was told this and reports that. Err says
 /// what is missing.
 pub fn group_reports(
-    seen: &Scene,
+    seen: &FailoverContext,
     side: &Side,
     told: DesiredState,
     state: CurrentState,
@@ -292,7 +292,7 @@ pub fn group_reports(
 }
 
 /// What a side's mirror lacks.
-pub fn mirror_gap(seen: &Scene, side: &Side) -> Option<String> {
+pub fn mirror_gap(seen: &FailoverContext, side: &Side) -> Option<String> {
     let title = format!("{} (cluster {})", seen.group_title(), side.cluster);
     let mirror = match &side.mirror {
         Seen::Present(mirror) => mirror,
@@ -301,13 +301,13 @@ pub fn mirror_gap(seen: &Scene, side: &Side) -> Option<String> {
     };
     let mut named = mirror.spec.members.iter().filter_map(|m| m.vm_ref.as_ref());
     // Mostly it names the same VMs in the same order, and then no set is needed.
-    if seen.cast.iter().all(|m| named.any(|vm| *vm == m.vm)) {
+    if seen.vms.iter().all(|m| named.any(|vm| *vm == m.vm)) {
         return None;
     }
     let members = mirror.spec.members.iter();
     let named: BTreeSet<&VmRef> = members.filter_map(|m| m.vm_ref.as_ref()).collect();
     let lacking: Vec<&VmRef> = seen
-        .cast
+        .vms
         .iter()
         .map(|m| &m.vm)
         .filter(|vm| !named.contains(vm))
@@ -316,7 +316,7 @@ pub fn mirror_gap(seen: &Scene, side: &Side) -> Option<String> {
         return None;
     }
     let names = words::list_by(&lacking, |vm| vm.to_string());
-    let left = |vm: &&VmRef| seen.cast.iter().any(|m| m.vm == **vm && !m.in_group);
+    let left = |vm: &&VmRef| seen.vms.iter().any(|m| m.vm == **vm && !m.in_group);
     let left: Vec<&VmRef> = lacking.iter().copied().filter(left).collect();
     let advice = if left.is_empty() {
         String::new()
@@ -330,7 +330,7 @@ pub fn mirror_gap(seen: &Scene, side: &Side) -> Option<String> {
 }
 
 /// What a mirror says that is not what is waited for.
-pub fn mirror_says(seen: &Scene, side: &Side, wanted: &str) -> String {
+pub fn mirror_says(seen: &FailoverContext, side: &Side, wanted: &str) -> String {
     let title = format!("{} (cluster {})", seen.group_title(), side.cluster);
     let mirror = match &side.mirror {
         Seen::Present(mirror) => mirror,

@@ -15,18 +15,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::observed::Observed;
 use super::step::{Decision, Step};
-use super::{lock, terms};
+use super::{accepted, lock};
 
 /// Why a failover ends or turns back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cause {
+pub struct Failure {
     /// Reason of the condition `Complete`.
     pub reason: &'static str,
     /// Sentences for a person.
     pub message: String,
 }
 
-impl Cause {
+impl Failure {
     /// A cause.
     pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
         Self {
@@ -63,7 +63,7 @@ impl Journal {
         }
         let spec = &seen.request.spec;
         if journal.status.accepted.is_none() && !journal.state().is_terminal(spec.queue) {
-            journal.status.accepted = Some(terms::terms(spec));
+            journal.status.accepted = Some(accepted::terms(spec));
         }
         journal.tell_changes(&seen.changed);
         journal
@@ -223,7 +223,7 @@ impl Journal {
     }
 
     /// Turns back. The cause stays in the condition `Complete`.
-    pub fn roll_back(&mut self, cause: Cause) {
+    pub fn roll_back(&mut self, cause: Failure) {
         self.finish_step(StepState::Failed, &cause.message);
         self.notes
             .push(Note::warning("RollingBack", cause.message.clone()));
@@ -232,7 +232,7 @@ impl Journal {
         self.follow_abort(&cause);
     }
 
-    fn follow_abort(&mut self, cause: &Cause) {
+    fn follow_abort(&mut self, cause: &Failure) {
         if cause.reason == reason::ABORTED {
             self.fact(
                 reason::ABORTED,
@@ -267,7 +267,7 @@ impl Journal {
     pub fn end(
         &mut self,
         state: FailoverState,
-        cause: Cause,
+        cause: Failure,
         rolled_back: Option<bool>,
         resumable: Option<bool>,
     ) {
@@ -278,11 +278,11 @@ impl Journal {
     }
 
     /// Another group is in the way, and this request waits for it to go.
-    pub fn queue(&mut self, cause: Cause, rolled_back: Option<bool>) {
+    pub fn queue(&mut self, cause: Failure, rolled_back: Option<bool>) {
         self.turn(FailoverState::Blocked, &cause, rolled_back);
     }
 
-    fn turn(&mut self, state: FailoverState, cause: &Cause, rolled_back: Option<bool>) {
+    fn turn(&mut self, state: FailoverState, cause: &Failure, rolled_back: Option<bool>) {
         // A rollback that was observed did its work; whatever else ends this way did not.
         let done = self.state() == FailoverState::RollingBack && rolled_back == Some(true);
         let how = if done {

@@ -19,7 +19,7 @@ pub const RENEW_SECONDS: i64 = 60;
 
 /// How the lock stands towards one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum LockState {
     /// Nobody holds it.
     Free,
     /// Another request holds it until then, or longer if it renews.
@@ -35,12 +35,12 @@ pub enum Standing {
 }
 
 /// How the lock stands towards the request with this UID.
-pub fn standing(lease: Option<&Lease>, uid: &str, now: Timestamp) -> Standing {
+pub fn lock_state(lease: Option<&Lease>, uid: &str, now: Timestamp) -> LockState {
     let Some((lease, spec)) = lease.and_then(|l| Some((l, l.spec.as_ref()?))) else {
-        return Standing::Free;
+        return LockState::Free;
     };
     let holder = match spec.holder_identity.as_deref() {
-        None | Some("") => return Standing::Free,
+        None | Some("") => return LockState::Free,
         Some(holder) => holder,
     };
     let created = lease.metadata.creation_timestamp.as_ref().map(|t| t.0);
@@ -54,7 +54,7 @@ pub fn standing(lease: Option<&Lease>, uid: &str, now: Timestamp) -> Standing {
         .unwrap_or(renewed);
     let expired = until <= now;
     if holder == uid {
-        return Standing::Ours {
+        return LockState::Ours {
             acquired: acquired.unwrap_or(renewed),
             renewed,
             expired,
@@ -62,16 +62,16 @@ pub fn standing(lease: Option<&Lease>, uid: &str, now: Timestamp) -> Standing {
     }
     let holder = holder.to_string();
     if expired {
-        Standing::Expired { holder }
+        LockState::Expired { holder }
     } else {
-        Standing::Held { holder, until }
+        LockState::Held { holder, until }
     }
 }
 
 /// Whether any request holds this lock now. While it does, nobody else writes the `desiredState`
 /// of the group's mirrors.
 pub fn is_held(lease: Option<&Lease>, now: Timestamp) -> bool {
-    matches!(standing(lease, "", now), Standing::Held { .. })
+    matches!(lock_state(lease, "", now), LockState::Held { .. })
 }
 
 /// Takes a lock that is free or expired.
@@ -112,9 +112,9 @@ pub fn renew_every(seen: &Observed) -> SignedDuration {
 }
 
 /// Renews our lock if its last renewal is long enough ago.
-pub fn renew_if_due(seen: &Observed, standing: &Standing, now: Timestamp) -> Option<Step> {
-    match standing {
-        Standing::Ours { renewed, .. } if *renewed + renew_every(seen) <= now => {
+pub fn renew_if_due(seen: &Observed, lock_state: &LockState, now: Timestamp) -> Option<Step> {
+    match lock_state {
+        LockState::Ours { renewed, .. } if *renewed + renew_every(seen) <= now => {
             Some(renew(seen, now))
         }
         _ => None,
@@ -188,27 +188,31 @@ pub fn audit(seen: &Observed, acquired: Timestamp) -> LockStatus {
 }
 
 /// What a request says while it waits for its turn, and until when it does.
-pub fn pending_sentence(seen: &Observed, standing: &Standing, give_up: Timestamp) -> String {
+pub fn pending_sentence(
+    seen: &Observed,
+    lock_state: &LockState,
+    fail_or_roll_back: Timestamp,
+) -> String {
     let ahead = seen.ahead.as_ref().map(|name| {
         format!(
             "FailoverRequest {}/{name} was made earlier and goes first",
             seen.namespace()
         )
     });
-    let held = match standing {
-        Standing::Held { holder, until } => Some(format!(
+    let held = match lock_state {
+        LockState::Held { holder, until } => Some(format!(
             "{} holds Lease {}/{} until {} unless it renews",
             seen.holder_name(holder),
             seen.namespace(),
             seen.lease_name(),
             moment(*until)
         )),
-        Standing::Free | Standing::Expired { .. } | Standing::Ours { .. } => None,
+        LockState::Free | LockState::Expired { .. } | LockState::Ours { .. } => None,
     };
     let by: Vec<String> = held.into_iter().chain(ahead).collect();
     let next = format!(
         "This request is evaluated when its turn comes, and fails without having done anything if that is not before {}",
-        moment(give_up)
+        moment(fail_or_roll_back)
     );
     words::Wait {
         what: format!("Failover of {} has not begun", seen.group_title()),
@@ -221,9 +225,9 @@ pub fn pending_sentence(seen: &Observed, standing: &Standing, give_up: Timestamp
 }
 
 /// Why a request ends whose turn did not come.
-pub fn too_long_sentence(seen: &Observed, standing: &Standing, since: Timestamp) -> String {
-    let by = match (standing, &seen.ahead) {
-        (Standing::Held { holder, .. }, _) => {
+pub fn too_long_sentence(seen: &Observed, lock_state: &LockState, since: Timestamp) -> String {
+    let by = match (lock_state, &seen.ahead) {
+        (LockState::Held { holder, .. }, _) => {
             format!("{} still holds the lock", seen.holder_name(holder))
         }
         (_, Some(name)) => format!(
@@ -250,9 +254,9 @@ mod tests {
     fn a_lease_that_ends_after_the_last_timestamp_is_held() {
         let spec = json!({"holderIdentity": "me", "renewTime": "9999-01-01T00:00:00.000000Z", "leaseDurationSeconds": i32::MAX});
         let lease = serde_json::from_value(json!({"spec": spec})).unwrap();
-        let standing = standing(Some(&lease), "me", Timestamp::UNIX_EPOCH);
+        let lock_state = lock_state(Some(&lease), "me", Timestamp::UNIX_EPOCH);
         assert!(
-            matches!(standing, Standing::Ours { expired: false, .. }),
+            matches!(lock_state, LockState::Ours { expired: false, .. }),
             "{standing:?}"
         );
     }

@@ -49,6 +49,8 @@
 //! (S2) (Lease, `desiredState` contract, taints after a safety check). This process never writes a
 //! VirtualMachine.
 
+pub mod accepted;
+pub mod context;
 pub mod evidence;
 pub mod hooks;
 pub mod journal;
@@ -57,26 +59,24 @@ pub mod observed;
 pub mod plan;
 pub mod preflight;
 pub mod safety;
-pub mod scene;
 pub mod scheduling;
 pub mod stages;
 pub mod step;
-pub mod terms;
 pub mod unplanned;
-pub mod vms;
+pub mod vm_status;
 
 use std::time::Duration;
 
+use context::FailoverContext;
 use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use jiff::Timestamp;
-use journal::{Cause, Journal};
-use lock::Standing;
+use journal::{Failure, Journal};
+use lock::LockState;
 pub use observed::{
     Neighbour, Observed, Side, arriving, first_ahead, first_queued, last_move, resolve_members,
 };
-use scene::Scene;
 use stages::{Next, Stage};
 pub use step::{Decision, LockPurpose, Step};
 
@@ -97,22 +97,22 @@ pub const QUEUE_AGAIN: Duration = Duration::from_secs(15);
 
 /// Decides what a FailoverRequest does next.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
-    let seen = &Scene::new(seen);
+    let seen = &FailoverContext::new(seen);
     let journal = Journal::open(seen, now);
-    let standing = lock::standing(seen.lease.as_ref(), seen.uid(), now);
+    let lock_state = lock::lock_state(seen.lease.as_ref(), seen.uid(), now);
     let stored = journal.state();
     if stored.is_terminal(seen.request.spec.queue) {
-        return after_the_end(seen, &standing, journal, now);
+        return after_the_end(seen, &lock_state, journal, now);
     }
     let held = match stored {
-        FailoverState::Pending => take_the_lock(seen, &standing, journal, now),
-        _ => keep_the_lock(seen, &standing, journal, now),
+        FailoverState::Pending => take_the_lock(seen, &lock_state, journal, now),
+        _ => keep_the_lock(seen, &lock_state, journal, now),
     };
     let mut journal = match held {
         Ok(journal) => journal,
         Err(decision) => return *decision,
     };
-    let mut steps: Vec<Step> = lock::renew_if_due(seen, &standing, now)
+    let mut steps: Vec<Step> = lock::renew_if_due(seen, &lock_state, now)
         .into_iter()
         .collect();
     // Somebody may have taken it off by hand; without it a deletion would leave the lock behind.
@@ -121,14 +121,14 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     }
     let (of_this_state, again) = walk(seen, &mut journal, stored, now);
     steps.extend(of_this_state);
-    vms::refresh(seen, &mut journal, now);
+    vm_status::refresh(seen, &mut journal, now);
     journal.close(steps, Some(again))
 }
 
 /// Walks through the states as far as their ends can be observed. The steps are those of the
 /// stored state alone: rule 1.
 fn walk(
-    seen: &Scene,
+    seen: &FailoverContext,
     journal: &mut Journal,
     stored: FailoverState,
     now: Timestamp,
@@ -168,26 +168,26 @@ fn walk(
 
 /// `Pending`: everything before the lock is ours. Ok when it is, and then validation begins.
 fn take_the_lock(
-    seen: &Scene,
-    standing: &Standing,
+    seen: &FailoverContext,
+    lock_state: &LockState,
     mut journal: Journal,
     now: Timestamp,
 ) -> Result<Journal, Box<Decision>> {
     if seen.request.metadata.deletion_timestamp.is_some() {
         // Nothing was begun: let go of everything.
-        return Err(Box::new(after_the_end(seen, standing, journal, now)));
+        return Err(Box::new(after_the_end(seen, lock_state, journal, now)));
     }
     if let Some(cause) = preflight::input_error(seen) {
         journal.end(FailoverState::Failed, cause, None, None);
         return Err(Box::new(journal.close(vec![], Some(Duration::ZERO))));
     }
-    match standing {
-        Standing::Ours { acquired, .. } => {
+    match lock_state {
+        LockState::Ours { acquired, .. } => {
             journal.locked(seen, *acquired);
             journal.enter(FailoverState::Validating, "the lock is taken");
-            keep_the_lock(seen, standing, journal, now)
+            keep_the_lock(seen, lock_state, journal, now)
         }
-        Standing::Held { holder, .. } if journal.began_at_target() => {
+        LockState::Held { holder, .. } if journal.began_at_target() => {
             let cause = preflight::overtaken(seen, Some(&seen.holder_name(holder)));
             journal.end(FailoverState::Failed, cause, None, None);
             Err(Box::new(journal.close(vec![], Some(Duration::ZERO))))
@@ -195,13 +195,13 @@ fn take_the_lock(
         _ if journal.began_at_target() && !seen.all_flipped() => {
             let cause = preflight::overtaken(seen, None);
             journal.end(FailoverState::Failed, cause, None, None);
-            Err(Box::new(after_the_end(seen, standing, journal, now)))
+            Err(Box::new(after_the_end(seen, lock_state, journal, now)))
         }
-        Standing::Held { .. } => Err(Box::new(wait_for_the_turn(seen, standing, journal, now))),
-        Standing::Free | Standing::Expired { .. } if seen.ahead.is_some() => {
-            Err(Box::new(wait_for_the_turn(seen, standing, journal, now)))
+        LockState::Held { .. } => Err(Box::new(wait_for_the_turn(seen, lock_state, journal, now))),
+        LockState::Free | LockState::Expired { .. } if seen.ahead.is_some() => {
+            Err(Box::new(wait_for_the_turn(seen, lock_state, journal, now)))
         }
-        Standing::Free | Standing::Expired { .. } => {
+        LockState::Free | LockState::Expired { .. } => {
             journal.wait(reason::IN_PROGRESS, "Takes the lock of the group.");
             let step = if seen.has_finalizer() {
                 lock::take(seen, now)
@@ -215,43 +215,43 @@ fn take_the_lock(
 
 /// Stays pending behind the requests before it, but not for ever.
 fn wait_for_the_turn(
-    seen: &Scene,
-    standing: &Standing,
+    seen: &FailoverContext,
+    lock_state: &LockState,
     mut journal: Journal,
     now: Timestamp,
 ) -> Decision {
     let since = journal.since();
     let until = since + PENDING_LIMIT;
     if now >= until {
-        let message = lock::too_long_sentence(seen, standing, since);
-        let cause = Cause::new(reason::PENDING_TOO_LONG, message);
+        let message = lock::too_long_sentence(seen, lock_state, since);
+        let cause = Failure::new(reason::PENDING_TOO_LONG, message);
         journal.end(FailoverState::Failed, cause, None, None);
         return journal.close(vec![], Some(Duration::ZERO));
     }
-    journal.not_locked(&lock::pending_sentence(seen, standing, until));
+    journal.not_locked(&lock::pending_sentence(seen, lock_state, until));
     let left = until.duration_since(now).unsigned_abs();
     journal.close(vec![], Some(LOCK_AGAIN.min(left)))
 }
 
 /// Rule 2 for a failover that runs: Ok while the lock is ours, else a decision about the lock alone.
 fn keep_the_lock(
-    seen: &Scene,
-    standing: &Standing,
+    seen: &FailoverContext,
+    lock_state: &LockState,
     mut journal: Journal,
     now: Timestamp,
 ) -> Result<Journal, Box<Decision>> {
-    let step = match standing {
-        Standing::Ours { expired: false, .. } => return Ok(journal),
+    let step = match lock_state {
+        LockState::Ours { expired: false, .. } => return Ok(journal),
         // The lock went with its group: it is not taken again for nothing.
-        Standing::Free if seen.group.is_none() => {
+        LockState::Free if seen.group.is_none() => {
             let cause = stages::group_is_gone(seen, journal.state());
             journal.end(FailoverState::Failed, cause, Some(false), None);
-            vms::refresh(seen, &mut journal, now);
+            vm_status::refresh(seen, &mut journal, now);
             return Err(Box::new(journal.close(vec![], Some(Duration::ZERO))));
         }
-        Standing::Ours { expired: true, .. } => lock::renew(seen, now),
-        Standing::Free => lock::take(seen, now),
-        Standing::Held { holder, .. } | Standing::Expired { holder } => {
+        LockState::Ours { expired: true, .. } => lock::renew(seen, now),
+        LockState::Free => lock::take(seen, now),
+        LockState::Held { holder, .. } | LockState::Expired { holder } => {
             let past = stages::may_have_flipped(seen, journal.state());
             let message = format!(
                 "Lost the lock: {} took Lease {}/{} after it had expired while this request did not run. Nothing more is done here; that request carries on with the group.",
@@ -260,9 +260,9 @@ fn keep_the_lock(
                 seen.lease_name(),
             );
             journal.fact(reason::LOCKED, Truth::False, reason::LOCK_LOST, &message);
-            let cause = Cause::new(reason::LOCK_LOST, message);
+            let cause = Failure::new(reason::LOCK_LOST, message);
             journal.end(FailoverState::Failed, cause, Some(false), Some(past));
-            vms::refresh(seen, &mut journal, now);
+            vm_status::refresh(seen, &mut journal, now);
             return Err(Box::new(journal.close(vec![], Some(Duration::ZERO))));
         }
     };
@@ -272,8 +272,8 @@ fn keep_the_lock(
 /// A request that has ended lets go of the lock, then of its finalizer. One that holds neither has
 /// nothing to do, ever.
 fn after_the_end(
-    seen: &Scene,
-    standing: &Standing,
+    seen: &FailoverContext,
+    lock_state: &LockState,
     mut journal: Journal,
     now: Timestamp,
 ) -> Decision {
@@ -284,7 +284,7 @@ fn after_the_end(
     if ended && seen.request.spec.abort && !answered {
         journal.ignore_abort(&stages::abort_after_the_end(seen, journal.state()));
     }
-    if let Standing::Ours { .. } = standing {
+    if let LockState::Ours { .. } = lock_state {
         steps.extend(lock::release(seen, now));
     } else {
         journal.released();

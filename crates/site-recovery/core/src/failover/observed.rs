@@ -20,7 +20,7 @@ use crate::placement::{self, Constraints, Placed};
 /// whole; what stands on a workload cluster may be unknown.
 #[derive(Clone, Debug)]
 pub struct Observed {
-    /// The request, as it was when it was first seen ([`terms::hold`](super::terms::hold)).
+    /// The request, as it was when it was first seen ([`accepted::hold`](super::accepted::hold)).
     pub request: FailoverRequest,
     /// Fields of its spec that were changed since.
     pub changed: Vec<&'static str>,

@@ -15,10 +15,10 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use k8s_openapi::api::core::v1::Node;
 
+use super::context::{FailoverContext, Member};
 use super::evidence::{is_primary, mirror_gap, out_of_sync, reports};
-use super::journal::Cause;
+use super::journal::Failure;
 use super::observed::Side;
-use super::scene::{Member, Scene};
 use super::{scheduling, unplanned};
 use crate::placement;
 
@@ -34,7 +34,7 @@ pub struct Obstacle {
 }
 
 /// An error in the request itself, which waiting cannot heal. Needs no lock.
-pub fn input_error(seen: &Scene) -> Option<Cause> {
+pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
     let spec = &seen.request.spec;
     let zone = seen.zone.metadata.name.as_deref().unwrap_or_default();
     let clusters: Vec<&str> = seen
@@ -50,7 +50,7 @@ pub fn input_error(seen: &Scene) -> Option<Cause> {
             seen.group_name(),
             seen.namespace()
         );
-        return Some(Cause::new(reason::GROUP_NOT_FOUND, message));
+        return Some(Failure::new(reason::GROUP_NOT_FOUND, message));
     }
     if !clusters.contains(&spec.target_cluster.as_str()) {
         let message = format!(
@@ -58,18 +58,18 @@ pub fn input_error(seen: &Scene) -> Option<Cause> {
             spec.target_cluster,
             words::list(&clusters)
         );
-        return Some(Cause::new(reason::UNKNOWN_CLUSTER, message));
+        return Some(Failure::new(reason::UNKNOWN_CLUSTER, message));
     }
     if spec.abort {
         let message = "Aborted by spec.abort before anything was begun. Nothing was changed.";
-        return Some(Cause::new(reason::ABORTED, message));
+        return Some(Failure::new(reason::ABORTED, message));
     }
     None
 }
 
 /// The group is already where the request wants it. A failover to the same target that ended half
 /// way does not count: members split between the clusters, or flipped but not running, go on.
-pub fn already_active(seen: &Scene) -> Option<Cause> {
+pub fn already_active(seen: &FailoverContext) -> Option<Failure> {
     let group = seen.group.as_ref()?;
     let all_flipped = seen.unresolved.is_empty() && seen.all_flipped();
     let mirror = seen.target.mirror.present()?;
@@ -88,12 +88,12 @@ pub fn already_active(seen: &Scene) -> Option<Cause> {
         seen.namespace(),
         seen.group_name()
     );
-    (all_flipped && at_rest).then(|| Cause::new(reason::ALREADY_ACTIVE, message))
+    (all_flipped && at_rest).then(|| Failure::new(reason::ALREADY_ACTIVE, message))
 }
 
 /// The group was on the target when this request was first seen, and another request moves it away,
 /// or has. To wait for that one and then undo it is nothing that anybody asked for.
-pub fn overtaken(seen: &Scene, by: Option<&str>) -> Cause {
+pub fn overtaken(seen: &FailoverContext, by: Option<&str>) -> Failure {
     let (by, when) = match by {
         Some(by) => (format!("{by} has its lock now"), "when that one has ended"),
         None => ("another request has moved it since".into(), "now"),
@@ -104,10 +104,10 @@ pub fn overtaken(seen: &Scene, by: Option<&str>) -> Cause {
         seen.target.cluster,
         seen.namespace()
     );
-    Cause::new(reason::ALREADY_ACTIVE, message)
+    Failure::new(reason::ALREADY_ACTIVE, message)
 }
 
-fn active_sentence(seen: &Scene) -> String {
+fn active_sentence(seen: &FailoverContext) -> String {
     format!(
         "spec.targetCluster {:?} is already the active cluster of ProtectionGroup {}",
         seen.target.cluster,
@@ -116,7 +116,7 @@ fn active_sentence(seen: &Scene) -> String {
 }
 
 /// The first thing in the way of a failover that has stopped nothing yet.
-pub fn obstacle(seen: &Scene) -> Option<Obstacle> {
+pub fn obstacle(seen: &FailoverContext) -> Option<Obstacle> {
     reachable(seen)
         .or_else(|| behind(seen))
         .or_else(|| stoppable(seen))
@@ -129,7 +129,7 @@ pub fn obstacle(seen: &Scene) -> Option<Obstacle> {
 }
 
 /// A hub that was restored from an older backup would stop VMs where they run.
-fn behind(seen: &Scene) -> Option<Obstacle> {
+fn behind(seen: &FailoverContext) -> Option<Obstacle> {
     let is_elsewhere = |member: &&ProtectionRequest| {
         let conditions = member.status.as_ref().map_or(&[][..], |s| &s.conditions);
         let told = conditions::get(conditions, condition::PROTECTED);
@@ -151,7 +151,7 @@ fn behind(seen: &Scene) -> Option<Obstacle> {
 }
 
 /// The clusters that must answer before anything is stopped: an unplanned failover asks its target alone.
-fn asked<'a>(seen: &'a Scene) -> Vec<&'a Side> {
+fn asked<'a>(seen: &'a FailoverContext) -> Vec<&'a Side> {
     match unplanned::is(seen) {
         true => vec![&seen.target],
         false => vec![&seen.source, &seen.target],
@@ -159,7 +159,7 @@ fn asked<'a>(seen: &'a Scene) -> Vec<&'a Side> {
 }
 
 /// What the disks lack: they must be equal, and for an unplanned failover whole on the target.
-pub fn disks(seen: &Scene) -> Option<Obstacle> {
+pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
     if unplanned::is(seen) {
         return whole(seen);
     }
@@ -167,10 +167,10 @@ pub fn disks(seen: &Scene) -> Option<Obstacle> {
 }
 
 /// Whether disks are being made equal now: that ends by itself, and may take the whole budget.
-pub fn resync_runs(seen: &Scene) -> bool {
+pub fn resync_runs(seen: &FailoverContext) -> bool {
     let sides = [&seen.source, &seen.target];
     let mut resources = seen
-        .cast
+        .vms
         .iter()
         .flat_map(|m| sides.map(|side| side.resource(&m.vm)))
         .filter_map(|r| r.present().and_then(|r| r.status.as_ref()));
@@ -183,7 +183,7 @@ pub fn resync_runs(seen: &Scene) -> bool {
 }
 
 /// The clusters answer.
-fn reachable(seen: &Scene) -> Option<Obstacle> {
+fn reachable(seen: &FailoverContext) -> Option<Obstacle> {
     let fault = |side: &Side| crate::zone::access::kubeconfig_fault(&seen.zone, &side.cluster);
     let unknown = |side: &Side| {
         let why = side.mirror.unknown().or(side.resources.unknown())?;
@@ -192,13 +192,13 @@ fn reachable(seen: &Scene) -> Option<Obstacle> {
             |fault| fault.by,
         ))
     };
-    let silent: Vec<String> = asked(seen).into_iter().filter_map(unknown).collect();
+    let unreachable: Vec<String> = asked(seen).into_iter().filter_map(unknown).collect();
     let look = format!("kubectl get protectionzone -n {} -o yaml", seen.namespace());
     let lost =
         !unplanned::is(seen) && unknown(&seen.source).is_some() && fault(&seen.source).is_none();
-    (!silent.is_empty()).then(|| Obstacle {
+    (!unreachable.is_empty()).then(|| Obstacle {
         reason: reason::CLUSTER_UNREACHABLE,
-        fact: silent.join(" and "),
+        fact: unreachable.join(" and "),
         command: match lost {
             true => format!(
                 "{look}; if the site of cluster {} is lost, abort this request, if it still waits, and create one with failoverType unplanned",
@@ -211,15 +211,15 @@ fn reachable(seen: &Scene) -> Option<Obstacle> {
 
 /// Every VM whose role is on the source can be seen stopped there: it exists. One that does not run there
 /// for another reason may move, since the other cluster can be its way out.
-fn stoppable(seen: &Scene) -> Option<Obstacle> {
+fn stoppable(seen: &FailoverContext) -> Option<Obstacle> {
     let mirror = seen
         .source
         .mirror
         .present()
         .filter(|_| !unplanned::is(seen))?;
     let stays = |vm: &GroupVmStatus| {
-        let mut cast = seen.cast.iter();
-        let of = cast.find(|m| m.vm.namespace == vm.namespace && m.vm.name == vm.name);
+        let mut vms = seen.vms.iter();
+        let of = vms.find(|m| m.vm.namespace == vm.namespace && m.vm.name == vm.name);
         of.is_some_and(|m| !m.request.is_some_and(|r| seen.flipped(r)))
     };
     let told = mirror.status.iter().flat_map(|s| &s.vms);
@@ -240,7 +240,7 @@ fn stoppable(seen: &Scene) -> Option<Obstacle> {
 
 /// Every member has a ProtectionRequest, and it is Protected. One that a failover to this target
 /// has flipped before may still be on its way.
-fn protected(seen: &Scene) -> Option<Obstacle> {
+fn protected(seen: &FailoverContext) -> Option<Obstacle> {
     let mut bad = seen
         .unresolved
         .iter()
@@ -292,7 +292,7 @@ fn protected(seen: &Scene) -> Option<Obstacle> {
 
 /// Whether a request is on its way out. Its deletion waits while its site is silent, and a VM on a site that is lost is
 /// still moved: the request may have been deleted by mistake, and goes when the site is back.
-fn leaves(seen: &Scene, request: &ProtectionRequest) -> bool {
+fn leaves(seen: &FailoverContext, request: &ProtectionRequest) -> bool {
     let phase = request.status.as_ref().and_then(|s| s.phase);
     let still_protected = unplanned::is(seen) && phase != Some(ProtectionPhase::Unprotecting);
     request.metadata.deletion_timestamp.is_some() && !still_protected
@@ -300,7 +300,7 @@ fn leaves(seen: &Scene, request: &ProtectionRequest) -> bool {
 
 /// A VM of the failover that is not protected as it was when validation was over: its request is
 /// gone or going, or it has got a disk that is not replicated. Unequal disks are not asked for here.
-pub fn protection_lost(seen: &Scene) -> Option<String> {
+pub fn protection_lost(seen: &FailoverContext) -> Option<String> {
     let lost = |member: &Member| {
         let Some(request) = member.request.filter(|_| member.in_group) else {
             return Some("has no ProtectionRequest in the group any more");
@@ -316,7 +316,7 @@ pub fn protection_lost(seen: &Scene) -> Option<String> {
             .then_some("has a disk that is not replicated")
     };
     let bad: Vec<String> = seen
-        .cast
+        .vms
         .iter()
         .filter_map(|m| Some(format!("VM {} {}", m.vm, lost(m)?)))
         .collect();
@@ -324,7 +324,7 @@ pub fn protection_lost(seen: &Scene) -> Option<String> {
 }
 
 /// The clusters have the mirror of the group, and it names every member.
-fn mirrored(seen: &Scene) -> Option<Obstacle> {
+fn mirrored(seen: &FailoverContext) -> Option<Obstacle> {
     let gaps = asked(seen)
         .into_iter()
         .filter_map(|side| mirror_gap(seen, side));
@@ -349,7 +349,7 @@ fn mirrored(seen: &Scene) -> Option<Obstacle> {
 }
 
 /// The target has what the VMs refer to beside their disks. A site that is lost is left all the same: its other VMs start.
-fn complete(seen: &Scene) -> Option<Obstacle> {
+fn complete(seen: &FailoverContext) -> Option<Obstacle> {
     let lacks = |member: &&Member| {
         let request = member.request.filter(|r| !seen.flipped(r));
         let status = request.and_then(|r| r.status.as_ref());
@@ -357,7 +357,7 @@ fn complete(seen: &Scene) -> Option<Obstacle> {
             .and_then(|s| conditions::get(&s.conditions, condition::DEPENDENCIES_MISSING))
             .is_some()
     };
-    let bad: Vec<&Member> = seen.cast.iter().filter(lacks).collect();
+    let bad: Vec<&Member> = seen.vms.iter().filter(lacks).collect();
     let first = bad.first().filter(|_| !unplanned::is(seen))?;
     let request = first.request.and_then(|r| r.metadata.name.as_deref())?;
     Some(Obstacle {
@@ -376,7 +376,7 @@ fn complete(seen: &Scene) -> Option<Obstacle> {
 }
 
 /// On the target nothing of the group runs or stops any more. Its VMs would start late: KubeVirt ends the old instances first.
-fn at_rest(seen: &Scene) -> Option<Obstacle> {
+fn at_rest(seen: &FailoverContext) -> Option<Obstacle> {
     if unplanned::is(seen) {
         return None;
     }
@@ -386,7 +386,7 @@ fn at_rest(seen: &Scene) -> Option<Obstacle> {
             .and_then(|all| conditions::get(all, condition::STANDBY_IN_STEP))
             .is_some_and(|told| told.reason == condition::STANDBY_NOT_HALTED)
     };
-    let members = seen.cast.iter();
+    let members = seen.vms.iter();
     let busy: Vec<(&VmRef, &ProtectionRequest)> = members
         .filter_map(|m| Some((&m.vm, m.request?)))
         .filter(|(_, r)| !seen.flipped(r) && stops(r))
@@ -408,9 +408,9 @@ fn at_rest(seen: &Scene) -> Option<Obstacle> {
 }
 
 /// On the target every member has a VirtualMachine that can be started, and disks on a node.
-fn standby_ready(seen: &Scene) -> Option<Obstacle> {
+fn standby_ready(seen: &FailoverContext) -> Option<Obstacle> {
     let mut bad = Vec::new();
-    for Member { vm, .. } in &seen.cast {
+    for Member { vm, .. } in &seen.vms {
         match &seen.standby {
             Seen::Present(there) if there.contains_key(vm) => {}
             Seen::Present(_) | Seen::Absent => {
@@ -467,7 +467,7 @@ fn standby_ready(seen: &Scene) -> Option<Obstacle> {
 }
 
 /// Says that nobody would make the disks on a node Primary, if that is so.
-fn without_agent(seen: &Scene, node: &str) -> Option<String> {
+fn without_agent(seen: &FailoverContext, node: &str) -> Option<String> {
     let cluster = &seen.target.cluster;
     match &seen.agents {
         Seen::Present(ready) if ready.contains(node) => None,
@@ -481,7 +481,7 @@ fn without_agent(seen: &Scene, node: &str) -> Option<String> {
 }
 
 /// Why the scheduler would not put a standby VM on the node of its disks. The failover itself removes quorum taints.
-fn unschedulable(seen: &Scene, vm: &VmRef, node: &Node) -> Option<String> {
+fn unschedulable(seen: &FailoverContext, vm: &VmRef, node: &Node) -> Option<String> {
     let node = placement::Node::of(node);
     let misfits = node.launcher_misfits(seen.standby.present()?.get(vm)?, &taints::QUORUM);
     let misfit = misfits.first()?;
@@ -509,10 +509,10 @@ fn closed(cluster: &str, name: &str, node: &Node) -> Option<String> {
 }
 
 /// Whether the target holds a whole state of every VM whose role is still on the source.
-fn whole(seen: &Scene) -> Option<Obstacle> {
+fn whole(seen: &FailoverContext) -> Option<Obstacle> {
     let force = seen.request.spec.force;
     let (mut bad, mut split) = (Vec::new(), Vec::new());
-    for member in &seen.cast {
+    for member in &seen.vms {
         if member.request.is_some_and(|r| seen.flipped(r)) {
             continue;
         }
@@ -593,9 +593,9 @@ fn whole(seen: &Scene) -> Option<Obstacle> {
 
 /// The disks of every member whose role is still on the source are equal on both sides. Checked
 /// before anything is stopped, and again when everything is: only then nothing can be lost.
-fn in_sync(seen: &Scene) -> Option<Obstacle> {
+fn in_sync(seen: &FailoverContext) -> Option<Obstacle> {
     let mut bad = Vec::new();
-    for Member { vm, request, .. } in &seen.cast {
+    for Member { vm, request, .. } in &seen.vms {
         if request.is_some_and(|r| seen.flipped(r)) {
             continue;
         }

@@ -16,9 +16,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Taint};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::journal::{Cause, Journal};
+use super::context::{FailoverContext, Member};
+use super::journal::{Failure, Journal};
 use super::observed::Neighbour;
-use super::scene::{Member, Scene};
 use super::step::Step;
 use super::unplanned;
 
@@ -39,7 +39,7 @@ pub enum Verdict {
 }
 
 /// Looks at the nodes that the members are pinned to and at the other groups on the target.
-pub fn check(seen: &Scene) -> Verdict {
+pub fn check(seen: &FailoverContext) -> Verdict {
     let tainted = match tainted_nodes(seen) {
         Ok(tainted) if tainted.is_empty() => return Verdict::NothingToRemove,
         Ok(tainted) => tainted,
@@ -89,7 +89,7 @@ fn conflict(neighbour: &Neighbour) -> Option<String> {
 }
 
 /// Writes a verdict that lets the failover pass, or stops it, into the journal.
-pub fn record(seen: &Scene, verdict: &Verdict, journal: &mut Journal, now: Timestamp) {
+pub fn record(seen: &FailoverContext, verdict: &Verdict, journal: &mut Journal, now: Timestamp) {
     let (truth, why, message, conflicts, forced) = match verdict {
         // The taints are gone because an earlier look of this request let them be removed: that look,
         // and whether it was forced, is what the record must keep.
@@ -146,7 +146,7 @@ pub fn record(seen: &Scene, verdict: &Verdict, journal: &mut Journal, now: Times
 }
 
 /// Why a failover is blocked, and what can be done.
-pub fn blocked(seen: &Scene, conflicts: &[String]) -> Cause {
+pub fn blocked(seen: &FailoverContext, conflicts: &[String]) -> Failure {
     let next = if seen.request.spec.queue {
         "It is checked again every 15 s until the budget is over."
     } else if unplanned::is(seen) {
@@ -154,7 +154,7 @@ pub fn blocked(seen: &Scene, conflicts: &[String]) -> Cause {
     } else {
         "This request ends here; create a new one when they have stopped or moved, or one with force: true if their VMs may be disturbed."
     };
-    Cause::new(
+    Failure::new(
         reason::CONFLICTING_GROUPS,
         format!(
             "{} cannot move to cluster {}: removing quorum taints from its nodes would touch what runs there or may run: {}. {next} Look with: kubectl --context {} get protectiongroup -A",
@@ -167,7 +167,7 @@ pub fn blocked(seen: &Scene, conflicts: &[String]) -> Cause {
 }
 
 /// The steps that take the quorum taints off, one for each node.
-pub fn removals(seen: &Scene) -> Vec<Step> {
+pub fn removals(seen: &FailoverContext) -> Vec<Step> {
     let tainted = tainted_nodes(seen).unwrap_or_default();
     let step = |(name, node): (&str, &Node)| Step::SetTaints {
         cluster: seen.target.cluster.clone(),
@@ -181,10 +181,10 @@ pub fn removals(seen: &Scene) -> Vec<Step> {
 
 /// Nodes with a quorum taint among those that the members are pinned to on the target. Err if one
 /// of them was not seen: a taint may be there.
-fn tainted_nodes<'a>(seen: &'a Scene) -> Result<BTreeMap<&'a str, &'a Node>, String> {
+fn tainted_nodes<'a>(seen: &'a FailoverContext) -> Result<BTreeMap<&'a str, &'a Node>, String> {
     let cluster = &seen.target.cluster;
     let mut tainted = BTreeMap::new();
-    for Member { vm, .. } in &seen.cast {
+    for Member { vm, .. } in &seen.vms {
         let name = match seen.target.resource(vm) {
             Seen::Present(resource) => resource.spec.node_name.as_deref(),
             Seen::Absent => None,

@@ -6,8 +6,8 @@ use farshore_common::{Seen, words};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::drbd::Role;
 
+use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
-use super::scene::{Member, Scene};
 use crate::placement::{self, Constraints, Node, Placed};
 
 /// The protected VMs outside the group that are Primary on the target and must be kept apart from a member.
@@ -47,13 +47,13 @@ impl Standby<'_> {
 }
 
 /// Why members that each fit their node would not all start.
-pub(super) fn conflicts(seen: &Scene) -> Vec<String> {
+pub(super) fn conflicts(seen: &FailoverContext) -> Vec<String> {
     let nodes = seen.nodes.iter();
     let nodes: BTreeMap<&String, Node> = nodes
         .filter_map(|(name, node)| Some((name, Node::of(node.present()?))))
         .collect();
     let all: Vec<Standby> = seen
-        .cast
+        .vms
         .iter()
         .filter_map(|Member { vm, .. }| {
             let needs = seen.standby.present()?.get(vm)?;
@@ -98,7 +98,7 @@ fn within_group(all: &[Standby]) -> Option<String> {
     })
 }
 
-fn with_running(seen: &Scene, all: &[Standby]) -> Option<String> {
+fn with_running(seen: &FailoverContext, all: &[Standby]) -> Option<String> {
     if let Seen::Unknown(why) = &seen.running {
         return Some(format!(
             "the VMs that a required podAntiAffinity selects cannot be read ({why})"

@@ -54,7 +54,7 @@ pub enum Step {
     },
     /// The role flip of one member: its `sourceCluster` becomes the target, or the source again when
     /// the target could not be promoted.
-    Flip {
+    SetSourceCluster {
         protection_request: String,
         to: String,
         /// The role epoch in which the side need not wait for the other's word; an unplanned failover.

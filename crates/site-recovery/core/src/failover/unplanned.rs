@@ -3,7 +3,7 @@
 //! - Only the target is asked before it begins. Its disks need not equal the source's, but each must hold a
 //!   whole state of its VM; `force` takes also one that is known to be old or half copied.
 //! - The source is told to stop if it answers. One that is silent is not waited for longer than
-//!   [`SILENCE`], and is told as soon as it answers again. One that answers and goes on running is no lost
+//!   [`UNREACHABLE_TIMEOUT`], and is told as soon as it answers again. One that answers and goes on running is no lost
 //!   site: the failover turns back.
 //! - A source that is silent and whose disks are still connected to the target's is alive: its VMs run on, and nothing
 //!   is moved.
@@ -24,14 +24,14 @@ use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use jiff::SignedDuration;
 
-use super::evidence::{data_at_risk, hears_peer, source_stopped, uncopied};
+use super::context::FailoverContext;
+use super::evidence::{data_at_risk, hears_peer, source_stopped, unreplicated};
 use super::journal::Journal;
 use super::observed::{Observed, Side};
-use super::scene::Scene;
 use crate::protection::roles;
 
 /// How long a source must have been silent before the failover goes on without it.
-pub const SILENCE: SignedDuration = SignedDuration::from_secs(10);
+pub const UNREACHABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 /// How long a source that answers has to stop its VMs.
 pub const STOP_LIMIT: Duration = Duration::from_secs(60);
 
@@ -42,7 +42,7 @@ pub fn is(seen: &Observed) -> bool {
 
 /// Why nobody answers for the VMs on the source of an unplanned failover, if nobody does: its API server is
 /// silent, or the nodes of all VMs that were not seen stopped are.
-pub fn silent(seen: &Observed) -> Option<String> {
+pub fn unreachable(seen: &Observed) -> Option<String> {
     if !is(seen) {
         return None;
     }
@@ -80,11 +80,11 @@ fn stopped(source: &Side, vm: &VmRef) -> bool {
 
 /// Whether the source is out of the way: it was seen stopped, or it is silent and this failover is not to
 /// wait for it. Err says what was seen instead.
-pub fn source_gave_way(seen: &Scene) -> Result<(), String> {
+pub fn source_released(seen: &FailoverContext) -> Result<(), String> {
     if is_over(seen) {
         return Ok(());
     }
-    source_stopped(seen).or_else(|fact| match (silent(seen), alive(seen)) {
+    source_stopped(seen).or_else(|fact| match (unreachable(seen), alive(seen)) {
         (Some(_), None) => Ok(()),
         (Some(_), Some(alive)) => Err(format!("{fact}; {alive}")),
         (None, _) => Err(fact),
@@ -132,7 +132,7 @@ pub fn flipped(seen: &Observed, member: &ProtectionRequest) -> bool {
 }
 
 /// Says, before the roles change, what the target lacks of what the VMs have written.
-pub fn tell_risk(seen: &Scene, journal: &mut Journal) {
+pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
     if !is(seen) || journal.reason_of(reason::DATA_AT_RISK).is_some() {
         return;
     }
@@ -193,7 +193,10 @@ pub fn tell_risk(seen: &Scene, journal: &mut Journal) {
         ),
         _ => sentence,
     };
-    let lost: Vec<String> = uncopied(seen).into_iter().map(|(_, what)| what).collect();
+    let lost: Vec<String> = unreplicated(seen)
+        .into_iter()
+        .map(|(_, what)| what)
+        .collect();
     let (truth, why, sentence) = match lost.is_empty() {
         true => (truth, why, sentence),
         false => (

@@ -11,22 +11,22 @@ use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::context::FailoverContext;
 use super::evidence;
 use super::journal::Journal;
 use super::observed::Side;
-use super::scene::Scene;
 
 /// A VM by namespace and name.
 type Key<'a> = (&'a str, &'a str);
 /// What a mirror tells of a VM: its state, and why it is not as wanted.
-type Told<'a> = (CurrentState, Option<&'a str>);
+type Reported<'a> = (CurrentState, Option<&'a str>);
 
 /// Brings `vmStatuses` up to date.
-pub fn refresh(seen: &Scene, journal: &mut Journal, now: Timestamp) {
+pub fn refresh(seen: &FailoverContext, journal: &mut Journal, now: Timestamp) {
     let now = Time(Timestamp::from_second(now.as_second()).unwrap_or(now));
     let state = journal.state();
     let rolled_back = journal.status().rolled_back == Some(true);
-    let look = Look {
+    let look = VmStates {
         seen,
         source: states(&seen.source),
         target: states(&seen.target),
@@ -59,18 +59,18 @@ pub fn refresh(seen: &Scene, journal: &mut Journal, now: Timestamp) {
                 .or_else(|| arrived.then(|| now.clone())),
         }
     };
-    let vms = seen.cast.iter().map(|member| entry(&member.vm)).collect();
+    let vms = seen.vms.iter().map(|member| entry(&member.vm)).collect();
     journal.status_mut().vm_statuses = vms;
 }
 
 /// The states of all VMs on both sides.
-struct Look<'a> {
-    seen: &'a Scene<'a>,
-    source: BTreeMap<Key<'a>, Told<'a>>,
-    target: BTreeMap<Key<'a>, Told<'a>>,
+struct VmStates<'a> {
+    seen: &'a FailoverContext<'a>,
+    source: BTreeMap<Key<'a>, Reported<'a>>,
+    target: BTreeMap<Key<'a>, Reported<'a>>,
 }
 
-impl Look<'_> {
+impl VmStates<'_> {
     /// Whether the group shall be stopped: its VMs are promoted and not started.
     fn stays_stopped(&self) -> bool {
         let group = self.seen.group.as_ref();
@@ -154,7 +154,7 @@ impl Look<'_> {
 }
 
 /// Each VM as this side's mirror reports it.
-fn states(side: &Side) -> BTreeMap<Key<'_>, Told<'_>> {
+fn states(side: &Side) -> BTreeMap<Key<'_>, Reported<'_>> {
     let status = side.mirror.present().and_then(|m| m.status.as_ref());
     let vms = status.map(|s| s.vms.as_slice()).unwrap_or_default();
     vms.iter()
@@ -166,7 +166,11 @@ fn states(side: &Side) -> BTreeMap<Key<'_>, Told<'_>> {
 }
 
 /// What is told of a VM; where its status does not name it, what holds for all members.
-fn state_of<'a>(states: &BTreeMap<Key, Told<'a>>, side: &Side, vm: &VmRef) -> Option<Told<'a>> {
+fn state_of<'a>(
+    states: &BTreeMap<Key, Reported<'a>>,
+    side: &Side,
+    vm: &VmRef,
+) -> Option<Reported<'a>> {
     if let Some(told) = states.get(&key(vm)) {
         return Some(*told);
     }
@@ -188,7 +192,7 @@ fn key(vm: &VmRef) -> Key<'_> {
     (&vm.namespace, &vm.name)
 }
 
-fn said(told: Option<Told>, side: &Side) -> Option<String> {
+fn said(told: Option<Reported>, side: &Side) -> Option<String> {
     let state = told.map_or("not known", |(state, _)| state.as_str());
     let why = told.and_then(|(_, why)| why);
     let why = why.map(|why| format!(": {why}")).unwrap_or_default();

@@ -10,8 +10,8 @@ use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::names as name_of;
 
 use super::{
-    Claim, Decision, NewClaim, Observed, Step, Verdict, VolumeClaims, namespace, path, reasons,
-    resource_name,
+    Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, namespace, path,
+    reasons, resource_name,
 };
 use crate::drbd::node;
 
@@ -74,7 +74,10 @@ fn is_new(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
 
 /// Creates what is missing and may be created; the verdicts on data and metadata, and whether every
 /// PVC exists or is being created and none is wrong.
-pub(super) fn provide(seen: &Observed, decision: &mut Decision) -> (Verdict, Verdict, bool) {
+pub(super) fn provide(
+    seen: &Observed,
+    decision: &mut Decision,
+) -> (NewCondition, NewCondition, bool) {
     let mut backing = Tally::default();
     let mut metadata = Tally::default();
     let none = VolumeClaims::default();
@@ -87,7 +90,7 @@ pub(super) fn provide(seen: &Observed, decision: &mut Decision) -> (Verdict, Ver
         if go_on {
             metadata.count(look_at_metadata(seen, volume, claims), decision);
         } else {
-            metadata.count(Look::Making(None), decision);
+            metadata.count(ClaimState::Provisioning(None), decision);
         }
     }
     // What DRBD has used already it goes on using while it grows.
@@ -121,18 +124,18 @@ pub(super) fn provide(seen: &Observed, decision: &mut Decision) -> (Verdict, Ver
 }
 
 /// One PVC.
-enum Look {
-    Well,
+enum ClaimState {
+    Ready,
     /// Not there or not bound yet; created with this step.
-    Making(Option<NewClaim>),
+    Provisioning(Option<NewClaim>),
     /// Smaller than what it shall hold, and being enlarged, by this step if it was not asked for yet.
     Growing(Option<Step>, String),
-    Wrong(&'static str, String),
+    Failed(&'static str, String),
 }
 
-impl Look {
+impl ClaimState {
     fn usable(&self) -> bool {
-        !matches!(self, Self::Wrong(..))
+        !matches!(self, Self::Failed(..))
     }
 }
 
@@ -144,35 +147,35 @@ struct Tally {
 }
 
 impl Tally {
-    fn count(&mut self, look: Look, decision: &mut Decision) {
+    fn count(&mut self, look: ClaimState, decision: &mut Decision) {
         match look {
-            Look::Well => self.well += 1,
-            Look::Making(new) => {
+            ClaimState::Ready => self.well += 1,
+            ClaimState::Provisioning(new) => {
                 self.making += 1;
                 decision.steps.extend(new.map(Step::CreateClaim));
             }
-            Look::Growing(grow, message) => {
+            ClaimState::Growing(grow, message) => {
                 self.wrong.get_or_insert((reasons::VOLUME_GROWING, message));
                 decision.steps.extend(grow);
             }
-            Look::Wrong(reason, message) => {
+            ClaimState::Failed(reason, message) => {
                 self.wrong.get_or_insert((reason, message));
             }
         }
     }
 
-    fn verdict(self, what: &str) -> Verdict {
+    fn verdict(self, what: &str) -> NewCondition {
         match self.wrong {
-            Some((reason, message)) => Verdict::new(Truth::False, reason, message),
+            Some((reason, message)) => NewCondition::new(Truth::False, reason, message),
             None if self.making > 0 => {
                 let message = format!(
                     "{} of {} {what} PVCs are bound; the others are bound when their storage is made and the anchor pod is scheduled",
                     self.well,
                     self.well + self.making
                 );
-                Verdict::new(Truth::False, reasons::PROVISIONING, message)
+                NewCondition::new(Truth::False, reasons::PROVISIONING, message)
             }
-            None => Verdict::new(
+            None => NewCondition::new(
                 Truth::True,
                 reasons::READY,
                 format!("{} {what} PVCs bound", self.well),
@@ -181,7 +184,7 @@ impl Tally {
     }
 }
 
-fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> Look {
+fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> ClaimState {
     let name = &volume.pvc_name;
     let at = path(seen, name);
     let spec = &seen.resource.spec;
@@ -192,19 +195,19 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
         if held && !is_new(seen, volume) {
             let message = format!(
                 "PVC {at} with the replicated data is gone while its DRBD metadata is still there; an empty volume must not take its place. {}. See which claims are left: kubectl -n {} get pvc",
-                way_out(seen),
+                recovery_advice(seen),
                 namespace(seen)
             );
-            return Look::Wrong(reasons::VOLUME_LOST, message);
+            return ClaimState::Failed(reasons::VOLUME_LOST, message);
         }
         if first_source || spec.role == Role::Primary {
             let message = format!(
                 "PVC {at} of the VM's disk does not exist; an empty volume must not take the place of the source. Look with: kubectl -n {} get pvc",
                 namespace(seen)
             );
-            return Look::Wrong(reasons::PVC_NOT_FOUND, message);
+            return ClaimState::Failed(reasons::PVC_NOT_FOUND, message);
         }
-        return Look::Making(Some(NewClaim {
+        return ClaimState::Provisioning(Some(NewClaim {
             name: name.clone(),
             storage_class: volume.storage_class.clone(),
             bytes: volume.size_bytes,
@@ -215,10 +218,10 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
     if backing(seen).get(name).is_some_and(|uid| *uid != claim.uid) {
         let message = format!(
             "PVC {at} is another one than that with the replicated data, which is gone: DRBD must not take it for the copy. {}. See which claims are left: kubectl -n {} get pvc",
-            way_out(seen),
+            recovery_advice(seen),
             namespace(seen)
         );
-        return Look::Wrong(reasons::VOLUME_LOST, message);
+        return ClaimState::Failed(reasons::VOLUME_LOST, message);
     }
     // The VM's own disk is as large as its owner wants it.
     let ours = spec.role != Role::Primary && !first_source;
@@ -226,14 +229,14 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
         return wrong;
     }
     if claim.bound {
-        Look::Well
+        ClaimState::Ready
     } else {
-        Look::Making(None)
+        ClaimState::Provisioning(None)
     }
 }
 
 /// What a person does when a disk is lost: the copy takes the place of the VM's own, and is never given up for it.
-fn way_out(seen: &Observed) -> String {
+fn recovery_advice(seen: &Observed) -> String {
     let spec = &seen.resource.spec;
     match spec.role {
         Role::Primary => format!(
@@ -244,7 +247,7 @@ fn way_out(seen: &Observed) -> String {
     }
 }
 
-fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> Look {
+fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> ClaimState {
     let name = name_of::metadata_pvc(&resource_name(seen), volume.index);
     let size = metadata_bytes(volume.size_bytes);
     let at = path(seen, &name);
@@ -263,10 +266,10 @@ fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeCla
                 "PVC {at} with DRBD's metadata is gone on the Primary; new metadata would mark its data as Inconsistent. Make the other side Primary, or remove and renew the VM's protection. See which claims are left: kubectl -n {} get pvc",
                 namespace(seen)
             );
-            return Look::Wrong(reasons::VOLUME_LOST, message);
+            return ClaimState::Failed(reasons::VOLUME_LOST, message);
         }
         // A Secondary gets fresh metadata and with it a full sync from its peer.
-        return Look::Making(Some(NewClaim {
+        return ClaimState::Provisioning(Some(NewClaim {
             name,
             storage_class: volume.storage_class.clone(),
             bytes: size,
@@ -279,15 +282,15 @@ fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeCla
             "PVC {at} does not belong to this resource and holds metadata of something else; it is replaced as soon as it is gone. If nothing deletes it: kubectl -n {} delete pvc {name}",
             namespace(seen)
         );
-        return Look::Wrong(reasons::VOLUME_NOT_OURS, message);
+        return ClaimState::Failed(reasons::VOLUME_NOT_OURS, message);
     }
     if let Some(wrong) = unfit(seen, &name, claim, (size, true)) {
         return wrong;
     }
     if claim.bound {
-        Look::Well
+        ClaimState::Ready
     } else {
-        Look::Making(None)
+        ClaimState::Provisioning(None)
     }
 }
 
@@ -296,14 +299,22 @@ fn is_ours(seen: &Observed, claim: &Claim) -> bool {
 }
 
 /// What makes a PVC unfit for DRBD, which needs so many bytes of it; one that `grows` is asked to.
-fn unfit(seen: &Observed, name: &str, claim: &Claim, (size, grows): (i64, bool)) -> Option<Look> {
+fn unfit(
+    seen: &Observed,
+    name: &str,
+    claim: &Claim,
+    (size, grows): (i64, bool),
+) -> Option<ClaimState> {
     let at = path(seen, name);
     let namespace = namespace(seen);
     if !claim.block {
         let message = format!(
             "PVC {at} has volumeMode Filesystem; only Block volumes are replicated. Move the disk to a Block PVC: kubectl -n {namespace} get pvc {name} -o yaml"
         );
-        return Some(Look::Wrong(reasons::UNSUPPORTED_VOLUME_TYPE, message));
+        return Some(ClaimState::Failed(
+            reasons::UNSUPPORTED_VOLUME_TYPE,
+            message,
+        ));
     }
     if claim.bytes < size {
         let (has, needs) = (bytes(claim.bytes), bytes(size));
@@ -311,7 +322,7 @@ fn unfit(seen: &Observed, name: &str, claim: &Claim, (size, grows): (i64, bool))
             let message = format!(
                 "PVC {at} has {has}, {needs} are needed; it is looked at every 10 s. Enlarge it (or delete it, if it is unused, so that it is made anew): kubectl -n {namespace} edit pvc {name}"
             );
-            return Some(Look::Wrong(reasons::VOLUME_TOO_SMALL, message));
+            return Some(ClaimState::Failed(reasons::VOLUME_TOO_SMALL, message));
         }
         let message = format!(
             "PVC {at} has {has} and is being enlarged to {needs}, which its StorageClass must allow (allowVolumeExpansion). See how far it is: kubectl -n {namespace} describe pvc {name}"
@@ -320,14 +331,14 @@ fn unfit(seen: &Observed, name: &str, claim: &Claim, (size, grows): (i64, bool))
             name: name.into(),
             bytes: size,
         });
-        return Some(Look::Growing(grow, message));
+        return Some(ClaimState::Growing(grow, message));
     }
     if claim.deleting {
         let message = format!(
             "PVC {at} is being deleted; its data lasts only as long as a pod uses it. {}. See what uses it: kubectl -n {namespace} describe pvc {name}",
-            way_out(seen)
+            recovery_advice(seen)
         );
-        return Some(Look::Wrong(reasons::VOLUME_TERMINATING, message));
+        return Some(ClaimState::Failed(reasons::VOLUME_TERMINATING, message));
     }
     None
 }

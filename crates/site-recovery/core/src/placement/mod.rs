@@ -260,13 +260,13 @@ pub struct Decision {
 }
 
 /// Whether and why something holds: a condition in the making.
-struct Verdict {
+struct NewCondition {
     truth: Truth,
     reason: &'static str,
     message: String,
 }
 
-impl Verdict {
+impl NewCondition {
     fn new(truth: Truth, reason: &'static str, message: impl Into<String>) -> Self {
         Self {
             truth,
@@ -315,7 +315,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
             &mut status,
             &mut decision,
             condition::NODE_BOUND,
-            Verdict::new(Truth::False, reasons::UNKNOWN_CLUSTER, message),
+            NewCondition::new(Truth::False, reasons::UNKNOWN_CLUSTER, message),
             now,
         );
         decision.status = Some(status);
@@ -338,7 +338,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
         Some(node) => volumes(seen, node, &mut status, &mut decision),
         None => {
             let wait = || {
-                Verdict::new(
+                NewCondition::new(
                     Truth::False,
                     reasons::NODE_NOT_BOUND,
                     "no volume is made before a node is bound",
@@ -374,7 +374,7 @@ fn volumes(
     node: &str,
     status: &mut PlacementStatus,
     decision: &mut Decision,
-) -> (Verdict, Verdict) {
+) -> (NewCondition, NewCondition) {
     let (mut backing, metadata, complete) = claims::provide(seen, decision);
     for step in &mut decision.steps {
         if let Step::CreateClaim(new) = step
@@ -411,7 +411,7 @@ fn volumes(
                 ),
             };
             return (
-                Verdict::new(Truth::False, reasons::IN_USE_ELSEWHERE, wait.to_string()),
+                NewCondition::new(Truth::False, reasons::IN_USE_ELSEWHERE, wait.to_string()),
                 metadata,
             );
         }
@@ -501,7 +501,7 @@ fn added(seen: &Observed, node: &str, first: &Anchor, decision: &mut Decision) {
 }
 
 /// The verdict on an anchor pod when all PVCs are well.
-fn anchored(seen: &Observed, node: &str, name: &str, anchor: Option<&Anchor>) -> Verdict {
+fn anchored(seen: &Observed, node: &str, name: &str, anchor: Option<&Anchor>) -> NewCondition {
     let by = match anchor {
         Some(a) if a.phase == "Running" && !a.deleting && a.node.as_deref() == Some(node) => {
             let claims: Vec<&str> = seen
@@ -511,7 +511,7 @@ fn anchored(seen: &Observed, node: &str, name: &str, anchor: Option<&Anchor>) ->
                 .iter()
                 .map(|v| v.pvc_name.as_str())
                 .collect();
-            return Verdict::new(
+            return NewCondition::new(
                 Truth::True,
                 reasons::ATTACHED,
                 format!(
@@ -538,7 +538,7 @@ fn anchored(seen: &Observed, node: &str, name: &str, anchor: Option<&Anchor>) ->
         next: "DRBD can use them as soon as it runs",
         command: format!("kubectl -n {} describe pod {name}", namespace(seen)),
     };
-    Verdict::new(Truth::False, reasons::ANCHOR_NOT_RUNNING, wait.to_string())
+    NewCondition::new(Truth::False, reasons::ANCHOR_NOT_RUNNING, wait.to_string())
 }
 
 /// Takes everything back once the agent has let go. Metadata PVCs go with their owner. PVCs with
@@ -571,7 +571,7 @@ fn conclude(
     status: &mut PlacementStatus,
     decision: &mut Decision,
     type_: &str,
-    verdict: Verdict,
+    verdict: NewCondition,
     now: Timestamp,
 ) {
     const ORDINARY: [&str; 4] = [

@@ -9,12 +9,12 @@ use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::meta::annotations;
 
 use super::{
-    Constraints, Decision, Node, Observed, Step, Verdict, conflict, explain, hostname, namespace,
-    reasons, vm,
+    Constraints, Decision, NewCondition, Node, Observed, Step, conflict, explain, hostname,
+    namespace, reasons, vm,
 };
 
 /// The node, bound before or now, and the verdict on it.
-pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>, Verdict) {
+pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>, NewCondition) {
     if let Some(node) = &seen.resource.spec.node_name {
         return (Some(node.clone()), keep(seen, node, decision));
     }
@@ -36,24 +36,24 @@ pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>,
             });
             (
                 Some(chosen.name.clone()),
-                Verdict::new(Truth::True, reasons::BOUND, message),
+                NewCondition::new(Truth::True, reasons::BOUND, message),
             )
         }
         Err(why) => (
             None,
-            Verdict::new(Truth::False, reasons::NODE_NOT_READY, why),
+            NewCondition::new(Truth::False, reasons::NODE_NOT_READY, why),
         ),
     }
 }
 
 /// A binding stays whatever happens to its node; its address follows the node's.
-fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> Verdict {
+fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
     let local = seen.resource.spec.local.as_ref();
     let Some(node) = seen.nodes.iter().find(|n| n.name == bound) else {
         let message = format!(
             "node {bound} holds the disks and does not exist any more; bring it back under this name, or remove and renew the VM's protection. Look with: kubectl get nodes"
         );
-        return Verdict::new(Truth::True, reasons::BOUND, message);
+        return NewCondition::new(Truth::True, reasons::BOUND, message);
     };
     let address = node
         .address
@@ -80,7 +80,7 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> Verdict {
             message.push_str(&format!(" since {}", moment(since)));
         }
     }
-    Verdict::new(Truth::True, reasons::BOUND, message)
+    NewCondition::new(Truth::True, reasons::BOUND, message)
 }
 
 fn said(node: &str, address: &str) -> String {

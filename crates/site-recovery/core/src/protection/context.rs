@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use super::{Decision, Observed, SETTLED, Side, WAITING, policy, since, zone_refusal};
 
 /// The observed world, seen from its source cluster.
-pub(crate) struct Scene<'a> {
+pub(crate) struct RequestContext<'a> {
     pub seen: &'a Observed,
     pub now: Timestamp,
     pub zone: &'a ProtectionZone,
@@ -34,7 +34,7 @@ pub(crate) struct Scene<'a> {
 }
 
 /// Why nothing can be decided.
-pub(crate) struct Unfit {
+pub(crate) struct ContextError {
     reason: &'static str,
     message: String,
     /// The request itself is wrong, not the moment.
@@ -46,8 +46,8 @@ pub(super) fn is_kept(cluster: &str) -> String {
     format!("The data of cluster {cluster} is kept")
 }
 
-impl<'a> Scene<'a> {
-    pub fn new(seen: &'a Observed, now: Timestamp) -> Result<Self, Unfit> {
+impl<'a> RequestContext<'a> {
+    pub fn new(seen: &'a Observed, now: Timestamp) -> Result<Self, ContextError> {
         let past_validation = seen
             .request
             .status
@@ -55,7 +55,7 @@ impl<'a> Scene<'a> {
             .is_some_and(|s| !s.volumes.is_empty());
         let request = seen.request.metadata.name.as_deref().unwrap_or_default();
         if !names::fits_label(request) {
-            return Err(Unfit {
+            return Err(ContextError {
                 reason: condition::NAME_TOO_LONG,
                 message: format!(
                     "the name of this ProtectionRequest has {} characters and may have {}: it is the value of the label {} on everything that protection makes. Nothing was changed; delete this request and create it anew with a shorter name",
@@ -67,14 +67,14 @@ impl<'a> Scene<'a> {
             });
         }
         let Some(zone) = &seen.zone else {
-            return Err(Unfit {
+            return Err(ContextError {
                 reason: condition::ZONE_NOT_VALIDATED,
                 message: "there is no ProtectionZone in this namespace; create one, or wait until it is back".into(),
                 refused: false,
             });
         };
         if let Some(message) = zone_refusal(zone).filter(|_| !past_validation) {
-            return Err(Unfit {
+            return Err(ContextError {
                 reason: condition::ZONE_NOT_VALIDATED,
                 message,
                 refused: false,
@@ -85,7 +85,7 @@ impl<'a> Scene<'a> {
         let clusters: Vec<&str> = zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
         let target = clusters.iter().find(|c| **c != source).copied();
         let (Some(target), true) = (target, clusters.contains(&source)) else {
-            return Err(Unfit {
+            return Err(ContextError {
                 reason: condition::UNKNOWN_CLUSTER,
                 message: format!(
                     "spec.sourceCluster \"{source}\" is not a cluster of ProtectionZone {zone_name}; set it to {}",
@@ -95,7 +95,7 @@ impl<'a> Scene<'a> {
             });
         };
         let (Some(s), Some(t)) = (seen.sides.get(source), seen.sides.get(target)) else {
-            return Err(Unfit {
+            return Err(ContextError {
                 reason: condition::CLUSTER_UNREACHABLE,
                 message: format!("clusters {source} and {target} were not looked at"),
                 refused: false,
@@ -180,7 +180,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Whether a person gives up the last copy of the VM's data.
-    pub fn gives_up_copy(&self) -> bool {
+    pub fn discards_replica(&self) -> bool {
         self.is_told(annotations::GIVE_UP_COPY)
     }
 
@@ -292,7 +292,12 @@ impl<'a> Scene<'a> {
     }
 
     /// The wait for a cluster that does not answer.
-    pub fn unreachable(&self, what: String, cluster: &str, why: &farshore_common::Cause) -> Wait<'static> {
+    pub fn unreachable(
+        &self,
+        what: String,
+        cluster: &str,
+        why: &farshore_common::Cause,
+    ) -> Wait<'static> {
         let (by, command) = crate::zone::access::describe(self.zone, cluster, why);
         Wait {
             what,
@@ -304,7 +309,7 @@ impl<'a> Scene<'a> {
     }
 }
 
-impl Unfit {
+impl ContextError {
     /// Puts it in the status. A request that is past validation keeps its phase.
     pub fn report(
         self,

@@ -7,7 +7,7 @@ use farshore_common::{Note, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use serde::{Deserialize, Serialize};
 
-use super::scene::Scene;
+use super::context::RequestContext;
 use super::{Decision, MOVING, Step, WAITING};
 use crate::needs::{self, Need};
 
@@ -23,27 +23,27 @@ pub struct Found {
 
 /// Tells what the standby lacks, and has copied what the request wants copied. What somebody else made is never
 /// written.
-pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
-    let Some(vm) = scene.s.vm.present() else {
+pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
+    let Some(vm) = ctx.s.vm.present() else {
         return;
     };
     let (mut lacks, mut copies) = (Vec::new(), Vec::new());
     for need in needs::of(vm) {
         let title = need.title();
-        let absent = match scene.t.needs.get(&title) {
+        let absent = match ctx.t.needs.get(&title) {
             // Not known: what was said before stays.
             None | Some(Seen::Unknown(_)) => return,
             Some(Seen::Absent) => true,
             Some(Seen::Present(found)) if found.copied_from.is_some() => false,
             Some(Seen::Present(_)) => continue,
         };
-        let original = scene.s.needs.get(&title).and_then(Seen::present);
-        let origin = original.map(|found| format!("{}/{}", scene.source, found.version));
-        if let Some(origin) = origin.filter(|_| is_copied(scene, &need)) {
-            let there = scene.t.needs.get(&title).and_then(Seen::present);
+        let original = ctx.s.needs.get(&title).and_then(Seen::present);
+        let origin = original.map(|found| format!("{}/{}", ctx.source, found.version));
+        if let Some(origin) = origin.filter(|_| is_copied(ctx, &need)) {
+            let there = ctx.t.needs.get(&title).and_then(Seen::present);
             if there.and_then(|found| found.copied_from.as_ref()) != Some(&origin) {
                 copies.push(Step::CopyNeed {
-                    cluster: scene.target.into(),
+                    cluster: ctx.target.into(),
                     need: need.clone(),
                     origin,
                 });
@@ -59,34 +59,31 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
         (true, true) => None,
     };
     decision.requeue = decision.requeue.into_iter().chain(due).min();
-    tell(scene, decision, &lacks, !copies.is_empty());
+    tell(ctx, decision, &lacks, !copies.is_empty());
     decision.steps.extend(copies);
 }
 
 /// Whether the request wants copies of such an object.
-fn is_copied(scene: &Scene, need: &Need) -> bool {
-    scene.seen.request.spec.copy_dependencies && need.is_portable()
+fn is_copied(ctx: &RequestContext, need: &Need) -> bool {
+    ctx.seen.request.spec.copy_dependencies && need.is_portable()
 }
 
-fn tell(scene: &Scene, decision: &mut Decision, lacks: &[Need], copying: bool) {
+fn tell(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need], copying: bool) {
     let type_ = condition::DEPENDENCIES_MISSING;
     let Some(first) = lacks.first() else {
         return conditions::remove(&mut decision.status.conditions, type_);
     };
-    let (source, target) = (scene.source, scene.target);
+    let (source, target) = (ctx.source, ctx.target);
     let is_new = conditions::get(&decision.status.conditions, type_).is_none();
     let namespace = match first.namespace.as_str() {
         "" => String::new(),
         namespace => format!(" -n {namespace}"),
     };
-    let command = if lacks
-        .iter()
-        .any(|n| n.is_portable() && !is_copied(scene, n))
-    {
+    let command = if lacks.iter().any(|n| n.is_portable() && !is_copied(ctx, n)) {
         format!(
             "Make it there, or have Secrets, ConfigMaps, instance types and preferences copied from cluster {source} whenever they change: kubectl -n {} patch protectionrequest {} --type merge -p '{{\"spec\":{{\"copyDependencies\":true}}}}'",
-            scene.namespace(),
-            scene.request
+            ctx.namespace(),
+            ctx.request
         )
     } else {
         format!(
@@ -96,7 +93,7 @@ fn tell(scene: &Scene, decision: &mut Decision, lacks: &[Need], copying: bool) {
         )
     };
     let told = Wait {
-        what: format!("the standby of VirtualMachine {} would not start", scene.vm),
+        what: format!("the standby of VirtualMachine {} would not start", ctx.vm),
         by: format!(
             "cluster {target} has no {}",
             words::list_by(lacks, Need::title)
@@ -109,7 +106,7 @@ fn tell(scene: &Scene, decision: &mut Decision, lacks: &[Need], copying: bool) {
         },
         command,
     };
-    scene.wait(decision, (type_, Truth::True, "NotOnStandby"), told);
+    ctx.wait(decision, (type_, Truth::True, "NotOnStandby"), told);
     if is_new {
         let message = super::condition_message(decision, type_);
         decision.notes.push(Note::warning(type_, message));

@@ -27,12 +27,12 @@ pub struct Health {
     /// Whether a kernel reported split brain.
     pub split_brain: bool,
     /// What is wrong; `None` when in sync with the source Primary.
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<Degradation>,
 }
 
 /// What is wrong with a pair.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Trouble {
+pub struct Degradation {
     /// Reason of a condition.
     pub reason: &'static str,
     /// A clause that names the object and its state.
@@ -74,7 +74,7 @@ pub(crate) const BEING_DELETED: &str = "ResourceBeingDeleted";
 const STANDBY_GONE: &str =
     "The group does not fail over until it is made anew and every block is copied again";
 
-impl Trouble {
+impl Degradation {
     fn new(reason: &'static str, by: String) -> Self {
         Self {
             reason,
@@ -90,7 +90,7 @@ impl Health {
     pub fn bypassed(&mut self, by: &str) {
         self.in_sync = false;
         self.percent = self.percent.min(99);
-        self.trouble = Some(Trouble::new(condition::UNREPLICATED_VOLUME, by.into()));
+        self.trouble = Some(Degradation::new(condition::UNREPLICATED_VOLUME, by.into()));
     }
 }
 
@@ -181,7 +181,7 @@ fn trouble(
     (source, s): (&str, &Side),
     (target, t): (&str, &Side),
     epoch: i64,
-) -> Option<Trouble> {
+) -> Option<Degradation> {
     for (cluster, side, other, alone) in [
         (source, s, target, parted(t)),
         (target, t, source, parted(s)),
@@ -203,7 +203,7 @@ fn trouble(
                     ". If the site of cluster {source} is lost, so is the VM there: a FailoverRequest to cluster {target} with failoverType unplanned starts the group on its copy"
                 );
             }
-            return Some(Trouble {
+            return Some(Degradation {
                 reason: condition::CLUSTER_UNREACHABLE,
                 by: words::unavailable(cluster, why),
                 next: Some(next),
@@ -212,7 +212,7 @@ fn trouble(
         }
     }
     if s.resource.is_absent() && t.resource.is_absent() {
-        return Some(Trouble {
+        return Some(Degradation {
             reason: condition::RESOURCE_MISSING,
             by: format!("the DRBDResources of both clusters, {source} and {target}, are gone"),
             next: Some(format!(
@@ -227,7 +227,7 @@ fn trouble(
         (target, t, source, STANDBY_GONE.into()),
     ] {
         if side.resource.is_absent() {
-            return Some(Trouble {
+            return Some(Degradation {
                 reason: condition::RESOURCE_MISSING,
                 by: format!("the DRBDResource of cluster {cluster} is gone"),
                 next: Some(next),
@@ -249,9 +249,9 @@ fn trouble(
     if health.split_brain {
         let by = format!("DRBD reports split brain on DRBDResource {}", name(s));
         let next = "Nothing is copied until you choose whose data is kept; what the other side wrote since the two were parted is given up";
-        return Some(Trouble {
+        return Some(Degradation {
             next: Some(next.into()),
-            ..Trouble::new(condition::SPLIT_BRAIN_DETECTED, by)
+            ..Degradation::new(condition::SPLIT_BRAIN_DETECTED, by)
         });
     }
     if let Some(trouble) = leaving((source, s), (target, t)) {
@@ -267,14 +267,14 @@ fn trouble(
             "DRBDResource {} (cluster {source}) is {role} instead of Primary",
             name(s)
         );
-        return Some(Trouble::new(condition::NOT_PRIMARY, by));
+        return Some(Degradation::new(condition::NOT_PRIMARY, by));
     }
     let held = t
         .resource
         .present()
         .and_then(|r| r.status.as_ref()?.held_until.as_ref());
     if let Some(until) = held {
-        return Some(Trouble {
+        return Some(Degradation {
             reason: condition::HELD_FOR_SNAPSHOTS,
             by: format!(
                 "replication to cluster {target} is held for the snapshots of a TestFailover"
@@ -289,7 +289,7 @@ fn trouble(
     if health.connected != Some(true) {
         if says_connected(s) && !says_connected(t) {
             let node = node(s).unwrap_or_default();
-            return Some(Trouble {
+            return Some(Degradation {
                 reason: condition::PEER_DISCONNECTED,
                 by: format!(
                     "cluster {source} still reports a connection that DRBDResource {} (cluster {target}) has not had",
@@ -305,7 +305,7 @@ fn trouble(
             "DRBDResource {} (cluster {source}) is not connected to its peer on {target}",
             name(s)
         );
-        return Some(Trouble::new(condition::PEER_DISCONNECTED, by));
+        return Some(Degradation::new(condition::PEER_DISCONNECTED, by));
     }
     if !health.in_sync {
         let volume = health.volumes.iter().find(|v| v.sync_percent != Some(100));
@@ -319,7 +319,7 @@ fn trouble(
                 state(states.target)
             )
         });
-        return Some(Trouble::new(condition::RESYNCING, which));
+        return Some(Degradation::new(condition::RESYNCING, which));
     }
     None
 }
@@ -340,7 +340,7 @@ fn says_connected(side: &Side) -> bool {
 
 /// A side that replicates now and will not for long: its object is being deleted, or the volume under
 /// it is gone.
-fn leaving((source, s): (&str, &Side), (target, t): (&str, &Side)) -> Option<Trouble> {
+fn leaving((source, s): (&str, &Side), (target, t): (&str, &Side)) -> Option<Degradation> {
     for (cluster, side, is_source) in [(source, s, true), (target, t, false)] {
         let Some(resource) = side.resource.present() else {
             continue;
@@ -350,7 +350,7 @@ fn leaving((source, s): (&str, &Side), (target, t): (&str, &Side)) -> Option<Tro
             resource.metadata.namespace.as_deref().unwrap_or_default(),
             resource.metadata.name.as_deref().unwrap_or_default()
         );
-        let told = |reason, by, next: &str| Trouble {
+        let told = |reason, by, next: &str| Degradation {
             reason,
             by,
             next: Some(next.into()),

@@ -17,44 +17,44 @@ use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
 
+use super::context::RequestContext;
 use super::health::{self, Health};
-use super::scene::Scene;
 use super::{Decision, Side, Step, disks, resource, validate};
 use crate::vm::{self, Source};
 
 /// Takes the next step. Says, as a clause, how far the disk is or why it cannot join.
 pub(crate) fn decide(
-    scene: &Scene,
+    ctx: &RequestContext,
     decision: &mut Decision,
     health: &mut Health,
 ) -> Option<String> {
-    let machine = scene.s.vm.present()?;
+    let machine = ctx.s.vm.present()?;
     let Some(new) = decision.status.joining.clone() else {
-        return begin(scene, decision, health, machine);
+        return begin(ctx, decision, health, machine);
     };
     let source = vm::volumes(machine)
         .into_iter()
         .find(|v| v.name == new.name);
     let is_the_same = source.is_some_and(|v| names_either(&v.source, &new));
-    let attached = side_has(scene.s, |spec| spec.joining.is_some());
-    let bypassed = attached && scene.s.vmi.unknown().is_none() && in_use(scene, &new.pvc);
+    let attached = side_has(ctx.s, |spec| spec.joining.is_some());
+    let bypassed = attached && ctx.s.vmi.unknown().is_none() && in_use(ctx, &new.pvc);
     if !is_the_same || bypassed {
         // It was taken out, or is written to beside DRBD: if it comes back, it begins anew.
         decision.status.joining = None;
-        remove_copy(scene, decision, &new.pvc);
+        remove_copy(ctx, decision, &new.pvc);
         return None;
     }
     if !names_replicated(machine, &new) {
-        rename(scene, decision, machine, &new);
+        rename(ctx, decision, machine, &new);
         return Some("it is about to be copied".into());
     }
-    if in_use(scene, &new.pvc) {
+    if in_use(ctx, &new.pvc) {
         return Some(format!(
             "the running VM writes to PersistentVolumeClaim {} itself, and it is copied when the VM is restarted",
             new.pvc
         ));
     }
-    if scene
+    if ctx
         .t
         .vm
         .present()
@@ -65,14 +65,14 @@ pub(crate) fn decide(
         return None;
     }
     let told = |side: &Side| side.resource.present()?.status.as_ref()?.joining.clone();
-    let (Some(here), Some(there)) = (told(scene.s), told(scene.t)) else {
-        return Some(match is_free(scene, &new) {
+    let (Some(here), Some(there)) = (told(ctx.s), told(ctx.t)) else {
+        return Some(match is_free(ctx, &new) {
             true => "it is being set up on both clusters".into(),
             false => "it is copied as soon as nothing is left of a disk that was there before; a running VM has that until it is restarted".into(),
         });
     };
     if health::established(&here) && health::established(&there) {
-        give_to_standby(scene, decision, machine, &new);
+        give_to_standby(ctx, decision, machine, &new);
         return Some("it is whole, and the standby VM gets it".into());
     }
     if here.connection_state != ConnectionState::Connected {
@@ -84,19 +84,19 @@ pub(crate) fn decide(
 
 /// Takes up the first disk that can be, once nothing is left of the one before and the others are in sync.
 fn begin(
-    scene: &Scene,
+    ctx: &RequestContext,
     decision: &mut Decision,
     health: &Health,
     machine: &Value,
 ) -> Option<String> {
-    if give_back(scene, decision, machine) {
+    if give_back(ctx, decision, machine) {
         return Some("the VM gets back its own disk first".into());
     }
-    let new = candidates(scene, machine);
-    if new.is_empty() || scene.seen.request.metadata.deletion_timestamp.is_some() {
+    let new = candidates(ctx, machine);
+    if new.is_empty() || ctx.seen.request.metadata.deletion_timestamp.is_some() {
         return None;
     }
-    if scene.seen.request.spec.paused {
+    if ctx.seen.request.spec.paused {
         return Some("it is copied when spec.paused is false again".into());
     }
     if !health.in_sync || health.trouble.is_some() {
@@ -104,12 +104,12 @@ fn begin(
     }
     let mut first = None;
     for (name, pvc) in new {
-        let why = if !scene.s.pvcs.contains_key(&pvc) {
+        let why = if !ctx.s.pvcs.contains_key(&pvc) {
             "its claim is about to be looked at".into()
-        } else if remove_copy(scene, decision, &pvc) {
+        } else if remove_copy(ctx, decision, &pvc) {
             "an old copy of it is removed first".into()
         } else {
-            match validate::further(scene, &name, &pvc) {
+            match validate::further(ctx, &name, &pvc) {
                 Ok(new) => {
                     decision.status.joining = Some(new);
                     return Some("it is about to be copied".into());
@@ -123,7 +123,7 @@ fn begin(
 }
 
 /// Whether nothing is left of another disk, or of an earlier attempt, on either side: nothing of that may pass for this one.
-pub(crate) fn is_free(scene: &Scene, new: &ProtectedVolume) -> bool {
+pub(crate) fn is_free(ctx: &RequestContext, new: &ProtectedVolume) -> bool {
     let free = |side: &Side| {
         let resource = side.resource.present()?;
         let told = resource.status.as_ref().and_then(|s| s.joining.as_ref());
@@ -132,7 +132,7 @@ pub(crate) fn is_free(scene: &Scene, new: &ProtectedVolume) -> bool {
             None => told.is_none(),
         })
     };
-    [scene.s, scene.t]
+    [ctx.s, ctx.t]
         .into_iter()
         .all(|side| free(side) == Some(true))
 }
@@ -142,22 +142,22 @@ fn side_has(side: &Side, what: impl Fn(&DRBDResourceSpec) -> bool) -> bool {
 }
 
 /// Deletes what was copied of a disk that did not join. Whether there is any.
-fn remove_copy(scene: &Scene, decision: &mut Decision, pvc: &str) -> bool {
-    let copy = scene.t.pvcs.get(pvc).and_then(Seen::present);
-    let ours = copy.filter(|claim| resource::made(scene, claim));
+fn remove_copy(ctx: &RequestContext, decision: &mut Decision, pvc: &str) -> bool {
+    let copy = ctx.t.pvcs.get(pvc).and_then(Seen::present);
+    let ours = copy.filter(|claim| resource::made(ctx, claim));
     if ours.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()) {
-        let (cluster, name) = (scene.target.into(), pvc.into());
+        let (cluster, name) = (ctx.target.into(), pvc.into());
         decision.steps.push(Step::DeletePvc { cluster, name });
     }
     ours.is_some()
 }
 
 /// The roles change: the disk joins at once if the standby VM has it, whose copy is whole then. Else it is left behind.
-pub(crate) fn leave_behind(scene: &Scene, decision: &mut Decision, health: &mut Health) {
+pub(crate) fn leave_behind(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     let Some(new) = decision.status.joining.take() else {
         return;
     };
-    if scene
+    if ctx
         .s
         .vm
         .present()
@@ -169,22 +169,22 @@ pub(crate) fn leave_behind(scene: &Scene, decision: &mut Decision, health: &mut 
 
 /// Whether DRBD may have the claim of this disk: the VM names the replicated one, and no instance has the claim itself.
 /// None while that is not known.
-pub(crate) fn is_clear(scene: &Scene, new: &ProtectedVolume) -> Option<bool> {
-    if scene.s.vm.unknown().or(scene.s.vmi.unknown()).is_some() {
+pub(crate) fn is_clear(ctx: &RequestContext, new: &ProtectedVolume) -> Option<bool> {
+    if ctx.s.vm.unknown().or(ctx.s.vmi.unknown()).is_some() {
         return None;
     }
-    let named = scene
+    let named = ctx
         .s
         .vm
         .present()
         .is_some_and(|vm| names_replicated(vm, new));
-    Some(named && !in_use(scene, &new.pvc))
+    Some(named && !in_use(ctx, &new.pvc))
 }
 
 /// The disks of the VM that nothing copies and that can be, by name and claim.
-fn candidates(scene: &Scene, machine: &Value) -> Vec<(String, String)> {
+fn candidates(ctx: &RequestContext, machine: &Value) -> Vec<(String, String)> {
     let known = |name: &str, source: &Source| {
-        let mut held = scene.seen.request.all_volumes();
+        let mut held = ctx.seen.request.all_volumes();
         held.any(|v| v.name == name || names_either(source, v))
     };
     let new = vm::volumes(machine).into_iter();
@@ -208,9 +208,9 @@ fn names_replicated(vm: &Value, volume: &ProtectedVolume) -> bool {
 }
 
 /// Whether the running VM has this claim itself. One that is not seen counts as having it.
-fn in_use(scene: &Scene, pvc: &str) -> bool {
-    let Some(instance) = scene.s.vmi.present() else {
-        return scene.s.vmi.unknown().is_some();
+fn in_use(ctx: &RequestContext, pvc: &str) -> bool {
+    let Some(instance) = ctx.s.vmi.present() else {
+        return ctx.s.vmi.unknown().is_some();
     };
     let volumes = instance.pointer("/spec/volumes").and_then(Value::as_array);
     let volumes = vm::volumes_of(volumes.map_or(&[], Vec::as_slice));
@@ -220,14 +220,14 @@ fn in_use(scene: &Scene, pvc: &str) -> bool {
 }
 
 /// Has the VM name the replicated disk.
-fn rename(scene: &Scene, decision: &mut Decision, machine: &Value, new: &ProtectedVolume) {
-    let Some(node) = health::hostname(scene.s) else {
+fn rename(ctx: &RequestContext, decision: &mut Decision, machine: &Value, new: &ProtectedVolume) {
+    let Some(node) = health::hostname(ctx.s) else {
         return;
     };
     let mut after = machine.clone();
     disks::swap(&mut after, std::slice::from_ref(new), node);
     patch(
-        scene.source,
+        ctx.source,
         decision,
         (machine, &after),
         "give its new disk to DRBD",
@@ -235,14 +235,19 @@ fn rename(scene: &Scene, decision: &mut Decision, machine: &Value, new: &Protect
 }
 
 /// Has the standby VM name the disk, now that its copy is whole.
-fn give_to_standby(scene: &Scene, decision: &mut Decision, machine: &Value, new: &ProtectedVolume) {
-    let Some(standby) = scene.t.vm.present() else {
+fn give_to_standby(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    machine: &Value,
+    new: &ProtectedVolume,
+) {
+    let Some(standby) = ctx.t.vm.present() else {
         return;
     };
-    if vm::is_halted(standby) && scene.t.vmi.is_absent() {
+    if vm::is_halted(standby) && ctx.t.vmi.is_absent() {
         let after = disks::with_disk(standby, machine, new);
         patch(
-            scene.target,
+            ctx.target,
             decision,
             (standby, &after),
             "give the new disk to the standby",
@@ -252,12 +257,12 @@ fn give_to_standby(scene: &Scene, decision: &mut Decision, machine: &Value, new:
 
 /// A disk that was left behind by a failover, which came back since, is the VM's own again, and joins anew. Whether that
 /// has to be done.
-fn give_back(scene: &Scene, decision: &mut Decision, machine: &Value) -> bool {
-    let held = scene.seen.request.all_volumes();
+fn give_back(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> bool {
+    let held = ctx.seen.request.all_volumes();
     let held: Vec<&str> = held.map(|v| v.name.as_str()).collect();
     let after = disks::without_left(machine, &held);
     let purpose = "give it back its own disk";
-    patch(scene.source, decision, (machine, &after), purpose);
+    patch(ctx.source, decision, (machine, &after), purpose);
     after != *machine
 }
 

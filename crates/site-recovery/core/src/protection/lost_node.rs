@@ -10,33 +10,33 @@ use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
 
+use super::context::RequestContext;
 use super::health::{self, Health};
-use super::scene::Scene;
 use super::{Decision, Step, roles};
 
 /// Tells of lost nodes, and gives the standby up whose node a person has given up.
-pub(crate) fn decide(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64) {
-    let named = scene
+pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision, health: &Health, epoch: i64) {
+    let named = ctx
         .seen
         .request
         .metadata
         .annotations
         .as_ref()
         .and_then(|a| a.get(annotations::REPLACE_NODE));
-    let standby = health::node(scene.t);
+    let standby = health::node(ctx.t);
     if let Some(named) = named
-        && scene.t.resource.unknown().is_none()
+        && ctx.t.resource.unknown().is_none()
     {
         let held = standby == Some(named.as_str());
         // After a split brain the copy holds what nobody else has.
-        let undecided = health.split_brain && scene.keeps().as_deref() != Some(scene.source);
-        let is_back = !scene.t.node_lost && health.connected == Some(true);
+        let undecided = health.split_brain && ctx.keeps().as_deref() != Some(ctx.source);
+        let is_back = !ctx.t.node_lost && health.connected == Some(true);
         if let Some(standby) = standby.filter(|_| !held) {
             // Replaced, or never the standby's: a choice is for one node.
-            let next = if health::node(scene.s) == Some(named.as_str()) {
+            let next = if health::node(ctx.s) == Some(named.as_str()) {
                 format!(
                     ". Node {named} is the VM's own (cluster {}): move its group away first",
-                    scene.source
+                    ctx.source
                 )
             } else {
                 String::new()
@@ -54,14 +54,13 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision, health: &Health, ep
                 "node {named} holds a connected copy. Set it again if the node is lost and the request is Degraded"
             );
             forget(decision, &why);
-        } else if held && scene.t.node_lost && roles::seen(&scene.s.resource, Role::Primary, epoch)
-        {
+        } else if held && ctx.t.node_lost && roles::seen(&ctx.s.resource, Role::Primary, epoch) {
             decision.steps.push(Step::Abandon {
-                cluster: scene.target.into(),
+                cluster: ctx.target.into(),
             });
         }
     }
-    tell(scene, decision, named.map(String::as_str));
+    tell(ctx, decision, named.map(String::as_str));
 }
 
 /// Takes the choice off the request, and says why.
@@ -78,8 +77,8 @@ fn forget(decision: &mut Decision, why: &str) {
         .push(Note::normal("ReplaceNodeForgotten", message));
 }
 
-fn tell(scene: &Scene, decision: &mut Decision, named: Option<&str>) {
-    let sides = [(scene.source, scene.s), (scene.target, scene.t)];
+fn tell(ctx: &RequestContext, decision: &mut Decision, named: Option<&str>) {
+    let sides = [(ctx.source, ctx.s), (ctx.target, ctx.t)];
     let lost = sides.into_iter().find_map(|(cluster, side)| {
         Some((cluster, health::node(side).filter(|_| side.node_lost)?))
     });
@@ -93,8 +92,8 @@ fn tell(scene: &Scene, decision: &mut Decision, named: Option<&str>) {
         }
         return;
     };
-    let (namespace, request, vm) = (scene.namespace(), scene.request, &scene.vm);
-    let is_source = cluster == scene.source;
+    let (namespace, request, vm) = (ctx.namespace(), ctx.request, &ctx.vm);
+    let is_source = cluster == ctx.source;
     let next = match (is_source, named == Some(node)) {
         (true, _) => {
             "It goes on when the node is back; a FailoverRequest with failoverType unplanned starts its group on the other cluster"
@@ -124,5 +123,5 @@ fn tell(scene: &Scene, decision: &mut Decision, named: Option<&str>) {
         next,
         command,
     };
-    scene.wait(decision, (type_, Truth::True, "NodeNotReady"), told);
+    ctx.wait(decision, (type_, Truth::True, "NodeNotReady"), told);
 }

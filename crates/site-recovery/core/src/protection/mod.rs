@@ -8,6 +8,7 @@
 //! out the steps after it.
 
 mod bring_up;
+mod context;
 mod dependencies;
 pub mod disks;
 pub mod health;
@@ -18,7 +19,6 @@ pub mod policy;
 pub mod ports;
 pub mod resource;
 pub mod roles;
-mod scene;
 mod settled;
 mod standby;
 #[cfg(test)]
@@ -29,6 +29,7 @@ mod validate;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use context::RequestContext;
 pub use dependencies::Found;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Note, Seen};
@@ -43,12 +44,13 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use nodes::Site;
-use scene::Scene;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::needs::Need;
 
+/// A condition that is True while the node in `NodeLost` is the standby's, and absent otherwise.
+pub const STANDBY_NODE_LOST: &str = "StandbyNodeLost";
 /// Pause while something moves; changes on either cluster are also watched.
 pub const MOVING: Duration = Duration::from_secs(5);
 /// Pause while something is wrong that only time or a person can change.
@@ -349,20 +351,20 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         );
         decision.steps.push(Step::RemoveFinalizer);
     } else if let Some(phase) = old.phase {
-        match Scene::new(seen, now) {
-            Ok(scene) if deleting => {
+        match RequestContext::new(seen, now) {
+            Ok(ctx) if deleting => {
                 // A failover that runs is still carried out: left between the sides, the VM would be
                 // down on both. And while nothing can be given back, the VM may still have to move.
                 if unprotect::has_not_begun(phase)
-                    && (seen.locked_by.is_some() || unprotect::cannot_begin(&scene).is_some())
+                    && (seen.locked_by.is_some() || unprotect::cannot_begin(&ctx).is_some())
                 {
-                    in_phase(&scene, phase, &mut decision);
+                    in_phase(&ctx, phase, &mut decision);
                 }
-                unprotect::decide(&scene, &mut decision);
+                unprotect::decide(&ctx, &mut decision);
             }
-            Ok(scene) => {
-                policy::report(&seen.request, scene.policy, &mut decision.status, now);
-                in_phase(&scene, phase, &mut decision);
+            Ok(ctx) => {
+                policy::report(&seen.request, ctx.policy, &mut decision.status, now);
+                in_phase(&ctx, phase, &mut decision);
             }
             Err(wait) => wait.report(&mut decision, phase, seen, now),
         }
@@ -373,17 +375,17 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     decision
 }
 
-fn in_phase(scene: &Scene, phase: ProtectionPhase, decision: &mut Decision) {
+fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decision) {
     match phase {
         ProtectionPhase::Pending => decision.status.phase = Some(ProtectionPhase::Validating),
-        ProtectionPhase::Validating | ProtectionPhase::Failed => validate::decide(scene, decision),
+        ProtectionPhase::Validating | ProtectionPhase::Failed => validate::decide(ctx, decision),
         ProtectionPhase::CreatingDRBD | ProtectionPhase::Syncing => {
-            bring_up::decide(scene, decision);
+            bring_up::decide(ctx, decision);
         }
         ProtectionPhase::Protected
         | ProtectionPhase::Degraded
         | ProtectionPhase::FailingOver
-        | ProtectionPhase::Unprotecting => settled::decide(scene, decision),
+        | ProtectionPhase::Unprotecting => settled::decide(ctx, decision),
     }
 }
 

@@ -7,8 +7,8 @@ use farshore_site_recovery_api::VmRef;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::context::RequestContext;
 use super::resource::{self, Which};
-use super::scene::Scene;
 use crate::placement::{self, Constraints, Misfit, Node, Placed, Topology};
 
 /// The nodes of a cluster, and where its storage is.
@@ -53,30 +53,28 @@ pub(super) fn constraints(vm: &Value, which: Which) -> Constraints {
 }
 
 /// Checks both sides, for the disks on these claims.
-pub(super) fn check(scene: &Scene, vm: &Value, claims: &[&str]) -> Result<Eligible, Ineligible> {
-    let hints = scene
-        .seen
-        .request
-        .spec
-        .placement
-        .clone()
-        .unwrap_or_default();
-    let instance = scene.s.vmi.present();
+pub(super) fn check(
+    ctx: &RequestContext,
+    vm: &Value,
+    claims: &[&str],
+) -> Result<Eligible, Ineligible> {
+    let hints = ctx.seen.request.spec.placement.clone().unwrap_or_default();
+    let instance = ctx.s.vmi.present();
     let running_on = instance.and_then(|i| i["status"]["nodeName"].as_str());
     let running_on = running_on.filter(|node| !node.is_empty());
     let mut eligible = Eligible::default();
     for (which, cluster, side, field, hint) in [
         (
             Which::Source,
-            scene.source,
-            scene.s,
+            ctx.source,
+            ctx.s,
             "sourceNode",
             hints.source_node,
         ),
         (
             Which::Target,
-            scene.target,
-            scene.t,
+            ctx.target,
+            ctx.t,
             "targetNode",
             hints.target_node,
         ),
@@ -84,13 +82,10 @@ pub(super) fn check(scene: &Scene, vm: &Value, claims: &[&str]) -> Result<Eligib
         let Some(site) = side.site.as_ref().and_then(Seen::present) else {
             continue;
         };
-        let (needs, volumes) = (
-            constraints(vm, which),
-            topologies(scene, site, which, claims),
-        );
+        let (needs, volumes) = (constraints(vm, which), topologies(ctx, site, which, claims));
         let find = |name: &str| site.nodes.iter().find(|n| n.name == name);
         let misfit = |node: &Node| {
-            let own = (scene.vm.namespace.as_str(), &needs, node);
+            let own = (ctx.vm.namespace.as_str(), &needs, node);
             let conflict = placement::conflict(own, &site.placed, &site.nodes);
             let conflict =
                 conflict.map(|p| Misfit::AntiAffinity(format!("{}/{}", p.namespace, p.name)));
@@ -115,11 +110,11 @@ pub(super) fn check(scene: &Scene, vm: &Value, claims: &[&str]) -> Result<Eligib
             };
             let cause = format!(
                 "DRBDResource {}/{} of an earlier request on cluster {cluster} is bound to node {name}, which {cause}",
-                scene.vm.namespace, scene.resource
+                ctx.vm.namespace, ctx.resource
             );
             return Err(ineligible(cause, temporary));
         }
-        if let Some(other) = unplaced(scene, site, &needs).filter(|_| which == Which::Target) {
+        if let Some(other) = unplaced(ctx, site, &needs).filter(|_| which == Which::Target) {
             let cause = format!(
                 "its required podAntiAffinity cannot be checked until VM {other} has a node on cluster {cluster}"
             );
@@ -165,18 +160,17 @@ pub(super) fn check(scene: &Scene, vm: &Value, claims: &[&str]) -> Result<Eligib
 
 /// A VM that has passed validation, has no node on this cluster yet, and that the anti-affinity may select. Without
 /// waiting for it, two requests that are created together would both count on the same node.
-fn unplaced<'a>(scene: &'a Scene, site: &Site, needs: &Constraints) -> Option<&'a VmRef> {
+fn unplaced<'a>(ctx: &'a RequestContext, site: &Site, needs: &Constraints) -> Option<&'a VmRef> {
     let covered = |vm: &&VmRef| {
         let mut terms = needs.anti_affinity.iter();
-        terms.any(|term| placement::covers(term, &scene.vm.namespace, &vm.namespace))
+        terms.any(|term| placement::covers(term, &ctx.vm.namespace, &vm.namespace))
     };
     let placed = |vm: &VmRef| {
         site.placed
             .iter()
             .any(|p| p.namespace == vm.namespace && p.name == vm.name)
     };
-    scene
-        .seen
+    ctx.seen
         .starting
         .iter()
         .filter(covered)
@@ -184,12 +178,12 @@ fn unplaced<'a>(scene: &'a Scene, site: &Site, needs: &Constraints) -> Option<&'
 }
 
 /// The class counts even for a claim that is bound: DRBD's metadata gets a new claim of that class.
-fn topologies(scene: &Scene, site: &Site, which: Which, claims: &[&str]) -> Vec<Topology> {
+fn topologies(ctx: &RequestContext, site: &Site, which: Which, claims: &[&str]) -> Vec<Topology> {
     let mut all = Vec::new();
     for claim in claims {
-        let class = resource::class_of(scene.s, claim).and_then(|class| match which {
+        let class = resource::class_of(ctx.s, claim).and_then(|class| match which {
             Which::Source => Some(class),
-            Which::Target => resource::mapped_class(scene, &class),
+            Which::Target => resource::mapped_class(ctx, &class),
         });
         all.extend(site.claims.get(*claim).cloned());
         all.extend(class.and_then(|class| site.classes.get(&class).cloned()));

@@ -13,8 +13,8 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use serde_json::{Value, json};
 
+use super::context::RequestContext;
 use super::health::{self, Health};
-use super::scene::Scene;
 use super::{Side, Step, join, nodes, policy, roles};
 
 /// The storage class of a PVC.
@@ -28,8 +28,8 @@ pub(crate) fn class_of(side: &Side, pvc: &str) -> Option<String> {
 }
 
 /// The class on the other side: as the policy maps it; without any mapping, the class of that name.
-pub(crate) fn mapped_class(scene: &Scene, class: &str) -> Option<String> {
-    let mappings = &scene.policy?.spec.storage_class_mappings;
+pub(crate) fn mapped_class(ctx: &RequestContext, class: &str) -> Option<String> {
+    let mappings = &ctx.policy?.spec.storage_class_mappings;
     if mappings.is_empty() {
         return Some(class.into());
     }
@@ -41,44 +41,38 @@ pub(crate) fn mapped_class(scene: &Scene, class: &str) -> Option<String> {
 
 /// A new DRBDResource for one side of a pair. `None` while the storage class is not known.
 pub(crate) fn new(
-    scene: &Scene,
+    ctx: &RequestContext,
     volumes: &[ProtectedVolume],
     side: Which,
     epoch: i64,
 ) -> Option<DRBDResource> {
     let is_source = side == Which::Source;
     let (cluster, peer_cluster, peer) = match side {
-        Which::Source => (scene.source, scene.target, scene.t),
-        Which::Target => (scene.target, scene.source, scene.s),
+        Which::Source => (ctx.source, ctx.target, ctx.t),
+        Which::Target => (ctx.target, ctx.source, ctx.s),
     };
     let disks = volumes.iter().enumerate();
-    let disks = disks.map(|(index, volume)| disk(scene, index, volume, is_source));
+    let disks = disks.map(|(index, volume)| disk(ctx, index, volume, is_source));
     let disks = disks.collect::<Option<Vec<_>>>()?;
-    let policy = scene.policy?;
-    let primary = is_source && roles::may_promote(epoch, scene.t, scene.declared(epoch));
-    let placement = scene
-        .seen
-        .request
-        .spec
-        .placement
-        .clone()
-        .unwrap_or_default();
+    let policy = ctx.policy?;
+    let primary = is_source && roles::may_promote(epoch, ctx.t, ctx.declared(epoch));
+    let placement = ctx.seen.request.spec.placement.clone().unwrap_or_default();
     let mut resource = DRBDResource::new(
-        &scene.resource,
+        &ctx.resource,
         DRBDResourceSpec {
             node_name: None,
             node_hint: if is_source {
                 // Validation has chosen between the hint and the node on which the VM ran.
-                let status = scene.seen.request.status.as_ref();
+                let status = ctx.seen.request.status.as_ref();
                 let chosen = status.and_then(|s| s.nodes.get(cluster).cloned());
                 chosen.or(placement.source_node)
             } else {
                 placement.target_node
             },
             vm_ref: LocalRef {
-                name: scene.vm.name.clone(),
+                name: ctx.vm.name.clone(),
             },
-            zone: scene.zone_name.into(),
+            zone: ctx.zone_name.into(),
             cluster: cluster.into(),
             peer_cluster: peer_cluster.into(),
             role: if primary {
@@ -89,22 +83,22 @@ pub(crate) fn new(
             role_epoch: epoch,
             role_confirmed_for: None,
             initial_source: is_source,
-            protocol: scene.seen.request.spec.replication_protocol,
+            protocol: ctx.seen.request.spec.replication_protocol,
             volumes: disks,
             joining: None,
             peer: peer.resource.present().and_then(|r| r.spec.local.clone()),
             local: None,
             net: policy.spec.net.clone(),
             resync_rate: policy.spec.resync_rate.clone(),
-            paused: scene.seen.request.spec.paused,
+            paused: ctx.seen.request.spec.paused,
             held_until: None,
         },
     );
     resource.metadata = ObjectMeta {
-        name: Some(scene.resource.clone()),
-        namespace: Some(scene.vm.namespace.clone()),
-        labels: Some(labels_of(scene)),
-        annotations: constraints(scene, side)
+        name: Some(ctx.resource.clone()),
+        namespace: Some(ctx.vm.namespace.clone()),
+        labels: Some(labels_of(ctx)),
+        annotations: constraints(ctx, side)
             .map(|text| [(annotations::NODE_CONSTRAINTS.into(), text)].into()),
         ..ObjectMeta::default()
     };
@@ -112,26 +106,26 @@ pub(crate) fn new(
 }
 
 /// The annotation `node-constraints` for one side. A standby whose source is not seen has its own VM to go by.
-fn constraints(scene: &Scene, side: Which) -> Option<String> {
-    let standby = scene.t.vm.present().filter(|_| side == Which::Target);
-    nodes::constraints(scene.s.vm.present().or(standby)?, side).annotation()
+fn constraints(ctx: &RequestContext, side: Which) -> Option<String> {
+    let standby = ctx.t.vm.present().filter(|_| side == Which::Target);
+    nodes::constraints(ctx.s.vm.present().or(standby)?, side).annotation()
 }
 
 /// A disk as one side has it. `None` while its storage class is not known.
 fn disk(
-    scene: &Scene,
+    ctx: &RequestContext,
     index: usize,
     volume: &ProtectedVolume,
     is_source: bool,
 ) -> Option<DRBDVolumeSpec> {
-    let class = class_of(scene.s, &volume.pvc)?;
+    let class = class_of(ctx.s, &volume.pvc)?;
     Some(DRBDVolumeSpec {
         index: i32::try_from(index).ok()?,
         name: volume.name.clone(),
         pvc_name: volume.pvc.clone(),
         storage_class: match is_source {
             true => class,
-            false => mapped_class(scene, &class)?,
+            false => mapped_class(ctx, &class)?,
         },
         size_bytes: volume.size_bytes,
         volume_mode: VolumeMode::Block,
@@ -140,19 +134,19 @@ fn disk(
 }
 
 /// Labels of a DRBDResource, which the PVCs that are made for it inherit.
-fn labels_of(scene: &Scene) -> BTreeMap<String, String> {
-    let mut all = scene.labels();
-    let uid = scene.seen.request.metadata.uid.clone();
+fn labels_of(ctx: &RequestContext) -> BTreeMap<String, String> {
+    let mut all = ctx.labels();
+    let uid = ctx.seen.request.metadata.uid.clone();
     all.extend(uid.map(|uid| (labels::PROTECTION_REQUEST_UID.to_string(), uid)));
     all
 }
 
 /// Whether this very request had the PVC made. Its name alone says nothing: what an earlier request of
 /// the name made as a standby disk may have become the disk of the VM since.
-pub(crate) fn made(scene: &Scene, claim: &PersistentVolumeClaim) -> bool {
+pub(crate) fn made(ctx: &RequestContext, claim: &PersistentVolumeClaim) -> bool {
     let labels = claim.metadata.labels.as_ref();
     let uid = labels.and_then(|l| l.get(labels::PROTECTION_REQUEST_UID));
-    uid.is_some() && uid == scene.seen.request.metadata.uid.as_ref()
+    uid.is_some() && uid == ctx.seen.request.metadata.uid.as_ref()
 }
 
 /// A side of a pair, named from the request's source.
@@ -165,14 +159,14 @@ pub(crate) enum Which {
 /// The changes of both DRBDResources that are due: roles, the peer's address, what the policy and the
 /// request say, and whose data is kept after a split brain. A side that is not known or not there is left
 /// alone.
-pub(crate) fn changes(scene: &Scene, epoch: i64) -> Vec<Step> {
-    let declared = scene.declared(epoch);
-    let roles = roles::wanted(epoch, scene.t, declared);
+pub(crate) fn changes(ctx: &RequestContext, epoch: i64) -> Vec<Step> {
+    let declared = ctx.declared(epoch);
+    let roles = roles::wanted(epoch, ctx.t, declared);
     let mut steps = Vec::new();
     // The side that gives way comes first.
     for (cluster, side, peer, role) in [
-        (scene.target, scene.t, scene.s, roles.target),
-        (scene.source, scene.s, scene.t, roles.source),
+        (ctx.target, ctx.t, ctx.s, roles.target),
+        (ctx.source, ctx.s, ctx.t, roles.source),
     ] {
         let Some(live) = side.resource.present() else {
             continue;
@@ -186,33 +180,33 @@ pub(crate) fn changes(scene: &Scene, epoch: i64) -> Vec<Step> {
         }
         // A node that has started anew asks whether its role still holds. It does while the request says so.
         let asked = live.status.as_ref().and_then(|s| s.role_asked_at.clone());
-        if asked.is_some() && role_holds(live, cluster == scene.source, epoch) {
+        if asked.is_some() && role_holds(live, cluster == ctx.source, epoch) {
             spec.role_confirmed_for = asked;
         }
         if let Some(local) = peer.resource.present().and_then(|p| p.spec.local.clone()) {
             spec.peer = Some(local);
         }
-        follow_disks(scene, &mut spec, cluster == scene.source);
-        spec.paused = scene.seen.request.spec.paused;
-        if let Some(policy) = scene.policy {
+        follow_disks(ctx, &mut spec, cluster == ctx.source);
+        spec.paused = ctx.seen.request.spec.paused;
+        if let Some(policy) = ctx.policy {
             spec.net = policy.spec.net.clone();
             spec.resync_rate = policy.spec.resync_rate.clone();
         }
         let forced = (declared && spec.role == Role::Primary).then(|| epoch.to_string());
         let mut notes = vec![
             (annotations::FORCE_PRIMARY, forced),
-            (annotations::RESOLVE_SPLIT_BRAIN, scene.keeps()),
+            (annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps()),
         ];
         // Until a node is bound, a change of the VM can make one eligible. Afterwards other VMs' anti-affinity is checked
         // against it; without the pinned host name, it is the same before and after a failover.
-        if scene.s.vm.present().is_some() {
-            let which = match cluster == scene.source && live.spec.node_name.is_none() {
+        if ctx.s.vm.present().is_some() {
+            let which = match cluster == ctx.source && live.spec.node_name.is_none() {
                 true => Which::Source,
                 false => Which::Target,
             };
-            notes.push((annotations::NODE_CONSTRAINTS, constraints(scene, which)));
+            notes.push((annotations::NODE_CONSTRAINTS, constraints(ctx, which)));
         }
-        if let Some(patch) = patch(live, &spec, labels_of(scene), notes) {
+        if let Some(patch) = patch(live, &spec, labels_of(ctx), notes) {
             steps.push(Step::PatchResource {
                 cluster: cluster.into(),
                 patch,
@@ -223,8 +217,8 @@ pub(crate) fn changes(scene: &Scene, epoch: i64) -> Vec<Step> {
 }
 
 /// The disks of one side as the request has them: grown, joined, joining.
-fn follow_disks(scene: &Scene, spec: &mut DRBDResourceSpec, is_source: bool) {
-    let Some(status) = &scene.seen.request.status else {
+fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, is_source: bool) {
+    let Some(status) = &ctx.seen.request.status else {
         return;
     };
     let before = spec.joining.take();
@@ -234,18 +228,18 @@ fn follow_disks(scene: &Scene, spec: &mut DRBDResourceSpec, is_source: bool) {
             Some(live) => live.size_bytes = live.size_bytes.max(volume.size_bytes),
             None => {
                 let same = before.clone().filter(|b| b.pvc_name == volume.pvc);
-                let new = same.or_else(|| disk(scene, index, volume, is_source));
+                let new = same.or_else(|| disk(ctx, index, volume, is_source));
                 spec.volumes.extend(new);
             }
         }
     }
     let Some(new) = &status.joining else { return };
     let same = before.filter(|b| b.pvc_name == new.pvc);
-    spec.joining = match join::is_clear(scene, new) {
+    spec.joining = match join::is_clear(ctx, new) {
         None => same,
         Some(true) => same.or_else(|| {
             let index = status.volumes.len();
-            disk(scene, index, new, is_source).filter(|_| join::is_free(scene, new))
+            disk(ctx, index, new, is_source).filter(|_| join::is_free(ctx, new))
         }),
         Some(false) => None,
     };
@@ -286,18 +280,18 @@ fn patch(
 
 /// Creates the DRBDVolumes that are not there. One that is deleted by hand is made again as long as
 /// its request is to stay.
-pub(crate) fn missing_views(scene: &Scene, volumes: &[ProtectedVolume]) -> Vec<Step> {
-    if scene.seen.request.metadata.deletion_timestamp.is_some() {
+pub(crate) fn missing_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Vec<Step> {
+    if ctx.seen.request.metadata.deletion_timestamp.is_some() {
         return Vec::new();
     }
     let there = |view: &DRBDVolume| {
-        let mut all = scene.seen.drbd_volumes.iter();
+        let mut all = ctx.seen.drbd_volumes.iter();
         all.any(|v| v.metadata.name == view.metadata.name)
     };
     volumes
         .iter()
         .enumerate()
-        .map(|(index, volume)| drbd_volume(scene, index, volume))
+        .map(|(index, volume)| drbd_volume(ctx, index, volume))
         .filter(|view| !there(view))
         .map(|view| Step::CreateDrbdVolume {
             volume: Box::new(view),
@@ -306,11 +300,11 @@ pub(crate) fn missing_views(scene: &Scene, volumes: &[ProtectedVolume]) -> Vec<S
 }
 
 /// The DRBDVolumes whose disk was grown since.
-pub(crate) fn grown_views(scene: &Scene, volumes: &[ProtectedVolume]) -> Vec<Step> {
+pub(crate) fn grown_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Vec<Step> {
     let mut steps = Vec::new();
     for (index, volume) in volumes.iter().enumerate() {
-        let name = names::drbd_volume(&scene.resource, i32::try_from(index).unwrap_or(i32::MAX));
-        let mut all = scene.seen.drbd_volumes.iter();
+        let name = names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX));
+        let mut all = ctx.seen.drbd_volumes.iter();
         let live = all.find(|v| v.metadata.name.as_deref() == Some(&name));
         if live.is_some_and(|v| v.spec.size_bytes < volume.size_bytes) {
             steps.push(Step::GrowDrbdVolume {
@@ -323,26 +317,26 @@ pub(crate) fn grown_views(scene: &Scene, volumes: &[ProtectedVolume]) -> Vec<Ste
 }
 
 /// The DRBDVolume of a volume, owned by the request.
-fn drbd_volume(scene: &Scene, index: usize, volume: &ProtectedVolume) -> DRBDVolume {
+fn drbd_volume(ctx: &RequestContext, index: usize, volume: &ProtectedVolume) -> DRBDVolume {
     let index = i32::try_from(index).unwrap_or(i32::MAX);
-    let name = names::drbd_volume(&scene.resource, index);
+    let name = names::drbd_volume(&ctx.resource, index);
     let mut view = DRBDVolume::new(
         &name,
         VolumeView {
             drbd_resource_ref: LocalRef {
-                name: scene.resource.clone(),
+                name: ctx.resource.clone(),
             },
             volume_index: index,
             pvc_name: volume.pvc.clone(),
-            namespace: scene.vm.namespace.clone(),
+            namespace: ctx.vm.namespace.clone(),
             size_bytes: volume.size_bytes,
         },
     );
     view.metadata
         .namespace
-        .clone_from(&scene.seen.request.metadata.namespace);
-    view.metadata.labels = Some(scene.labels());
-    view.metadata.owner_references = Some(vec![owner_of(&scene.seen.request)]);
+        .clone_from(&ctx.seen.request.metadata.namespace);
+    view.metadata.labels = Some(ctx.labels());
+    view.metadata.owner_references = Some(vec![owner_of(&ctx.seen.request)]);
     view
 }
 
@@ -364,14 +358,14 @@ fn owner_of(request: &ProtectionRequest) -> OwnerReference {
 /// The reports of the DRBDVolumes that have something new to say. `Synced` is said for the first
 /// time only when both sides were seen in sync with nothing left to copy. One that was made again
 /// knows from its request whether that time has been.
-pub(crate) fn reports(scene: &Scene, health: &Health) -> Vec<Step> {
+pub(crate) fn reports(ctx: &RequestContext, health: &Health) -> Vec<Step> {
     use ProtectionPhase::{Degraded, FailingOver, Protected};
     let mut steps = Vec::new();
-    let phase = scene.seen.request.status.as_ref().and_then(|s| s.phase);
+    let phase = ctx.seen.request.status.as_ref().and_then(|s| s.phase);
     let settled = matches!(phase, Some(Protected | Degraded | FailingOver));
     for (index, volume) in health.volumes.iter().enumerate() {
-        let name = names::drbd_volume(&scene.resource, i32::try_from(index).unwrap_or(i32::MAX));
-        let live = scene
+        let name = names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX));
+        let live = ctx
             .seen
             .drbd_volumes
             .iter()
@@ -384,18 +378,16 @@ pub(crate) fn reports(scene: &Scene, health: &Health) -> Vec<Step> {
             || old.phase == Some(DRBDVolumePhase::Degraded);
         let in_sync = volume.sync_percent == Some(100);
         let up = volume.connection_state.is_some();
-        new.phase = Some(
-            match (in_sync, was_synced, up, scene.s.resource.present()) {
-                (true, ..) => DRBDVolumePhase::Synced,
-                (_, true, ..) => DRBDVolumePhase::Degraded,
-                (_, _, true, _) => DRBDVolumePhase::Syncing,
-                (_, _, _, Some(_)) => DRBDVolumePhase::Provisioning,
-                _ => DRBDVolumePhase::Pending,
-            },
-        );
+        new.phase = Some(match (in_sync, was_synced, up, ctx.s.resource.present()) {
+            (true, ..) => DRBDVolumePhase::Synced,
+            (_, true, ..) => DRBDVolumePhase::Degraded,
+            (_, _, true, _) => DRBDVolumePhase::Syncing,
+            (_, _, _, Some(_)) => DRBDVolumePhase::Provisioning,
+            _ => DRBDVolumePhase::Pending,
+        });
         new.sync_percent = volume.sync_percent;
         new.connection_state = volume.connection_state;
-        if health::frontend_ready(scene.s) {
+        if health::frontend_ready(ctx.s) {
             new.frontend_pvc = Some(names::frontend_pvc(&volume.pvc));
         }
         let (truth, reason, message) = if in_sync {
@@ -420,7 +412,7 @@ pub(crate) fn reports(scene: &Scene, health: &Health) -> Vec<Step> {
             reason,
             message,
             live.metadata.generation,
-            scene.now,
+            ctx.now,
         );
         if farshore_common::status_differs(&old, &new) {
             steps.push(Step::ReportDrbdVolume { name, status: new });
@@ -430,12 +422,11 @@ pub(crate) fn reports(scene: &Scene, health: &Health) -> Vec<Step> {
 }
 
 /// Whether every volume's DRBDVolume has reported its full sync: the gate of the swap.
-pub(crate) fn all_reported(scene: &Scene, volumes: &[ProtectedVolume]) -> bool {
+pub(crate) fn all_reported(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> bool {
     !volumes.is_empty()
         && (0..volumes.len()).all(|index| {
-            let name =
-                names::drbd_volume(&scene.resource, i32::try_from(index).unwrap_or(i32::MAX));
-            scene.seen.drbd_volumes.iter().any(|v| {
+            let name = names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX));
+            ctx.seen.drbd_volumes.iter().any(|v| {
                 v.metadata.name.as_deref() == Some(&name)
                     && v.status.as_ref().and_then(|s| s.phase) == Some(DRBDVolumePhase::Synced)
             })
@@ -443,6 +434,6 @@ pub(crate) fn all_reported(scene: &Scene, volumes: &[ProtectedVolume]) -> bool {
 }
 
 /// Whether Protocol A may be used in this zone.
-pub(crate) fn protocol_a(scene: &Scene) -> bool {
-    policy::gate(scene.zone, "ReplicationProtocolA")
+pub(crate) fn protocol_a(ctx: &RequestContext) -> bool {
+    policy::gate(ctx.zone, "ReplicationProtocolA")
 }

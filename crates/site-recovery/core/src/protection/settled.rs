@@ -14,9 +14,9 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::health::{self, Health, Trouble};
+use super::context::{self, RequestContext};
+use super::health::{self, Degradation, Health};
 use super::resource::Which;
-use super::scene::{self, Scene};
 use super::{
     Decision, MOVING, SETTLED, Side, Step, WAITING, dependencies, disks, join, lost_node, resource,
     roles, standby, unprotect, validate,
@@ -26,45 +26,45 @@ use crate::{replication, vm};
 
 /// How long a flip may take before its wait is told step by step. A flip that goes on as it should
 /// is over before, and costs two writes of the status: one before any role is touched, one after.
-const BRISK: SignedDuration = SignedDuration::from_secs(10);
+const ROLE_CHANGE_GRACE: SignedDuration = SignedDuration::from_secs(10);
 
-pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
+pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
     let old = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
-    let flips = decision.status.target_cluster.as_deref() == Some(scene.source);
+    let flips = decision.status.target_cluster.as_deref() == Some(ctx.source);
     let epoch = if flips { old + 1 } else { old };
-    let (flips, epoch) = match later(scene, epoch) {
+    let (flips, epoch) = match later(ctx, epoch) {
         None => (flips, epoch),
         // What fits the request is taken over.
-        Some((holder, later)) if holder == scene.source => {
+        Some((holder, later)) if holder == ctx.source => {
             decision.status.role_epoch = Some(later);
             (false, later)
         }
-        Some(later) => return overtaken(scene, decision, later, epoch),
+        Some(later) => return overtaken(ctx, decision, later, epoch),
     };
-    decision.status.target_cluster = Some(scene.target.into());
-    validate::tell_valid(scene, decision);
+    decision.status.target_cluster = Some(ctx.target.into());
+    validate::report_valid(ctx, decision);
     let mut health = health::of(
         &decision.status.volumes,
-        (scene.source, scene.s),
-        (scene.target, scene.t),
+        (ctx.source, ctx.s),
+        (ctx.target, ctx.t),
         epoch,
     );
-    let instance = scene.s.vmi.present();
+    let instance = ctx.s.vmi.present();
     let beside = instance.is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
-    match scene.s.vm.present() {
+    match ctx.s.vm.present() {
         Some(vm) if beside || !disks::is_swapped_in_part(vm, &decision.status.volumes) => {
-            decision.status.bypassed |= scene.s.vmi.present().is_some();
+            decision.status.bypassed |= ctx.s.vmi.present().is_some();
             health.bypassed(&format!(
                 "VirtualMachine {} (cluster {}) names other disks than the replicated ones",
-                scene.vm, scene.source
+                ctx.vm, ctx.source
             ));
         }
         Some(vm) => {
             // One without our marks was made anew by hand: what it ran from until now, nobody knows.
             decision.status.bypassed |= disks::owner(vm).is_none();
             if decision.status.bypassed && !flips {
-                copy_anew(scene, decision, &mut health, epoch);
+                resync_after_bypass(ctx, decision, &mut health, epoch);
             }
         }
         // Nothing is said of a VM that nobody sees: the copy may be all that is left.
@@ -72,28 +72,28 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
     }
     let mut joins = None;
     if flips {
-        join::leave_behind(scene, decision, &mut health);
+        join::leave_behind(ctx, decision, &mut health);
         // A new epoch begins. It is written before any role is touched.
         decision.status.role_epoch = Some(epoch);
         decision.status.phase = Some(ProtectionPhase::FailingOver);
-        standby::change_sides(scene, decision);
+        standby::change_sides(ctx, decision);
     } else {
-        if scene.t.secret.is_absent() || scene.s.secret.is_absent() {
+        if ctx.t.secret.is_absent() || ctx.s.secret.is_absent() {
             // Deleted by hand: nobody notices until a node must configure DRBD anew, and then it is too late.
             decision.steps.push(Step::ShareSecret);
         }
-        replace_target(scene, decision, epoch);
-        let views = resource::missing_views(scene, &decision.status.volumes);
+        replace_target(ctx, decision, epoch);
+        let views = resource::missing_views(ctx, &decision.status.volumes);
         decision.steps.extend(views);
-        let grown = resource::grown_views(scene, &decision.status.volumes);
+        let grown = resource::grown_views(ctx, &decision.status.volumes);
         decision.steps.extend(grown);
-        decision.steps.extend(resource::changes(scene, epoch));
-        decision.steps.extend(resource::reports(scene, &health));
-        if scene.keeps().is_some() && !health.split_brain && health.connected == Some(true) {
+        decision.steps.extend(resource::changes(ctx, epoch));
+        decision.steps.extend(resource::reports(ctx, &health));
+        if ctx.keeps().is_some() && !health.split_brain && health.connected == Some(true) {
             let annotation = annotations::RESOLVE_SPLIT_BRAIN;
             decision.steps.push(Step::Forget { annotation });
         }
-        if scene.gives_up_copy() {
+        if ctx.discards_replica() {
             // It is for one deletion that waits for it: one that is left over would cost a copy some day.
             let annotation = annotations::GIVE_UP_COPY;
             decision.steps.push(Step::Forget { annotation });
@@ -104,41 +104,41 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
                 .notes
                 .push(Note::normal("GiveUpCopyForgotten", message));
         }
-        standby::keep(scene, decision, epoch);
-        lost_node::decide(scene, decision, &health, epoch);
-        grow(scene, decision, &mut health);
-        joins = join::decide(scene, decision, &mut health);
-        mark_again(scene, decision);
-        tell_uncopied(scene, decision);
-        tell_two(scene, decision, epoch);
+        standby::keep(ctx, decision, epoch);
+        lost_node::decide(ctx, decision, &health, epoch);
+        grow(ctx, decision, &mut health);
+        joins = join::decide(ctx, decision, &mut health);
+        mark_again(ctx, decision);
+        report_uncopied(ctx, decision);
+        report_two_instances(ctx, decision, epoch);
     }
     let before = conditions::get(&decision.status.conditions, condition::SPLIT_BRAIN).cloned();
-    progress(scene, decision, &health);
-    tell_choice(scene, decision, before);
-    created(scene, decision);
-    phase(scene, decision, &health, epoch, joins.as_deref());
+    progress(ctx, decision, &health);
+    report_choice(ctx, decision, before);
+    created(ctx, decision);
+    phase(ctx, decision, &health, epoch, joins.as_deref());
     if !flips {
-        dependencies::decide(scene, decision);
+        dependencies::decide(ctx, decision);
         // Last: a credential of release 0.1.0 lacks the permission, and that must hold up no other step.
-        decision.steps.extend(standby::cancel_start(scene));
+        decision.steps.extend(standby::cancel_start(ctx));
     }
 }
 
 /// Marks a VM that has lost our marks, or was made anew by hand: by them everybody knows that it is protected, and which
 /// disks are its own.
-fn mark_again(scene: &Scene, decision: &mut Decision) {
-    let Some(machine) = scene.s.vm.present() else {
+fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
+    let Some(machine) = ctx.s.vm.present() else {
         return;
     };
-    let owner = scene.owner();
+    let owner = ctx.owner();
     let others = disks::owner(machine).is_some_and(|o| *o != owner);
     if others || !disks::is_swapped(machine, &decision.status.volumes) {
         return;
     }
     let mut new = machine.clone();
     disks::complete_originals(&mut new, &decision.status.volumes);
-    disks::mark(&mut new, &owner, &scene.labels());
-    let cluster: String = scene.source.into();
+    disks::mark(&mut new, &owner, &ctx.labels());
+    let cluster: String = ctx.source.into();
     let is_written = |s: &Step| matches!(s, Step::PatchVm { cluster: of, .. } if *of == cluster);
     if let Some(patch) = vm::patch(machine, &new).filter(|_| !decision.steps.iter().any(is_written))
     {
@@ -153,14 +153,19 @@ fn mark_again(scene: &Scene, decision: &mut Decision) {
 /// The VM is on its replicated disks again, and DRBD does not know what was written beside it. The copy is made anew with
 /// every block when a person has chosen the data of the source, as after a split brain: until then it is the last state that
 /// is known to be whole, and after an unplanned failover it may be the one that was written to.
-fn copy_anew(scene: &Scene, decision: &mut Decision, health: &mut Health, epoch: i64) {
-    let (source, cluster) = (scene.source, scene.target);
-    let own = scene.s.resource.present().and_then(|r| r.status.as_ref());
+fn resync_after_bypass(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    health: &mut Health,
+    epoch: i64,
+) {
+    let (source, cluster) = (ctx.source, ctx.target);
+    let own = ctx.s.resource.present().and_then(|r| r.status.as_ref());
     let is_whole = own.is_some_and(|s| s.disk_state == Some(DiskState::UpToDate))
-        && roles::seen(&scene.s.resource, Role::Primary, epoch)
+        && roles::seen(&ctx.s.resource, Role::Primary, epoch)
         && !health.split_brain;
-    let is_chosen = scene.keeps().as_deref() == Some(source);
-    match &scene.t.resource {
+    let is_chosen = ctx.keeps().as_deref() == Some(source);
+    match &ctx.t.resource {
         Seen::Absent => decision.status.bypassed = false,
         Seen::Present(copy)
             if is_whole && is_chosen && copy.metadata.deletion_timestamp.is_none() =>
@@ -170,7 +175,7 @@ fn copy_anew(scene: &Scene, decision: &mut Decision, health: &mut Health, epoch:
             });
             let message = format!(
                 "VirtualMachine {} has written to its disks beside DRBD, so its copy on cluster {cluster} is made anew",
-                scene.vm
+                ctx.vm
             );
             decision.notes.push(Note::warning("CopiedAnew", message));
         }
@@ -182,13 +187,13 @@ fn copy_anew(scene: &Scene, decision: &mut Decision, health: &mut Health, epoch:
     }
     health.bypassed(&format!(
         "VirtualMachine {} has written to its disks beside DRBD, or was made anew, and nobody knows which blocks differ",
-        scene.vm
+        ctx.vm
     ));
     if let Some(trouble) = &mut health.trouble {
         trouble.next = Some(format!(
             "The copy on cluster {cluster} stays as it is until you give it up; then every block is copied anew from cluster {source}: kubectl -n {} annotate --overwrite protectionrequest {} {}={source}",
-            scene.namespace(),
-            scene.request,
+            ctx.namespace(),
+            ctx.request,
             annotations::RESOLVE_SPLIT_BRAIN
         ));
     }
@@ -196,8 +201,8 @@ fn copy_anew(scene: &Scene, decision: &mut Decision, health: &mut Health, epoch:
 
 /// A role epoch that the sites have and this hub does not know of, as after it was restored from an older backup, with the
 /// cluster that runs the VM in it.
-pub(crate) fn later<'a>(scene: &Scene<'a>, epoch: i64) -> Option<(&'a str, i64)> {
-    let sides = [scene.s, scene.t].into_iter();
+pub(crate) fn later<'a>(ctx: &RequestContext<'a>, epoch: i64) -> Option<(&'a str, i64)> {
+    let sides = [ctx.s, ctx.t].into_iter();
     let all = sides.filter_map(|side| side.resource.present());
     let newest = &all.max_by_key(|r| r.spec.role_epoch)?.spec;
     let holder = match newest.role {
@@ -208,38 +213,43 @@ pub(crate) fn later<'a>(scene: &Scene<'a>, epoch: i64) -> Option<(&'a str, i64)>
 }
 
 /// The VM runs where the request does not want it. Nothing is touched before a person has looked.
-fn overtaken(scene: &Scene, decision: &mut Decision, (holder, later): (&str, i64), epoch: i64) {
+fn overtaken(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    (holder, later): (&str, i64),
+    epoch: i64,
+) {
     decision.status.phase = Some(ProtectionPhase::Degraded);
     decision.requeue = Some(WAITING);
     let told = Wait {
-        what: format!("VirtualMachine {} is left as it is", scene.vm),
+        what: format!("VirtualMachine {} is left as it is", ctx.vm),
         by: format!(
             "cluster {holder} has its role since epoch {later}, and this hub knows of epoch {epoch} alone, as after it was restored from an older backup"
         ),
         since: None,
         next: "Nothing is started, stopped or copied for it until its group is moved to that cluster: a FailoverRequest there with failoverType unplanned takes the role over, and stops nothing that runs there",
-        command: scene.look_at_vm(holder),
+        command: ctx.look_at_vm(holder),
     };
     let truth = (condition::PROTECTED, Truth::False, condition::HUB_BEHIND);
-    scene.wait(decision, truth, told);
+    ctx.wait(decision, truth, told);
 }
 
 /// Tells whose data is given up, once: nobody gets it back.
-fn tell_choice(scene: &Scene, decision: &mut Decision, before: Option<Condition>) {
+fn report_choice(ctx: &RequestContext, decision: &mut Decision, before: Option<Condition>) {
     let now = conditions::get(&decision.status.conditions, condition::SPLIT_BRAIN);
-    let (Some(kept), Some(before), Some(now)) = (scene.keeps(), before, now) else {
+    let (Some(kept), Some(before), Some(now)) = (ctx.keeps(), before, now) else {
         return;
     };
-    let given_up = match kept == scene.source {
-        true => scene.target,
-        false => scene.source,
+    let given_up = match kept == ctx.source {
+        true => ctx.target,
+        false => ctx.source,
     };
-    let is_told = before.message.contains(&scene::is_kept(&kept));
+    let is_told = before.message.contains(&context::is_kept(&kept));
     let is_new = now.status == "True" && before.status == "True" && !is_told;
-    if is_new && [scene.source, scene.target].contains(&kept.as_str()) {
+    if is_new && [ctx.source, ctx.target].contains(&kept.as_str()) {
         let message = format!(
             "The data of cluster {kept} is kept for VirtualMachine {}. What cluster {given_up} wrote since the two were parted is given up",
-            scene.vm
+            ctx.vm
         );
         decision
             .notes
@@ -248,7 +258,7 @@ fn tell_choice(scene: &Scene, decision: &mut Decision, before: Option<Condition>
 }
 
 /// What each side of a split brain has that the other lacks: who chooses gives one of the two up.
-fn wrote_apart(scene: &Scene) -> String {
+fn wrote_apart(ctx: &RequestContext) -> String {
     let side = |(cluster, side): (&str, &Side)| {
         let told = side.resource.present().and_then(|r| r.status.as_ref());
         match told.and_then(|s| s.out_of_sync_bytes) {
@@ -256,17 +266,17 @@ fn wrote_apart(scene: &Scene) -> String {
             None => format!("cluster {cluster} does not say how much"),
         }
     };
-    [(scene.source, scene.s), (scene.target, scene.t)]
+    [(ctx.source, ctx.s), (ctx.target, ctx.t)]
         .map(side)
         .join(", ")
 }
 
 /// Says whether both DRBDResources are there. Of a cluster that does not answer, nothing is said but
 /// what was seen last.
-pub(crate) fn created(scene: &Scene, decision: &mut Decision) {
+pub(crate) fn created(ctx: &RequestContext, decision: &mut Decision) {
     let type_ = condition::DRBD_CREATED;
-    let sides = [(scene.source, scene.s), (scene.target, scene.t)];
-    let name = format!("DRBDResource {}/{}", scene.vm.namespace, scene.resource);
+    let sides = [(ctx.source, ctx.s), (ctx.target, ctx.t)];
+    let name = format!("DRBDResource {}/{}", ctx.vm.namespace, ctx.resource);
     let gone = sides.iter().filter(|(_, side)| side.resource.is_absent());
     let gone: Vec<&str> = gone.map(|(cluster, _)| *cluster).collect();
     let silent = sides.iter().find(|(_, s)| s.resource.unknown().is_some());
@@ -288,11 +298,11 @@ pub(crate) fn created(scene: &Scene, decision: &mut Decision) {
             "Created",
             format!(
                 "{name} exists on clusters {} and {}",
-                scene.source, scene.target
+                ctx.source, ctx.target
             ),
         ),
     };
-    scene.set(decision, type_, truth, reason, text);
+    ctx.set(decision, type_, truth, reason, text);
 }
 
 fn gone_from(clusters: &[&str]) -> String {
@@ -304,19 +314,19 @@ fn gone_from(clusters: &[&str]) -> String {
 
 /// A standby side whose DRBDResource is gone is made anew; the source's never is: its data would be
 /// taken for new.
-fn replace_target(scene: &Scene, decision: &mut Decision, epoch: i64) {
-    if !scene.t.resource.is_absent() || !roles::seen(&scene.s.resource, Role::Primary, epoch) {
+fn replace_target(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
+    if !ctx.t.resource.is_absent() || !roles::seen(&ctx.s.resource, Role::Primary, epoch) {
         return;
     }
-    if scene.t.namespace.is_absent() {
+    if ctx.t.namespace.is_absent() {
         decision.steps.push(Step::CreateNamespace {
-            cluster: scene.target.into(),
+            cluster: ctx.target.into(),
         });
     }
-    if let Some(new) = resource::new(scene, &decision.status.volumes, Which::Target, epoch) {
+    if let Some(new) = resource::new(ctx, &decision.status.volumes, Which::Target, epoch) {
         let resource = Box::new(new);
         decision.steps.push(Step::CreateResource {
-            cluster: scene.target.into(),
+            cluster: ctx.target.into(),
             resource,
         });
     }
@@ -325,11 +335,11 @@ fn replace_target(scene: &Scene, decision: &mut Decision, epoch: i64) {
 /// Takes over the new size of disks that were grown on the source: the pair is asked for it once both sides are in sync,
 /// and the replicated device has it as soon as the other side has room. Replication goes on meanwhile. What was not
 /// looked at leaves the word as it is.
-fn grow(scene: &Scene, decision: &mut Decision, health: &mut Health) {
+fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     let mut waits = Vec::new();
-    let told = scene.s.resource.present().and_then(|r| r.status.as_ref());
+    let told = ctx.s.resource.present().and_then(|r| r.status.as_ref());
     for (index, volume) in health.volumes.iter_mut().enumerate() {
-        let Some(Seen::Present(claim)) = scene.s.pvcs.get(&volume.pvc) else {
+        let Some(Seen::Present(claim)) = ctx.s.pvcs.get(&volume.pvc) else {
             return;
         };
         let asked = claim
@@ -353,10 +363,10 @@ fn grow(scene: &Scene, decision: &mut Decision, health: &mut Health) {
         if let Some(has) = entry.and_then(|e| e.size_bytes).filter(|b| *b < wanted) {
             waits.push(format!(
                 "PersistentVolumeClaim {}/{} has {} on cluster {}, and its replicated disk {}",
-                scene.vm.namespace,
+                ctx.vm.namespace,
                 volume.pvc,
                 words::bytes(wanted),
-                scene.source,
+                ctx.source,
                 words::bytes(has)
             ));
         }
@@ -368,38 +378,38 @@ fn grow(scene: &Scene, decision: &mut Decision, health: &mut Health) {
     let told = Wait {
         what: format!(
             "VirtualMachine {} does not have the new size of its disk",
-            scene.vm
+            ctx.vm
         ),
         by: words::list(&waits),
         since: None,
         next: "Its claim on the other cluster is enlarged too, and then the replicated disk, without a copy; the VM sees the new size when it is started the next time",
-        command: scene.look_at_resource(scene.target),
+        command: ctx.look_at_resource(ctx.target),
     };
-    scene.wait(decision, (type_, Truth::True, "Enlarging"), told);
+    ctx.wait(decision, (type_, Truth::True, "Enlarging"), told);
 }
 
 /// Writes how replication goes into the status.
-pub(crate) fn progress(scene: &Scene, decision: &mut Decision, health: &Health) {
+pub(crate) fn progress(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
     let was_in_sync = conditions::is_true(&decision.status.conditions, condition::SYNCED);
     let was_connected =
         conditions::get(&decision.status.conditions, condition::CONNECTED).is_some();
     let status = &mut decision.status;
     status.volumes.clone_from(&health.volumes);
     status.sync_percent = Some(health.percent);
-    for (cluster, side) in [(scene.source, scene.s), (scene.target, scene.t)] {
+    for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
         if let Some(node) = health::node(side) {
             status.nodes.insert(cluster.into(), node.into());
         }
     }
-    status.source_node = status.nodes.get(scene.source).cloned();
-    status.target_node = status.nodes.get(scene.target).cloned();
+    status.source_node = status.nodes.get(ctx.source).cloned();
+    status.target_node = status.nodes.get(ctx.target).cloned();
     if was_in_sync != health.in_sync {
         // Nobody may have looked for a while: the agents know when it ended.
-        let sides = [scene.s, scene.t].map(|side| side.resource.present());
+        let sides = [ctx.s, ctx.t].map(|side| side.resource.present());
         let ended = replication::loss(sides.into_iter().flatten());
         let ended = ended
             .filter(|_| was_in_sync)
-            .map_or(scene.now, |at| at.min(scene.now));
+            .map_or(ctx.now, |at| at.min(ctx.now));
         let began = status.last_in_sync_time.take().map(|t| t.0);
         status.last_in_sync_time = began.max(Some(whole_second(ended))).map(Time);
     }
@@ -433,14 +443,14 @@ pub(crate) fn progress(scene: &Scene, decision: &mut Decision, health: &Health) 
     if !health.in_sync && nothing_differs && !bypassed {
         message.push_str("; no block was seen to differ, and syncPercent says 100 only when both sides confirm that");
     }
-    scene.set(
+    ctx.set(
         decision,
         condition::SYNCED,
         health.in_sync.into(),
         reason,
         message,
     );
-    let exists = scene.s.resource.present().is_some() || scene.t.resource.present().is_some();
+    let exists = ctx.s.resource.present().is_some() || ctx.t.resource.present().is_some();
     if exists || was_connected {
         let (truth, reason) = match health.connected {
             Some(true) => (Truth::True, "Connected"),
@@ -452,14 +462,14 @@ pub(crate) fn progress(scene: &Scene, decision: &mut Decision, health: &Health) 
             Some(false) => "at least one volume is not connected to its peer",
             None => "the state of at least one volume is not reported yet",
         };
-        scene.set(decision, condition::CONNECTED, truth, reason, message);
+        ctx.set(decision, condition::CONNECTED, truth, reason, message);
         let (truth, reason) = if health.split_brain {
             (Truth::True, condition::SPLIT_BRAIN_DETECTED)
         } else {
             (Truth::False, "NoSplitBrain")
         };
         let message = if health.split_brain {
-            let undecided = match scene.keeps() {
+            let undecided = match ctx.keeps() {
                 Some(_) => "",
                 None => {
                     "Nothing is copied until somebody has decided whose data is kept; what the other side wrote is given up then. "
@@ -467,29 +477,29 @@ pub(crate) fn progress(scene: &Scene, decision: &mut Decision, health: &Health) 
             };
             format!(
                 "both sides of VirtualMachine {} wrote while apart: {}. {undecided}{}",
-                scene.vm,
-                wrote_apart(scene),
-                scene.choose_data()
+                ctx.vm,
+                wrote_apart(ctx),
+                ctx.choose_data()
             )
         } else {
             "no kernel reports split brain".into()
         };
-        scene.set(decision, condition::SPLIT_BRAIN, truth, reason, message);
+        ctx.set(decision, condition::SPLIT_BRAIN, truth, reason, message);
     }
 }
 
 /// Says that the pair is in sync: Protected, unless the VM has a disk that nothing copies. Said for
 /// the first time only after the first full copy was verified on both sides. `joins` says how far such a disk is.
-pub(crate) fn in_sync(scene: &Scene, decision: &mut Decision, joins: Option<&str>) {
-    if let Some(added) = unreplicated(scene, decision) {
-        return tell_unreplicated(scene, decision, &added, (None, joins));
+pub(crate) fn in_sync(ctx: &RequestContext, decision: &mut Decision, joins: Option<&str>) {
+    if let Some(added) = unreplicated(ctx, decision) {
+        return report_unreplicated(ctx, decision, &added, (None, joins));
     }
-    if scene.s.vm.is_absent() {
-        return tell_vm_gone(scene, decision);
+    if ctx.s.vm.is_absent() {
+        return report_vm_gone(ctx, decision);
     }
     decision.status.phase = Some(ProtectionPhase::Protected);
-    let (vm, target) = (&scene.vm, scene.target);
-    let text = match scene.seen.request.spec.replication_protocol {
+    let (vm, target) = (&ctx.vm, ctx.target);
+    let text = match ctx.seen.request.spec.replication_protocol {
         Protocol::C => {
             format!("every acknowledged write of VirtualMachine {vm} is on cluster {target} too")
         }
@@ -497,34 +507,34 @@ pub(crate) fn in_sync(scene: &Scene, decision: &mut Decision, joins: Option<&str
             "the writes of VirtualMachine {vm} are on cluster {target} too, but for those of the last moments, for which protocol A does not wait"
         ),
     };
-    scene.set(decision, condition::PROTECTED, Truth::True, "InSync", text);
+    ctx.set(decision, condition::PROTECTED, Truth::True, "InSync", text);
 }
 
 /// What the disks hold is safe, and there is no VM that could be moved.
-fn tell_vm_gone(scene: &Scene, decision: &mut Decision) {
+fn report_vm_gone(ctx: &RequestContext, decision: &mut Decision) {
     decision.status.phase = Some(ProtectionPhase::Degraded);
     let told = Wait {
-        what: format!("VirtualMachine {} cannot fail over", scene.vm),
-        by: format!("it is gone from cluster {}", scene.source),
+        what: format!("VirtualMachine {} cannot fail over", ctx.vm),
+        by: format!("it is gone from cluster {}", ctx.source),
         since: None,
         next: "Its disks are kept and replicated; create it again from them, or delete this request",
         command: format!(
             "Its standby still names them: kubectl --context {} -n {} get vm {} -o yaml",
-            scene.target, scene.vm.namespace, scene.vm.name
+            ctx.target, ctx.vm.namespace, ctx.vm.name
         ),
     };
     let truth = (condition::PROTECTED, Truth::False, condition::VM_NOT_FOUND);
-    scene.wait(decision, truth, told);
+    ctx.wait(decision, truth, told);
 }
 
 /// Says that the VM runs on both clusters: after an unplanned failover, on a site that was cut off and not lost.
-fn tell_two(scene: &Scene, decision: &mut Decision, epoch: i64) {
+fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     let type_ = condition::RUNS_ON_BOTH_CLUSTERS;
     let runs = |side: &Side| {
         let phase = side.vmi.present().map(|vmi| vmi.pointer("/status/phase"));
         phase.is_some_and(|p| p.is_none_or(|p| p != "Succeeded" && p != "Failed"))
     };
-    let sides = [scene.s, scene.t];
+    let sides = [ctx.s, ctx.t];
     if !sides.into_iter().all(runs) {
         // What is not known is not over.
         if sides.iter().all(|side| side.vmi.unknown().is_none()) {
@@ -532,81 +542,81 @@ fn tell_two(scene: &Scene, decision: &mut Decision, epoch: i64) {
         }
         return;
     }
-    let alone = scene.t.mirrored.present() == Some(&false);
-    if let Seen::Present(other) = &scene.t.vm
+    let alone = ctx.t.mirrored.present() == Some(&false);
+    if let Seen::Present(other) = &ctx.t.vm
         && alone
         && !vm::is_halted(other)
     {
         let purpose = "stop it where its role is not";
-        let steps = unprotect::stop(scene.target, other, None, purpose);
+        let steps = unprotect::stop(ctx.target, other, None, purpose);
         decision.steps.extend(steps);
     }
     // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
-    let status = scene.t.resource.present().and_then(|r| r.status.as_ref());
-    let lived_on = !scene.t.node_lost
+    let status = ctx.t.resource.present().and_then(|r| r.status.as_ref());
+    let lived_on = !ctx.t.node_lost
         && status.is_some_and(|s| {
             s.role == Some(Role::Primary) && s.connection_state != Some(ConnectionState::Connected)
         });
 
-    let beside = scene
+    let beside = ctx
         .t
         .vmi
         .present()
         .is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
-    if roles::declared(&scene.seen.request, epoch) && !lived_on && !beside {
+    if roles::declared(&ctx.seen.request, epoch) && !lived_on && !beside {
         let told = Wait {
-what: format!("VirtualMachine {} is not seen stopped on cluster {}", scene.vm, scene.target),
+what: format!("VirtualMachine {} is not seen stopped on cluster {}", ctx.vm, ctx.target),
 by: "an instance is still listed there, which may be left over from before the site was lost".into(),
 since: None,
 next: "It is stopped there if it runs, and this condition goes with the instance",
-command: scene.look_at_vm(scene.target),
+command: ctx.look_at_vm(ctx.target),
 };
-        return scene.wait(decision, (type_, Truth::Unknown, "InstanceListed"), told);
+        return ctx.wait(decision, (type_, Truth::Unknown, "InstanceListed"), told);
     }
     let told = Wait {
-        what: format!("VirtualMachine {} runs on both clusters", scene.vm),
+        what: format!("VirtualMachine {} runs on both clusters", ctx.vm),
         by: format!(
             "its role is on cluster {}, and cluster {} has not stopped it",
-            scene.source, scene.target
+            ctx.source, ctx.target
         ),
         since: None,
         next: "It is stopped there. What it writes there is not copied; when both sides have written, you choose whose data is kept",
-        command: scene.look_at_vm(scene.target),
+        command: ctx.look_at_vm(ctx.target),
     };
-    scene.wait(decision, (type_, Truth::True, "NotStopped"), told);
+    ctx.wait(decision, (type_, Truth::True, "NotStopped"), told);
 }
 
 /// Says which disks nothing copies, and goes on saying so while nobody can look: what is written there is lost with
 /// the site.
-fn tell_uncopied(scene: &Scene, decision: &mut Decision) {
+fn report_uncopied(ctx: &RequestContext, decision: &mut Decision) {
     let type_ = condition::UNREPLICATED_VOLUME;
-    if scene.s.vm.unknown().is_some() {
+    if ctx.s.vm.unknown().is_some() {
         return;
     }
-    let Some(disks) = unreplicated(scene, decision) else {
+    let Some(disks) = unreplicated(ctx, decision) else {
         return conditions::remove(&mut decision.status.conditions, type_);
     };
     let message = format!(
         "what VirtualMachine {} writes to {} is on cluster {} alone",
-        scene.vm,
+        ctx.vm,
         words::list(&disks),
-        scene.source
+        ctx.source
     );
-    scene.set(decision, type_, Truth::True, type_, message);
+    ctx.set(decision, type_, Truth::True, type_, message);
 }
 
 /// The disks of the source VM that nothing copies; none while it is not known.
-fn unreplicated(scene: &Scene, decision: &Decision) -> Option<Vec<String>> {
-    let vm = scene.s.vm.present()?;
-    let added = disks::unreplicated(vm, scene.s.vmi.present(), &decision.status.volumes);
+fn unreplicated(ctx: &RequestContext, decision: &Decision) -> Option<Vec<String>> {
+    let vm = ctx.s.vm.present()?;
+    let added = disks::unreplicated(vm, ctx.s.vmi.present(), &decision.status.volumes);
     Some(added).filter(|a| !a.is_empty())
 }
 
-fn tell_unreplicated(
-    scene: &Scene,
+fn report_unreplicated(
+    ctx: &RequestContext,
     decision: &mut Decision,
     added: &[String],
-    (trouble, joins): (Option<&Trouble>, Option<&str>),
+    (trouble, joins): (Option<&Degradation>, Option<&str>),
 ) {
     decision.status.phase = Some(ProtectionPhase::Degraded);
     if decision.steps.is_empty() {
@@ -621,7 +631,7 @@ fn tell_unreplicated(
             "is not replicated any more",
             format!(
                 "its manifest was applied again on cluster {} and names {} in place of the replicated disks, as seen",
-                scene.source,
+                ctx.source,
                 words::list(added)
             ),
             "What it writes since it was started like this is on this cluster alone: its group does not move, and if this site were lost it would start without it. Stop it, then delete this request and create it anew, which copies every disk",
@@ -632,20 +642,20 @@ fn tell_unreplicated(
             format!(
                 "{} on cluster {} came after protection began ({}){also}, as seen",
                 words::list(added),
-                scene.source,
+                ctx.source,
                 joins.unwrap_or("nothing copies it")
             ),
             "Its other disks are replicated on; its group does not move, and if this site were lost it would start without that disk, until both sides have it or it is detached",
         )
     };
     let told = Wait {
-        what: format!("VirtualMachine {} {what}", scene.vm),
+        what: format!("VirtualMachine {} {what}", ctx.vm),
         by,
         since: None,
         next,
         command: format!(
             "kubectl --context {} -n {} get vm {} -o yaml",
-            scene.source, scene.vm.namespace, scene.vm.name
+            ctx.source, ctx.vm.namespace, ctx.vm.name
         ),
     };
     let truth = (
@@ -653,24 +663,30 @@ fn tell_unreplicated(
         Truth::False,
         condition::UNREPLICATED_VOLUME,
     );
-    scene.wait(decision, truth, told);
+    ctx.wait(decision, truth, told);
 }
 
-fn phase(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64, joins: Option<&str>) {
-    let promoted = roles::seen(&scene.s.resource, Role::Primary, epoch);
+fn phase(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    health: &Health,
+    epoch: i64,
+    joins: Option<&str>,
+) {
+    let promoted = roles::seen(&ctx.s.resource, Role::Primary, epoch);
     let failing_over = decision.status.phase == Some(ProtectionPhase::FailingOver) && !promoted;
     let Some(trouble) = &health.trouble else {
         if decision.steps.is_empty() {
             decision.requeue = Some(SETTLED);
         }
-        return in_sync(scene, decision, joins);
+        return in_sync(ctx, decision, joins);
     };
     // A side that is gone does not become Primary, however long it is waited for.
-    if failing_over && !scene.s.resource.is_absent() {
-        return tell_flip(scene, decision, epoch);
+    if failing_over && !ctx.s.resource.is_absent() {
+        return report_role_change(ctx, decision, epoch);
     }
-    if let Some(added) = unreplicated(scene, decision) {
-        return tell_unreplicated(scene, decision, &added, (Some(trouble), joins));
+    if let Some(added) = unreplicated(ctx, decision) {
+        return report_unreplicated(ctx, decision, &added, (Some(trouble), joins));
     }
     decision.status.phase = Some(ProtectionPhase::Degraded);
     decision.requeue = Some(if trouble.reason == condition::RESYNCING {
@@ -678,7 +694,7 @@ fn phase(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64, jo
     } else {
         WAITING
     });
-    let (reason, next) = if scene.seen.request.spec.paused {
+    let (reason, next) = if ctx.seen.request.spec.paused {
         (
             "Paused",
             "Replication goes on, and copies what differs, when spec.paused is false again",
@@ -691,38 +707,38 @@ fn phase(scene: &Scene, decision: &mut Decision, health: &Health, epoch: i64, jo
             ),
         )
     };
-    let silent = [(scene.source, scene.s), (scene.target, scene.t)]
+    let silent = [(ctx.source, ctx.s), (ctx.target, ctx.t)]
         .into_iter()
         .find_map(|(cluster, side)| Some((cluster, side.resource.unknown()?)));
     let mut told = Wait {
-        what: at_stake(scene, health),
+        what: at_stake(ctx, health),
         by: trouble.by.clone(),
         since: None,
         next,
         command: if let Some((cluster, why)) = silent {
-            crate::remedy::for_cluster(scene.zone_name, cluster, why)
+            crate::remedy::for_cluster(ctx.zone_name, cluster, why)
         } else if trouble.reason == condition::SPLIT_BRAIN_DETECTED {
-            scene.choose_data()
-        } else if scene.s.resource.is_absent() && scene.t.resource.is_absent() {
-            scene.look_at_vm(scene.source)
+            ctx.choose_data()
+        } else if ctx.s.resource.is_absent() && ctx.t.resource.is_absent() {
+            ctx.look_at_vm(ctx.source)
         } else {
-            scene.look_at_resource(trouble.look_at.as_deref().unwrap_or(scene.source))
+            ctx.look_at_resource(trouble.look_at.as_deref().unwrap_or(ctx.source))
         },
     };
     if let Some((cluster, why)) = silent
-        && access::kubeconfig_fault(scene.zone, cluster).is_some()
+        && access::kubeconfig_fault(ctx.zone, cluster).is_some()
     {
-        (told.by, told.command) = access::describe(scene.zone, cluster, why);
+        (told.by, told.command) = access::describe(ctx.zone, cluster, why);
         told.next = "Replication does not depend on the hub, and is reported again when the kubeconfig works";
     }
-    scene.wait(decision, (condition::PROTECTED, Truth::False, reason), told);
+    ctx.wait(decision, (condition::PROTECTED, Truth::False, reason), told);
 }
 
 /// What suffers from a trouble of the pair: mostly the copy, but the VM itself where nobody sees it or
 /// where its own disks are those that lack something.
-fn at_stake(scene: &Scene, health: &Health) -> String {
-    let (vm, source, target) = (&scene.vm, scene.source, scene.target);
-    if scene.s.resource.unknown().is_some() {
+fn at_stake(ctx: &RequestContext, health: &Health) -> String {
+    let (vm, source, target) = (&ctx.vm, ctx.source, ctx.target);
+    if ctx.s.resource.unknown().is_some() {
         return format!("nobody sees whether VirtualMachine {vm} runs on cluster {source}");
     }
     let states = health.volumes.iter().filter_map(|v| v.disk_state.as_ref());
@@ -742,14 +758,14 @@ fn at_stake(scene: &Scene, health: &Health) -> String {
 }
 
 /// What a flip waits for: both sides in one sentence at first, then the side that keeps it waiting.
-fn tell_flip(scene: &Scene, decision: &mut Decision, epoch: i64) {
-    let (source, target) = (scene.source, scene.target);
+fn report_role_change(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
+    let (source, target) = (ctx.source, ctx.target);
     let all = &decision.status.conditions;
-    let began = super::since(all, condition::PROTECTED, Truth::False, scene.now);
-    let brisk = scene.now.duration_since(began) < BRISK;
-    let declared = scene.declared(epoch);
-    let gave_way = roles::may_promote(epoch, scene.t, declared);
-    let silent = [(target, scene.t), (source, scene.s)]
+    let began = super::since(all, condition::PROTECTED, Truth::False, ctx.now);
+    let brisk = ctx.now.duration_since(began) < ROLE_CHANGE_GRACE;
+    let declared = ctx.declared(epoch);
+    let gave_way = roles::may_promote(epoch, ctx.t, declared);
+    let silent = [(target, ctx.t), (source, ctx.s)]
         .into_iter()
         .skip(usize::from(declared))
         .find_map(|(cluster, side)| Some((cluster, side.resource.unknown()?)));
@@ -766,7 +782,7 @@ fn tell_flip(scene: &Scene, decision: &mut Decision, epoch: i64) {
             condition::NOT_PRIMARY,
             format!("cluster {source} is not Primary at role epoch {epoch} yet"),
         ),
-        None if scene.t.resource.is_absent() => (
+        None if ctx.t.resource.is_absent() => (
             condition::NOT_SECONDARY,
             format!(
                 "the DRBDResource of cluster {target} is gone, and the VM is not seen stopped there"
@@ -780,7 +796,7 @@ fn tell_flip(scene: &Scene, decision: &mut Decision, epoch: i64) {
     let told = Wait {
         what: format!(
             "cluster {source} does not run VirtualMachine {} yet",
-            scene.vm
+            ctx.vm
         ),
         by,
         since: None,
@@ -789,7 +805,7 @@ fn tell_flip(scene: &Scene, decision: &mut Decision, epoch: i64) {
         } else {
             "Nobody is made Primary before the other side was seen Secondary; it goes on as soon as that is so"
         },
-        command: scene.look_at_resource(if gave_way && !brisk { source } else { target }),
+        command: ctx.look_at_resource(if gave_way && !brisk { source } else { target }),
     };
-    scene.wait(decision, (condition::PROTECTED, Truth::False, reason), told);
+    ctx.wait(decision, (condition::PROTECTED, Truth::False, reason), told);
 }

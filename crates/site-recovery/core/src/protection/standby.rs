@@ -5,19 +5,19 @@ use farshore_common::words;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
 
-use super::scene::Scene;
+use super::context::RequestContext;
 use super::{Decision, Step, disks, health, roles};
 use crate::vm;
 
 /// Keeps the VM of the standby side in step with the source's. It is written only while it cannot
 /// run: roles are settled and it is halted without an instance.
-pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
-    if scene.s.vm.is_absent() {
+pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
+    if ctx.s.vm.is_absent() {
         let message = format!(
             "VirtualMachine {} is gone from cluster {}; its standby on {} is kept as it is. Create it again from its disks, or delete this request",
-            scene.vm, scene.source, scene.target
+            ctx.vm, ctx.source, ctx.target
         );
-        return scene.set(
+        return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
             Truth::False,
@@ -25,24 +25,24 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
             message,
         );
     }
-    let settled = roles::seen(&scene.s.resource, Role::Primary, epoch)
-        && roles::seen(&scene.t.resource, Role::Secondary, epoch);
+    let settled = roles::seen(&ctx.s.resource, Role::Primary, epoch)
+        && roles::seen(&ctx.t.resource, Role::Secondary, epoch);
     let (Some(source), Some(here), Some(there)) = (
-        scene.s.vm.present(),
-        health::hostname(scene.s),
-        health::hostname(scene.t),
+        ctx.s.vm.present(),
+        health::hostname(ctx.s),
+        health::hostname(ctx.t),
     ) else {
         return;
     };
-    if !settled || scene.t.vm.unknown().is_some() {
+    if !settled || ctx.t.vm.unknown().is_some() {
         return;
     }
     if !disks::is_swapped(source, &decision.status.volumes) {
         let message = format!(
             "VirtualMachine {} (cluster {}) no longer runs from its replicated disks: what it writes is not replicated. Stop it, then delete this request and create it anew",
-            scene.vm, scene.source
+            ctx.vm, ctx.source
         );
-        return scene.set(
+        return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
             Truth::False,
@@ -50,16 +50,16 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
             message,
         );
     }
-    let added = disks::unreplicated(source, scene.s.vmi.present(), &decision.status.volumes);
+    let added = disks::unreplicated(source, ctx.s.vmi.present(), &decision.status.volumes);
     if !added.is_empty() {
         // Its claim is on one side only: a standby that named it could not start.
         let message = format!(
             "VirtualMachine {} (cluster {}) is kept as it was: {} of its source is not replicated",
-            scene.vm,
-            scene.target,
+            ctx.vm,
+            ctx.target,
             words::list(&added)
         );
-        return scene.set(
+        return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
             Truth::False,
@@ -67,25 +67,25 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
             message,
         );
     }
-    let Some(standby) = scene.t.vm.present() else {
+    let Some(standby) = ctx.t.vm.present() else {
         let mut model = source.clone();
         disks::swap(&mut model, &decision.status.volumes, here);
         let vm = disks::standby(
             &model,
             &decision.status.volumes,
             there,
-            &scene.owner(),
-            &scene.labels(),
+            &ctx.owner(),
+            &ctx.labels(),
         );
         decision.steps.push(Step::CreateVm {
-            cluster: scene.target.into(),
+            cluster: ctx.target.into(),
             vm,
         });
         let message = format!(
             "VirtualMachine {} (cluster {}) is being created",
-            scene.vm, scene.target
+            ctx.vm, ctx.target
         );
-        return scene.set(
+        return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
             Truth::False,
@@ -93,12 +93,12 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
             message,
         );
     };
-    if !vm::is_halted(standby) || !scene.t.vmi.is_absent() {
+    if !vm::is_halted(standby) || !ctx.t.vmi.is_absent() {
         let message = format!(
             "VirtualMachine {} (cluster {}) is not halted yet, and so not written. After an outage it is stopped by itself within a minute; if it stays so, stop it there: virtctl --context {} -n {} stop {}",
-            scene.vm, scene.target, scene.target, scene.vm.namespace, scene.vm.name
+            ctx.vm, ctx.target, ctx.target, ctx.vm.namespace, ctx.vm.name
         );
-        return scene.set(
+        return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
             Truth::False,
@@ -108,7 +108,7 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
     }
     let Some(patch) = disks::in_step(standby, source, there) else {
         let message = "the standby VirtualMachine has the template of its source";
-        return scene.set(
+        return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
             Truth::True,
@@ -118,19 +118,19 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
     };
     let purpose = "bring the standby in step with its source";
     decision.steps.push(Step::PatchVm {
-        cluster: scene.target.into(),
+        cluster: ctx.target.into(),
         purpose,
         patch,
     });
-    match &scene.seen.trouble {
+    match &ctx.seen.trouble {
         // It is in step a moment from now.
-        None => still_in_step(scene, decision),
+        None => still_in_step(ctx, decision),
         Some(trouble) => {
             let message = format!(
                 "VirtualMachine {} (cluster {}) does not have the template of its source, since it could not be written. It is tried again until it can. The last attempt failed: {trouble}",
-                scene.vm, scene.target
+                ctx.vm, ctx.target
             );
-            scene.set(
+            ctx.set(
                 decision,
                 condition::STANDBY_IN_STEP,
                 Truth::False,
@@ -143,9 +143,9 @@ pub(crate) fn keep(scene: &Scene, decision: &mut Decision, epoch: i64) {
 
 /// Cancels a start that KubeVirt still has pending for the halted standby, as after the loss of its site. Only our webhook holds
 /// that start back, and only while the VM is protected.
-pub(crate) fn cancel_start(scene: &Scene) -> Option<Step> {
-    let standby = scene.t.vm.present()?;
-    let protected = disks::owner(standby) == Some(&scene.owner());
+pub(crate) fn cancel_start(ctx: &RequestContext) -> Option<Step> {
+    let standby = ctx.t.vm.present()?;
+    let protected = disks::owner(standby) == Some(&ctx.owner());
     if !protected || !vm::is_halted(standby) || !vm::has_start_request(standby) {
         return None;
     }
@@ -154,30 +154,30 @@ pub(crate) fn cancel_start(scene: &Scene) -> Option<Step> {
         .as_object_mut()?
         .remove("stateChangeRequests");
     Some(Step::CancelStart {
-        cluster: scene.target.into(),
+        cluster: ctx.target.into(),
         patch: vm::patch(standby, &cancelled)?,
     })
 }
 
 /// What was said of the standby is not said of the VM that runs from now on: it would be stopped for that.
-pub(crate) fn change_sides(scene: &Scene, decision: &mut Decision) {
+pub(crate) fn change_sides(ctx: &RequestContext, decision: &mut Decision) {
     let all = &decision.status.conditions;
     let told = conditions::get(all, condition::STANDBY_IN_STEP);
     if told.is_some_and(|c| c.status != "True") {
         let message = "the standby VirtualMachine is looked at when the roles have changed sides";
         let type_ = condition::STANDBY_IN_STEP;
-        return scene.set(decision, type_, Truth::Unknown, "FailingOver", message);
+        return ctx.set(decision, type_, Truth::Unknown, "FailingOver", message);
     }
-    still_in_step(scene, decision);
+    still_in_step(ctx, decision);
 }
 
 /// What was said of the standby holds for this generation of the request too.
-pub(crate) fn still_in_step(scene: &Scene, decision: &mut Decision) {
+pub(crate) fn still_in_step(ctx: &RequestContext, decision: &mut Decision) {
     let all = &mut decision.status.conditions;
     if let Some(said) = all
         .iter_mut()
         .find(|c| c.type_ == condition::STANDBY_IN_STEP)
     {
-        said.observed_generation = scene.seen.request.metadata.generation;
+        said.observed_generation = ctx.seen.request.metadata.generation;
     }
 }

@@ -13,8 +13,8 @@ use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use serde_json::Value;
 
+use super::context::{RequestContext, not_protected};
 use super::nodes::{self, Eligible, Ineligible};
-use super::scene::{Scene, not_protected};
 use super::{Decision, MOVING, SETTLED, disks, ports, resource, roles};
 use crate::vm;
 use crate::vm::{Source, Volume};
@@ -35,14 +35,14 @@ enum Verdict {
     Refuse(&'static str, String),
 }
 
-pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
-    remember(scene, decision);
+pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
+    remember(ctx, decision);
     let failed_before = decision.status.phase == Some(ProtectionPhase::Failed);
-    match check(scene, decision.status.copy_ran_on.as_deref()) {
+    match check(ctx, decision.status.copy_ran_on.as_deref()) {
         Ok(_) if failed_before => {
             decision.status.phase = Some(ProtectionPhase::Validating);
-            let text = format!("VirtualMachine {} is checked once more", scene.vm);
-            scene.set(
+            let text = format!("VirtualMachine {} is checked once more", ctx.vm);
+            ctx.set(
                 decision,
                 condition::VALIDATED,
                 Truth::Unknown,
@@ -52,28 +52,28 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
         }
         Ok((volumes, eligible)) => {
             // The instance is gone when the source's DRBDResource is created.
-            let node = eligible.source_node.map(|node| (scene.source.into(), node));
+            let node = eligible.source_node.map(|node| (ctx.source.into(), node));
             decision.status.nodes.extend(node);
             let ignored = eligible.ignored_hints.into_iter();
             let ignored = ignored.map(|why| Note::warning("PlacementHintIgnored", why));
             decision.notes.extend(ignored);
             decision.status.phase = Some(ProtectionPhase::CreatingDRBD);
-            decision.status.role_epoch = Some(first_epoch(scene));
-            decision.status.target_cluster = Some(scene.target.into());
-            decision.status.drbd_resource_name = Some(scene.resource.clone());
+            decision.status.role_epoch = Some(first_epoch(ctx));
+            decision.status.target_cluster = Some(ctx.target.into());
+            decision.status.drbd_resource_name = Some(ctx.resource.clone());
             decision.status.volumes = volumes;
-            tell_valid(scene, decision);
+            report_valid(ctx, decision);
         }
         Err(Verdict::Wait(reason, told)) => {
             // What only waits has not failed.
             decision.status.phase = Some(ProtectionPhase::Validating);
             let truth = (condition::VALIDATED, Truth::Unknown, reason);
-            scene.wait(decision, truth, *told);
+            ctx.wait(decision, truth, *told);
             decision.requeue = Some(MOVING);
         }
         Err(Verdict::Refuse(reason, message)) => {
             decision.status.phase = Some(ProtectionPhase::Failed);
-            scene.set(
+            ctx.set(
                 decision,
                 condition::VALIDATED,
                 Truth::False,
@@ -83,25 +83,25 @@ pub(crate) fn decide(scene: &Scene, decision: &mut Decision) {
             decision.requeue = Some(SETTLED);
         }
     }
-    not_protected(decision, scene.seen.request.metadata.generation, scene.now);
+    not_protected(decision, ctx.seen.request.metadata.generation, ctx.now);
 }
 
 /// Remembers that what is called an old copy runs, or has run since: that it was stopped does not make it old.
-fn remember(scene: &Scene, decision: &mut Decision) {
-    if !scene.reuses_standby() {
+fn remember(ctx: &RequestContext, decision: &mut Decision) {
+    if !ctx.reuses_standby() {
         decision.status.copy_ran_on = None;
         return;
     }
-    let other = scene.t.vm.present();
-    let other = other.filter(|vm| disks::owner(vm) != Some(&scene.owner()));
-    if other.is_some_and(|other| !vm::is_halted(other)) || scene.t.vmi.present().is_some() {
-        decision.status.copy_ran_on = Some(scene.target.into());
+    let other = ctx.t.vm.present();
+    let other = other.filter(|vm| disks::owner(vm) != Some(&ctx.owner()));
+    if other.is_some_and(|other| !vm::is_halted(other)) || ctx.t.vmi.present().is_some() {
+        decision.status.copy_ran_on = Some(ctx.target.into());
     }
 }
 
 /// One above every epoch that a left-over DRBDResource carries, so that the agents listen.
-fn first_epoch(scene: &Scene) -> i64 {
-    let epochs = [scene.s, scene.t].into_iter().filter_map(|side| {
+fn first_epoch(ctx: &RequestContext) -> i64 {
+    let epochs = [ctx.s, ctx.t].into_iter().filter_map(|side| {
         let resource = side.resource.present()?;
         let seen = resource
             .status
@@ -137,25 +137,29 @@ fn wait<T>(
 }
 
 /// Whether a further disk can join those that replicate already; else why not, as a clause.
-pub(crate) fn further(scene: &Scene, name: &str, pvc: &str) -> Result<ProtectedVolume, String> {
-    let held = scene.seen.request.all_volumes().count();
+pub(crate) fn further(
+    ctx: &RequestContext,
+    name: &str,
+    pvc: &str,
+) -> Result<ProtectedVolume, String> {
+    let held = ctx.seen.request.all_volumes().count();
     if held >= MOST_DISKS {
         return Err(format!("a VM can have {MOST_DISKS} replicated disks"));
     }
     let disk = vec![(name.to_owned(), pvc.to_owned())];
-    let found = usable(scene, &disk).and_then(|()| {
-        let sizes = sizes(scene, &disk)?;
-        let foreign = scene.t.pvcs.get(pvc).and_then(Seen::present);
-        if foreign.is_some_and(|claim| !resource::made(scene, claim)) {
+    let found = usable(ctx, &disk).and_then(|()| {
+        let sizes = sizes(ctx, &disk)?;
+        let foreign = ctx.t.pvcs.get(pvc).and_then(Seen::present);
+        if foreign.is_some_and(|claim| !resource::made(ctx, claim)) {
             return refuse(
                 "StandbyNameTaken",
                 format!(
                     "PersistentVolumeClaim {}/{pvc} on cluster {} stands where its copy would be. It may be the disk itself, left there by a failover, with all that was written to it: look before you delete it, or give the new disk a claim of another name",
-                    scene.vm.namespace, scene.target
+                    ctx.vm.namespace, ctx.target
                 ),
             );
         }
-        let port = free_ports(scene, 1)?;
+        let port = free_ports(ctx, 1)?;
         Ok((sizes, port))
     });
     match found {
@@ -178,35 +182,38 @@ fn volume((name, pvc): (String, String), size_bytes: i64, port: i32) -> Protecte
     }
 }
 
-fn check(scene: &Scene, ran_on: Option<&str>) -> Result<(Vec<ProtectedVolume>, Eligible), Verdict> {
-    terms(scene)?;
-    if let Some((cluster, why)) = scene.unknown() {
-        let what = format!("protection of VirtualMachine {} is not checked", scene.vm);
-        let told = scene.unreachable(what, cluster, why);
+fn check(
+    ctx: &RequestContext,
+    ran_on: Option<&str>,
+) -> Result<(Vec<ProtectedVolume>, Eligible), Verdict> {
+    terms(ctx)?;
+    if let Some((cluster, why)) = ctx.unknown() {
+        let what = format!("protection of VirtualMachine {} is not checked", ctx.vm);
+        let told = ctx.unreachable(what, cluster, why);
         return Err(Verdict::Wait(
             condition::CLUSTER_UNREACHABLE,
             Box::new(told),
         ));
     }
-    let vm = machine(scene)?;
-    let replicated = disks(scene, vm)?;
-    at_rest(scene, vm)?;
-    let sizes = sizes(scene, &replicated)?;
-    standby_side(scene, &replicated, ran_on)?;
+    let vm = machine(ctx)?;
+    let replicated = disks(ctx, vm)?;
+    at_rest(ctx, vm)?;
+    let sizes = sizes(ctx, &replicated)?;
+    standby_side(ctx, &replicated, ran_on)?;
     let claims: Vec<&str> = replicated.iter().map(|(_, pvc)| pvc.as_str()).collect();
-    let eligible = nodes::check(scene, vm, &claims).or_else(|why| no_node(scene, why))?;
-    let ports = choose_ports(scene, replicated.len())?;
+    let eligible = nodes::check(ctx, vm, &claims).or_else(|why| no_node(ctx, why))?;
+    let ports = choose_ports(ctx, replicated.len())?;
     let volumes = replicated.into_iter().zip(sizes).zip(ports);
     let volumes = volumes.map(|((disk, size), port)| volume(disk, size, port));
     Ok((volumes.collect(), eligible))
 }
 
-fn no_node<T>(scene: &Scene, why: Ineligible) -> Result<T, Verdict> {
+fn no_node<T>(ctx: &RequestContext, why: Ineligible) -> Result<T, Verdict> {
     let command = format!("kubectl --context {} describe nodes", why.cluster);
     if why.temporary {
         return wait(
             condition::NODE_NOT_READY,
-            format!("protection of VirtualMachine {} does not start", scene.vm),
+            format!("protection of VirtualMachine {} does not start", ctx.vm),
             why.cause,
             "It starts as soon as a node is eligible",
             command,
@@ -216,15 +223,15 @@ fn no_node<T>(scene: &Scene, why: Ineligible) -> Result<T, Verdict> {
         condition::NO_ELIGIBLE_NODE,
         format!(
             "VirtualMachine {} cannot be protected: {}. The VM was not changed. Change the VM or the nodes; this is checked again within 60 s. Run: {command}",
-            scene.vm, why.cause
+            ctx.vm, why.cause
         ),
     )
 }
 
 /// What the request itself asks for.
-fn terms(scene: &Scene) -> Result<(), Verdict> {
-    let spec = &scene.seen.request.spec;
-    if spec.replication_protocol == Protocol::A && !resource::protocol_a(scene) {
+fn terms(ctx: &RequestContext) -> Result<(), Verdict> {
+    let spec = &ctx.seen.request.spec;
+    if spec.replication_protocol == Protocol::A && !resource::protocol_a(ctx) {
         // The exact text of the source [S1].
         return refuse(
             condition::PROTOCOL_NOT_SUPPORTED,
@@ -237,8 +244,8 @@ fn terms(scene: &Scene) -> Result<(), Verdict> {
             "spec.rpo must be 0 when spec.replicationProtocol is C",
         );
     }
-    if scene.policy.is_none() {
-        let namespace = scene
+    if ctx.policy.is_none() {
+        let namespace = ctx
             .seen
             .request
             .metadata
@@ -247,7 +254,7 @@ fn terms(scene: &Scene) -> Result<(), Verdict> {
             .unwrap_or_default();
         return wait(
             condition::NO_DEFAULT_POLICY,
-            format!("protection of VirtualMachine {} does not start", scene.vm),
+            format!("protection of VirtualMachine {} does not start", ctx.vm),
             format!("namespace {namespace} has no default DRBDReplicationPolicy"),
             "It goes on as soon as there is one; the zone controller creates it",
             format!("kubectl -n {namespace} get drbdreplicationpolicies"),
@@ -256,22 +263,22 @@ fn terms(scene: &Scene) -> Result<(), Verdict> {
     Ok(())
 }
 
-fn machine<'a>(scene: &Scene<'a>) -> Result<&'a Value, Verdict> {
-    let Seen::Present(vm) = &scene.s.vm else {
+fn machine<'a>(ctx: &RequestContext<'a>) -> Result<&'a Value, Verdict> {
+    let Seen::Present(vm) = &ctx.s.vm else {
         return refuse(
             condition::VM_NOT_FOUND,
             format!(
                 "VirtualMachine {} does not exist on cluster {}; create it there, or correct spec.vmName, spec.vmNamespace or spec.sourceCluster in a new request",
-                scene.vm, scene.source
+                ctx.vm, ctx.source
             ),
         );
     };
-    if let Some(other) = protected_by_another(scene, vm) {
+    if let Some(other) = protected_by_another(ctx, vm) {
         return refuse(
             condition::VM_ALREADY_PROTECTED,
             format!(
                 "VirtualMachine {} is already protected by ProtectionRequest {other}",
-                scene.vm
+                ctx.vm
             ),
         );
     }
@@ -279,31 +286,31 @@ fn machine<'a>(scene: &Scene<'a>) -> Result<&'a Value, Verdict> {
 }
 
 /// The request that holds this VM: one that has ports for it, or is older.
-fn protected_by_another(scene: &Scene, vm: &Value) -> Option<String> {
+fn protected_by_another(ctx: &RequestContext, vm: &Value) -> Option<String> {
     let age = |r: &farshore_site_recovery_api::ProtectionRequest| {
         let created = r.metadata.creation_timestamp.as_ref().map(|t| t.0);
         (created, r.metadata.name.clone())
     };
-    let other = scene.seen.others.iter().find(|other| {
+    let other = ctx.seen.others.iter().find(|other| {
         let holds = other.status.as_ref().is_some_and(|s| !s.volumes.is_empty());
         // A request that was refused holds nothing and must not keep out the one that corrects it.
         let refused = other
             .status
             .as_ref()
             .is_some_and(|s| s.phase == Some(ProtectionPhase::Failed));
-        let earlier = !refused && age(other) < age(&scene.seen.request);
-        other.vm() == scene.vm && (holds || earlier)
+        let earlier = !refused && age(other) < age(&ctx.seen.request);
+        other.vm() == ctx.vm && (holds || earlier)
     });
     if let Some(other) = other {
         return other.metadata.name.clone();
     }
     disks::owner(vm)
-        .filter(|o| *o != scene.owner())
+        .filter(|o| *o != ctx.owner())
         .map(Into::into)
 }
 
 /// The disks to replicate: volume name and PVC.
-fn disks(scene: &Scene, vm: &Value) -> Result<Vec<(String, String)>, Verdict> {
+fn disks(ctx: &RequestContext, vm: &Value) -> Result<Vec<(String, String)>, Verdict> {
     let mut replicated = Vec::new();
     for Volume { name, source } in disks::unprotected_volumes(vm) {
         match source {
@@ -313,7 +320,7 @@ fn disks(scene: &Scene, vm: &Value) -> Result<Vec<(String, String)>, Verdict> {
                     condition::UNSUPPORTED_VOLUME_TYPE,
                     format!(
                         "volume {name} of VirtualMachine {} is hotplugged, which cannot be replicated; unplug it or make it a permanent disk",
-                        scene.vm
+                        ctx.vm
                     ),
                 );
             }
@@ -328,27 +335,27 @@ fn disks(scene: &Scene, vm: &Value) -> Result<Vec<(String, String)>, Verdict> {
                 condition::UNSUPPORTED_VOLUME_TYPE,
                 format!(
                     "volumes {first} and {name} of VirtualMachine {} use the same PersistentVolumeClaim {pvc}; give each its own",
-                    scene.vm
+                    ctx.vm
                 ),
             );
         }
     }
-    usable(scene, &replicated)?;
+    usable(ctx, &replicated)?;
     match replicated.len() {
         0 => refuse(
             condition::NO_REPLICATED_DISKS,
             format!(
                 "VirtualMachine {} has no disk to replicate: only persistentVolumeClaim and dataVolume volumes are; give it one",
-                scene.vm
+                ctx.vm
             ),
         ),
         n if n > MOST_DISKS => refuse(
             condition::TOO_MANY_DISKS,
             format!(
                 "VirtualMachine {} has {n} disks; at most {MOST_DISKS} are supported. Nothing was changed. Detach {}, or put their data on fewer disks; it is checked again within 60 s. Look with: {}",
-                scene.vm,
+                ctx.vm,
                 n - MOST_DISKS,
-                scene.look_at_vm(scene.source)
+                ctx.look_at_vm(ctx.source)
             ),
         ),
         _ => Ok(replicated),
@@ -356,14 +363,14 @@ fn disks(scene: &Scene, vm: &Value) -> Result<Vec<(String, String)>, Verdict> {
 }
 
 /// Whether a replicated disk can be named after each claim.
-fn usable(scene: &Scene, replicated: &[(String, String)]) -> Result<(), Verdict> {
+fn usable(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<(), Verdict> {
     match replicated.iter().find(|(_, p)| !names::has_frontend(p)) {
         None => Ok(()),
         Some((name, pvc)) => refuse(
             condition::NAME_TOO_LONG,
             format!(
                 "PersistentVolumeClaim {}/{pvc} of volume {name} has a name of {} characters; with {} behind it, as the replicated disk is named, it has more than an object may have: move the disk to a claim with a shorter name",
-                scene.vm.namespace,
+                ctx.vm.namespace,
                 pvc.len(),
                 names::frontend_pvc("")
             ),
@@ -372,17 +379,17 @@ fn usable(scene: &Scene, replicated: &[(String, String)]) -> Result<(), Verdict>
 }
 
 /// A VM in the middle of something is not touched.
-fn at_rest(scene: &Scene, vm: &Value) -> Result<(), Verdict> {
+fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
     let busy = |by: String, next: &'static str| {
         wait(
             "VMNotReady",
-            format!("protection of VirtualMachine {} does not start", scene.vm),
+            format!("protection of VirtualMachine {} does not start", ctx.vm),
             by,
             next,
-            scene.look_at_vm(scene.source),
+            ctx.look_at_vm(ctx.source),
         )
     };
-    let vmi = scene.s.vmi.present();
+    let vmi = ctx.s.vmi.present();
     if vmi.is_some_and(|vmi| {
         let conditions = vmi.pointer("/status/conditions").and_then(Value::as_array);
         conditions
@@ -391,7 +398,7 @@ fn at_rest(scene: &Scene, vm: &Value) -> Result<(), Verdict> {
             .any(|c| c["type"] == "Paused" && c["status"] == "True")
     }) {
         return busy(
-            format!("the VM is paused on cluster {}", scene.source),
+            format!("the VM is paused on cluster {}", ctx.source),
             "It goes on as soon as the VM is unpaused",
         );
     }
@@ -402,12 +409,12 @@ fn at_rest(scene: &Scene, vm: &Value) -> Result<(), Verdict> {
                 && m["completed"] != true
                 && m["failed"] != true
         });
-    let migrations = scene.s.migrations.present().map_or(&[][..], Vec::as_slice);
+    let migrations = ctx.s.migrations.present().map_or(&[][..], Vec::as_slice);
     if migrating || !migrations.is_empty() {
         return busy(
             format!(
                 "the VM is migrating on cluster {} ({})",
-                scene.source,
+                ctx.source,
                 words::list(migrations)
             ),
             "It goes on as soon as the migration has ended",
@@ -432,23 +439,23 @@ fn at_rest(scene: &Scene, vm: &Value) -> Result<(), Verdict> {
 }
 
 /// Sizes of the PVCs on the source; their volume mode and class are checked too.
-fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Verdict> {
+fn sizes(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<Vec<i64>, Verdict> {
     let mut sizes = Vec::new();
     for (name, pvc) in replicated {
         let full = format!(
             "PersistentVolumeClaim {}/{pvc} (cluster {})",
-            scene.vm.namespace, scene.source
+            ctx.vm.namespace, ctx.source
         );
-        let Some(Seen::Present(claim)) = scene.s.pvcs.get(pvc) else {
+        let Some(Seen::Present(claim)) = ctx.s.pvcs.get(pvc) else {
             return wait(
                 "VolumeNotReady",
-                format!("protection of VirtualMachine {} does not start", scene.vm),
+                format!("protection of VirtualMachine {} does not start", ctx.vm),
                 format!("{full} of volume {name} does not exist"),
                 "It goes on as soon as the claim exists",
                 format!(
                     "kubectl --context {} -n {} get pvc {}",
-                    scene.source,
-                    scene.vm.namespace,
+                    ctx.source,
+                    ctx.vm.namespace,
                     farshore_common::text::shell(pvc)
                 ),
             );
@@ -458,13 +465,13 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
         if import.is_some_and(|phase| phase != "Succeeded") {
             return wait(
                 "VolumeNotReady",
-                format!("protection of VirtualMachine {} does not start", scene.vm),
+                format!("protection of VirtualMachine {} does not start", ctx.vm),
                 format!("{full} of volume {name} is still being filled"),
                 "It goes on as soon as the import has ended",
                 format!(
                     "kubectl --context {} -n {} get datavolume {}",
-                    scene.source,
-                    scene.vm.namespace,
+                    ctx.source,
+                    ctx.vm.namespace,
                     farshore_common::text::shell(pvc)
                 ),
             );
@@ -482,9 +489,9 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
         let class = spec.storage_class_name.clone().unwrap_or_default();
         let Some(target_class) = Some(&class)
             .filter(|c| !c.is_empty())
-            .and_then(|c| resource::mapped_class(scene, c))
+            .and_then(|c| resource::mapped_class(ctx, c))
         else {
-            let policy = scene
+            let policy = ctx
                 .policy
                 .and_then(|p| p.metadata.name.as_deref())
                 .unwrap_or_default();
@@ -495,7 +502,7 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                 ),
             );
         };
-        let known = scene
+        let known = ctx
             .t
             .storage_classes
             .present()
@@ -505,7 +512,7 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
                 condition::STORAGE_CLASS_NOT_MAPPED,
                 format!(
                     "StorageClass \"{class}\" of {full} maps to \"{target_class}\", which does not exist on cluster {}; create it or map the class to another",
-                    scene.target
+                    ctx.target
                 ),
             );
         }
@@ -525,13 +532,13 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
             None => {
                 return wait(
                     "VolumeNotReady",
-                    format!("protection of VirtualMachine {} does not start", scene.vm),
+                    format!("protection of VirtualMachine {} does not start", ctx.vm),
                     format!("{full} of volume {name} has no size yet"),
                     "It goes on as soon as the claim is bound",
                     format!(
                         "kubectl --context {} -n {} get pvc {}",
-                        scene.source,
-                        scene.vm.namespace,
+                        ctx.source,
+                        ctx.vm.namespace,
                         farshore_common::text::shell(pvc)
                     ),
                 );
@@ -542,34 +549,34 @@ fn sizes(scene: &Scene, replicated: &[(String, String)]) -> Result<Vec<i64>, Ver
 }
 
 /// Says that the VM can be protected, from where its data is now.
-pub(crate) fn tell_valid(scene: &Scene, decision: &mut Decision) {
+pub(crate) fn report_valid(ctx: &RequestContext, decision: &mut Decision) {
     let text = format!(
         "VirtualMachine {} on cluster {} can be protected: {}",
-        scene.vm,
-        scene.source,
+        ctx.vm,
+        ctx.source,
         words::count(decision.status.volumes.len(), "replicated disk")
     );
-    scene.set(decision, condition::VALIDATED, Truth::True, "Valid", text);
+    ctx.set(decision, condition::VALIDATED, Truth::True, "Valid", text);
 }
 
 /// Nothing of the user stands where the standby will be: it would be overwritten. Unless a person says that it is an old
 /// copy of this VM.
 fn standby_side(
-    scene: &Scene,
+    ctx: &RequestContext,
     replicated: &[(String, String)],
     ran_on: Option<&str>,
 ) -> Result<(), Verdict> {
     let foreign = replicated.iter().filter(|(_, pvc)| {
-        let claim = scene.t.pvcs.get(pvc).and_then(Seen::present);
-        claim.is_some_and(|claim| !resource::made(scene, claim))
+        let claim = ctx.t.pvcs.get(pvc).and_then(Seen::present);
+        claim.is_some_and(|claim| !resource::made(ctx, claim))
     });
     let foreign: Vec<String> = foreign
-        .map(|(_, pvc)| format!("{}/{pvc}", scene.vm.namespace))
+        .map(|(_, pvc)| format!("{}/{pvc}", ctx.vm.namespace))
         .collect();
-    let (target, namespace, name) = (scene.target, &scene.vm.namespace, &scene.vm.name);
-    let other = scene.t.vm.present();
-    let other = other.filter(|vm| disks::owner(vm) != Some(&scene.owner()));
-    if scene.reuses_standby() {
+    let (target, namespace, name) = (ctx.target, &ctx.vm.namespace, &ctx.vm.name);
+    let other = ctx.t.vm.present();
+    let other = other.filter(|vm| disks::owner(vm) != Some(&ctx.owner()));
+    if ctx.reuses_standby() {
         return match ran_on == Some(target) {
             false => Ok(()),
             true => refuse(
@@ -577,8 +584,8 @@ fn standby_side(
                 format!(
                     "VirtualMachine {namespace}/{name} was seen running on cluster {target}, so what stands there is no old copy, and probably the newest data. To protect that, set spec.sourceCluster of this request to {target}. To overwrite it all the same, stop the VM there, take the annotation {0} off and set it again: kubectl -n {1} annotate protectionrequest {2} {0}-",
                     annotations::REUSE_STANDBY,
-                    scene.namespace(),
-                    scene.request
+                    ctx.namespace(),
+                    ctx.request
                 ),
             ),
         };
@@ -587,7 +594,7 @@ fn standby_side(
         return Ok(());
     }
     let mut there = Vec::new();
-    there.extend(other.map(|_| format!("VirtualMachine {}", scene.vm)));
+    there.extend(other.map(|_| format!("VirtualMachine {}", ctx.vm)));
     there.extend(
         (!foreign.is_empty()).then(|| format!("PersistentVolumeClaim {}", words::list(&foreign))),
     );
@@ -596,42 +603,42 @@ fn standby_side(
         format!(
             "{} on cluster {target} stands where the copy of VirtualMachine {namespace}/{name} (cluster {}) would be. Protection stands still and nothing there is touched; it is checked again within 60 s. It may hold the newest data, if the VM has run there since: kubectl --context {target} -n {namespace} get vm,vmi,pvc. If it is an old copy of this VM, let it become the standby, which overwrites it and sends only what differs: kubectl -n {} annotate protectionrequest {} {}=true. If nobody needs it, delete it",
             there.join(" with "),
-            scene.source,
-            scene.namespace(),
-            scene.request,
+            ctx.source,
+            ctx.namespace(),
+            ctx.request,
             annotations::REUSE_STANDBY
         ),
     )
 }
 
 /// A port for each disk: those of a left-over pair of the same VM, else the lowest free ones.
-fn choose_ports(scene: &Scene, wanted: usize) -> Result<Vec<i32>, Verdict> {
-    for side in [scene.s, scene.t] {
+fn choose_ports(ctx: &RequestContext, wanted: usize) -> Result<Vec<i32>, Verdict> {
+    for side in [ctx.s, ctx.t] {
         let left_over = side.resource.present().map_or(&[][..], |r| &r.spec.volumes);
         if left_over.len() == wanted {
             return Ok(left_over.iter().map(|v| v.port).collect());
         }
     }
-    free_ports(scene, wanted)
+    free_ports(ctx, wanted)
 }
 
 /// The lowest ports that neither another VM has nor this request.
-fn free_ports(scene: &Scene, wanted: usize) -> Result<Vec<i32>, Verdict> {
-    let mut taken: BTreeSet<i32> = scene.seen.request.all_volumes().map(|v| v.port).collect();
-    taken.extend(&scene.seen.taken_ports);
-    let own = format!("{}/{}", scene.vm.namespace, scene.resource);
-    for side in [scene.s, scene.t] {
+fn free_ports(ctx: &RequestContext, wanted: usize) -> Result<Vec<i32>, Verdict> {
+    let mut taken: BTreeSet<i32> = ctx.seen.request.all_volumes().map(|v| v.port).collect();
+    taken.extend(&ctx.seen.taken_ports);
+    let own = format!("{}/{}", ctx.vm.namespace, ctx.resource);
+    for side in [ctx.s, ctx.t] {
         let held = side.ports.present().into_iter().flatten();
         let others = held.filter(|(holder, _)| *holder != own);
         taken.extend(others.map(|(_, port)| *port));
     }
-    let range = &scene.zone.spec.ports;
+    let range = &ctx.zone.spec.ports;
     ports::allocate(range, &taken, wanted).or_else(|short| {
         refuse(
             condition::PORTS_EXHAUSTED,
             format!(
                 "{} of ports {} to {} are free in ProtectionZone {} and VirtualMachine {} needs {}; unprotect another VM or widen spec.ports",
-                short.free, range.start, range.end, scene.zone_name, scene.vm, short.wanted
+                short.free, range.start, range.end, ctx.zone_name, ctx.vm, short.wanted
             ),
         )
     })

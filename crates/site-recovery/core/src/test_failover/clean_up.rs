@@ -10,33 +10,33 @@ use farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use serde_json::Value;
 
-use super::made::{CONTENT, NAMESPACE, SNAPSHOT, text};
-use super::{Decision, MOVING, STANDING, Scene, Step, set, snapshots};
+use super::objects::{CONTENT, NAMESPACE, SNAPSHOT, text};
+use super::{Decision, MOVING, STANDING, Step, TestContext, set, snapshots};
 
 /// Most objects that status names.
 const NAMED: usize = 10;
 
 /// `CleaningUp`.
-pub(super) fn decide(scene: &Scene, decision: &mut Decision) {
-    decision.steps.extend(snapshots::let_go(scene));
-    let Some(made) = scene.seen.target.made.present() else {
+pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
+    decision.steps.extend(snapshots::let_go(ctx));
+    let Some(made) = ctx.seen.target.made.present() else {
         let unread = "it was not read".into();
-        let why = scene.silence().unwrap_or(&unread);
-        let zone = scene.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
+        let why = ctx.unknown_cause().unwrap_or(&unread);
+        let zone = ctx.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
         decision.requeue = Some(STANDING);
         return waits(
-            scene,
+            ctx,
             decision,
-            words::unavailable(&scene.target, why),
-            crate::remedy::for_cluster(zone.unwrap_or("ZONE"), &scene.target, why),
+            words::unavailable(&ctx.target, why),
+            crate::remedy::for_cluster(zone.unwrap_or("ZONE"), &ctx.target, why),
         );
     };
     if made.is_empty() {
-        return end(scene, decision);
+        return end(ctx, decision);
     }
     let mut left = made.titles();
     left.truncate(NAMED);
-    let at_home = |o: &&Value| text(o, "/metadata/namespace") != scene.namespace;
+    let at_home = |o: &&Value| text(o, "/metadata/namespace") != ctx.namespace;
     let mut due: Vec<&Value> = made.of(NAMESPACE).collect();
     if due.is_empty() {
         due = made.of(CONTENT).collect();
@@ -51,10 +51,10 @@ pub(super) fn decide(scene: &Scene, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
     let look = format!(
         "kubectl --context {} -n {} get all,pvc",
-        scene.target, scene.namespace
+        ctx.target, ctx.namespace
     );
     waits(
-        scene,
+        ctx,
         decision,
         format!("{} still there", words::list(&left)),
         look,
@@ -62,20 +62,20 @@ pub(super) fn decide(scene: &Scene, decision: &mut Decision) {
     decision.status.leftovers = left;
 }
 
-fn waits(scene: &Scene, decision: &mut Decision, by: String, command: String) {
-    let trouble = words::trouble(scene.seen.trouble.as_ref());
+fn waits(ctx: &TestContext, decision: &mut Decision, by: String, command: String) {
+    let trouble = words::trouble(ctx.seen.trouble.as_ref());
     let told = Wait {
         what: format!(
             "TestFailover {}/{} is not cleaned up",
-            scene.hub_namespace(),
-            scene.name()
+            ctx.hub_namespace(),
+            ctx.name()
         ),
         by: format!("{by}{trouble}"),
         since: None,
         next: "It is tried again until nothing is left; production is not touched by what remains",
         command,
     };
-    let reason = if scene.silence().is_some() {
+    let reason = if ctx.unknown_cause().is_some() {
         condition::CLUSTER_UNREACHABLE
     } else {
         condition::IN_PROGRESS
@@ -83,7 +83,7 @@ fn waits(scene: &Scene, decision: &mut Decision, by: String, command: String) {
     // Why a test failed is worth more than that it is being cleaned up.
     if !conditions::is_true(&decision.status.conditions, condition::FAILED) {
         set(
-            scene,
+            ctx,
             decision,
             condition::COMPLETE,
             Truth::False,
@@ -93,7 +93,7 @@ fn waits(scene: &Scene, decision: &mut Decision, by: String, command: String) {
     }
 }
 
-fn end(scene: &Scene, decision: &mut Decision) {
+fn end(ctx: &TestContext, decision: &mut Decision) {
     decision.status.leftovers.clear();
     let failed = conditions::is_true(&decision.status.conditions, condition::FAILED);
     decision.status.phase = Some(if failed {
@@ -106,7 +106,7 @@ fn end(scene: &Scene, decision: &mut Decision) {
             .map_or(String::new(), |c| c.message.clone());
         let message = format!("{did}; nothing of the test is left");
         set(
-            scene,
+            ctx,
             decision,
             condition::COMPLETE,
             Truth::True,

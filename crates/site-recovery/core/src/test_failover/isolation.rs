@@ -2,15 +2,15 @@
 //!
 //! Isolation relies on NetworkPolicies, which OVN-Kubernetes enforces (S1); another network may accept them and do
 //! nothing. What shows OVN-Kubernetes is the annotation that it puts on every node it serves. Networks beside the pod
-//! network know no policies at all: copies are not attached to them (see [`super::copies`]).
+//! network know no policies at all: copies are not attached to them (see [`super::test_vms`]).
 
 use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::test_failover::{Isolation, NetworkIsolation};
 use serde_json::{Value, json};
 
-use super::made::POLICY;
-use super::{Decision, Scene, set};
+use super::objects::POLICY;
+use super::{Decision, TestContext, set};
 
 /// Put on each node by OVN-Kubernetes.
 const OVN_NODE: &str = "k8s.ovn.org/node-subnets";
@@ -19,21 +19,21 @@ const DNS_NAMESPACES: [&str; 2] = ["kube-system", "openshift-dns"];
 const DNS_PORTS: [i32; 2] = [53, 5353];
 
 /// Whether every node's network is known to enforce NetworkPolicies.
-pub(super) fn is_enforced(scene: &Scene) -> bool {
+pub(super) fn is_enforced(ctx: &TestContext) -> bool {
     let served = |n: &k8s_openapi::api::core::v1::Node| {
         n.metadata
             .annotations
             .as_ref()
             .is_some_and(|a| a.contains_key(OVN_NODE))
     };
-    let nodes = scene.seen.target.nodes.present();
+    let nodes = ctx.seen.target.nodes.present();
     nodes.is_some_and(|all| !all.is_empty() && all.iter().all(served))
 }
 
 /// Says whether the copies are cut off.
-pub(super) fn report(scene: &Scene, decision: &mut Decision) {
-    let asked = scene.seen.test.spec.network_isolation == NetworkIsolation::Isolated;
-    let (truth, reason, message) = match (asked, is_enforced(scene)) {
+pub(super) fn report(ctx: &TestContext, decision: &mut Decision) {
+    let asked = ctx.seen.test.spec.network_isolation == NetworkIsolation::Isolated;
+    let (truth, reason, message) = match (asked, is_enforced(ctx)) {
         (false, _) => (
             Truth::False,
             condition::NOT_ASKED,
@@ -42,12 +42,12 @@ pub(super) fn report(scene: &Scene, decision: &mut Decision) {
         (true, true) => (
             Truth::True,
             "OVNKubernetes",
-            format!("every node of cluster {} is served by OVN-Kubernetes, which enforces NetworkPolicies", scene.target),
+            format!("every node of cluster {} is served by OVN-Kubernetes, which enforces NetworkPolicies", ctx.target),
         ),
         (true, false) => (
             Truth::False,
             condition::CNI_NOT_SUPPORTED,
-            format!("not every node of cluster {} is served by OVN-Kubernetes, so it is not shown that NetworkPolicies are enforced", scene.target),
+            format!("not every node of cluster {} is served by OVN-Kubernetes, so it is not shown that NetworkPolicies are enforced", ctx.target),
         ),
     };
     decision.status.isolation = Some(if truth == Truth::True {
@@ -56,7 +56,7 @@ pub(super) fn report(scene: &Scene, decision: &mut Decision) {
         Isolation::NotEnforced
     });
     set(
-        scene,
+        ctx,
         decision,
         condition::ISOLATION_ENFORCED,
         truth,
@@ -66,8 +66,8 @@ pub(super) fn report(scene: &Scene, decision: &mut Decision) {
 }
 
 /// The copies reach each other and the name service, and nobody else; nobody else reaches them.
-pub(super) fn policies(scene: &Scene) -> Vec<Value> {
-    if scene.seen.test.spec.network_isolation == NetworkIsolation::None {
+pub(super) fn policies(ctx: &TestContext) -> Vec<Value> {
+    if ctx.seen.test.spec.network_isolation == NetworkIsolation::None {
         return vec![];
     }
     let ports: Vec<Value> = DNS_PORTS
@@ -81,7 +81,7 @@ pub(super) fn policies(scene: &Scene) -> Vec<Value> {
     ] } });
     vec![json!({
         "apiVersion": POLICY.api_version, "kind": POLICY.kind,
-        "metadata": { "name": "isolated", "namespace": scene.namespace, "labels": scene.labels() },
+        "metadata": { "name": "isolated", "namespace": ctx.namespace, "labels": ctx.labels() },
         "spec": {
             "podSelector": {}, "policyTypes": ["Ingress", "Egress"],
             "ingress": [{ "from": [{ "podSelector": {} }] }],

@@ -5,9 +5,9 @@
 //!
 //! | phase | what it does | it is left when |
 //! | --- | --- | --- |
-//! | `Pending` | nothing: it only looks ([`terms`]) | the standby answers and holds whole disks that can be snapshotted |
+//! | `Pending` | nothing: it only looks ([`preflight`]) | the standby answers and holds whole disks that can be snapshotted |
 //! | `Snapshotting` | snapshots of the standby's disks, those of one VM at one moment ([`snapshots`]) | every snapshot is cut |
-//! | `Provisioning` | a namespace, its isolation ([`isolation`]), disks from the snapshots, copies of the VMs ([`copies`]) | all is there |
+//! | `Provisioning` | a namespace, its isolation ([`isolation`]), disks from the snapshots, copies of the VMs ([`test_vms`]) | all is there |
 //! | `Starting` | nothing: it waits | every copy runs |
 //! | `Verifying` | the Jobs in `hooks.verify` ([`verify`]); skipped without them | every Job has ended |
 //! | `Running` | nothing: the copies are there to be looked at | it is to end |
@@ -21,11 +21,11 @@
 //! finds everything again.
 
 pub mod clean_up;
-pub mod copies;
 pub mod isolation;
-pub mod made;
+pub mod objects;
+pub mod preflight;
 pub mod snapshots;
-pub mod terms;
+pub mod test_vms;
 pub mod verify;
 
 use std::collections::BTreeMap;
@@ -45,10 +45,10 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use made::Made;
+use objects::TestObjects;
+pub use preflight::target;
 use serde::Serialize;
 use serde_json::Value;
-pub use terms::target;
 
 use crate::needs::Need;
 
@@ -83,7 +83,7 @@ pub struct Observed {
 #[derive(Clone, Debug)]
 pub struct Target {
     /// What the test has made there.
-    pub made: Seen<Made>,
+    pub made: Seen<TestObjects>,
     /// The VolumeSnapshotContents behind the test's snapshots, by name, as far as they could be read.
     pub contents: BTreeMap<String, Value>,
     /// The members' DRBDResources.
@@ -113,7 +113,7 @@ impl Target {
         }
     }
 
-    fn silence(&self) -> Option<&farshore_common::Cause> {
+    fn unknown_cause(&self) -> Option<&farshore_common::Cause> {
         let parts = [
             self.made.unknown(),
             self.resources.unknown(),
@@ -205,7 +205,7 @@ pub(crate) enum Next {
 }
 
 /// A test with the parts of it that every phase asks for.
-pub(crate) struct Scene<'a> {
+pub(crate) struct TestContext<'a> {
     pub seen: &'a Observed,
     pub now: Timestamp,
     /// Name of the target.
@@ -216,7 +216,7 @@ pub(crate) struct Scene<'a> {
     pub vms: Vec<VmRef>,
 }
 
-impl Scene<'_> {
+impl TestContext<'_> {
     pub fn name(&self) -> &str {
         self.seen.test.metadata.name.as_deref().unwrap_or_default()
     }
@@ -249,8 +249,8 @@ impl Scene<'_> {
     }
 
     /// Nothing is known of the target, as this says.
-    fn silence(&self) -> Option<&farshore_common::Cause> {
-        self.seen.target.silence()
+    fn unknown_cause(&self) -> Option<&farshore_common::Cause> {
+        self.seen.target.unknown_cause()
     }
 }
 
@@ -265,7 +265,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     };
     let group = seen.test.spec.protection_group_ref.name.clone();
     let uid = seen.test.metadata.uid.clone().unwrap_or_default();
-    let mut scene = Scene {
+    let mut ctx = TestContext {
         seen,
         now,
         target: target(seen).to_owned(),
@@ -279,7 +279,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let deleting = seen.test.metadata.deletion_timestamp.is_some();
     let phase = decision.status.phase.unwrap_or(TestPhase::Pending);
     if matches!(phase, TestPhase::Completed | TestPhase::Failed) {
-        if scene.has_finalizer() {
+        if ctx.has_finalizer() {
             decision.steps.push(Step::RemoveFinalizer);
         }
         return decision;
@@ -289,45 +289,45 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         .status
         .start_time
         .get_or_insert(Time(whole_second(now)));
-    let chosen = terms::choose(&mut scene);
-    if !scene.has_finalizer() {
+    let chosen = preflight::choose(&mut ctx);
+    if !ctx.has_finalizer() {
         if deleting {
             // Nothing was made: the finalizer comes first.
             return decision;
         }
         decision.steps.push(Step::AddFinalizer);
         decision.requeue = Some(Duration::ZERO);
-        return told(&scene, decision, phase);
+        return told(&ctx, decision, phase);
     }
     if phase == TestPhase::CleaningUp {
-        clean_up::decide(&scene, &mut decision);
-        return told(&scene, decision, phase);
+        clean_up::decide(&ctx, &mut decision);
+        return told(&ctx, decision, phase);
     }
-    match ended(&scene, &decision.status, chosen.err()) {
-        Some(end) => conclude(&scene, &mut decision, end),
-        None => go_on(&scene, &mut decision),
+    match ended(&ctx, &decision.status, chosen.err()) {
+        Some(end) => conclude(&ctx, &mut decision, end),
+        None => go_on(&ctx, &mut decision),
     }
-    told(&scene, decision, phase)
+    told(&ctx, decision, phase)
 }
 
 /// Why the test is over, if it is: `Ok` when it did what was asked.
 fn ended(
-    scene: &Scene,
+    ctx: &TestContext,
     status: &TestFailoverStatus,
     cannot: Option<Failure>,
 ) -> Option<Result<String, Failure>> {
-    let test = &scene.seen.test;
-    let expiry = status.expiry_time.as_ref().filter(|t| t.0 <= scene.now);
+    let test = &ctx.seen.test;
+    let expiry = status.expiry_time.as_ref().filter(|t| t.0 <= ctx.now);
     let asked = if test.metadata.deletion_timestamp.is_some() {
         "it was deleted".to_owned()
     } else if test.spec.cleanup {
         "spec.cleanup was set".into()
     } else if let Some(at) = expiry {
         format!("its time, spec.ttlSeconds, was over at {}", moment(at.0))
-    } else if let Some(failover) = terms::failover_that_runs(scene) {
+    } else if let Some(failover) = preflight::failover_that_runs(ctx) {
         let message = format!(
             "FailoverRequest {}/{failover} moves the group: the test gives way, and its copies are removed",
-            scene.hub_namespace()
+            ctx.hub_namespace()
         );
         return Some(Err(Failure::new(condition::FAILOVER_STARTED, message)));
     } else {
@@ -354,7 +354,7 @@ fn ended(
 }
 
 /// Writes down how the test went, and has what it made removed. `Complete` follows when nothing of it is left.
-fn conclude(scene: &Scene, decision: &mut Decision, end: Result<String, Failure>) {
+fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Failure>) {
     let begun = decision.status.test_namespace.is_some();
     decision.status.phase = Some(if begun {
         TestPhase::CleaningUp
@@ -371,7 +371,7 @@ fn conclude(scene: &Scene, decision: &mut Decision, end: Result<String, Failure>
         }
         Err(failure) => {
             set(
-                scene,
+                ctx,
                 decision,
                 condition::FAILED,
                 Truth::True,
@@ -379,7 +379,7 @@ fn conclude(scene: &Scene, decision: &mut Decision, end: Result<String, Failure>
                 &failure.message,
             );
             set(
-                scene,
+                ctx,
                 decision,
                 condition::COMPLETE,
                 Truth::False,
@@ -394,26 +394,25 @@ fn conclude(scene: &Scene, decision: &mut Decision, end: Result<String, Failure>
 }
 
 /// Goes through the phases as far as what is seen allows.
-fn go_on(scene: &Scene, decision: &mut Decision) {
+fn go_on(ctx: &TestContext, decision: &mut Decision) {
     decision.status.expiry_time.get_or_insert(Time(
-        whole_second(scene.now)
-            + SignedDuration::from_secs(scene.seen.test.spec.ttl_seconds.into()),
+        whole_second(ctx.now) + SignedDuration::from_secs(ctx.seen.test.spec.ttl_seconds.into()),
     ));
-    if let Some(why) = scene.silence() {
+    if let Some(why) = ctx.unknown_cause() {
         // What is not known of the cluster is not taken for bad news of the copies.
-        let why = words::unavailable(&scene.target, why);
+        let why = words::unavailable(&ctx.target, why);
         decision.requeue = Some(STANDING);
-        return wait(scene, decision, why);
+        return wait(ctx, decision, why);
     }
-    isolation::report(scene, decision);
+    isolation::report(ctx, decision);
     let mut phase = TestPhase::Pending;
     loop {
         let next = match phase {
-            TestPhase::Pending => terms::ready(scene, decision),
-            TestPhase::Snapshotting => snapshots::take(scene, decision),
-            TestPhase::Provisioning => copies::make(scene, decision),
-            TestPhase::Starting => copies::started(scene, decision),
-            TestPhase::Verifying => verify::follow(scene, decision),
+            TestPhase::Pending => preflight::ready(ctx, decision),
+            TestPhase::Snapshotting => snapshots::take(ctx, decision),
+            TestPhase::Provisioning => test_vms::make(ctx, decision),
+            TestPhase::Starting => test_vms::started(ctx, decision),
+            TestPhase::Verifying => verify::follow(ctx, decision),
             _ => break,
         };
         match next {
@@ -423,11 +422,11 @@ fn go_on(scene: &Scene, decision: &mut Decision) {
                 decision.steps.extend(steps);
                 decision.requeue = Some(MOVING);
                 if phase != TestPhase::Verifying {
-                    wait(scene, decision, why);
+                    wait(ctx, decision, why);
                 }
                 return;
             }
-            Next::Fail(failure) => return conclude(scene, decision, Err(failure)),
+            Next::Fail(failure) => return conclude(ctx, decision, Err(failure)),
         }
     }
     decision.status.phase = Some(TestPhase::Running);
@@ -445,7 +444,7 @@ fn after(phase: TestPhase) -> TestPhase {
 }
 
 /// Says what keeps the copies from running, unless they did: that stays true.
-fn wait(scene: &Scene, decision: &mut Decision, why: String) {
+fn wait(ctx: &TestContext, decision: &mut Decision, why: String) {
     if conditions::is_true(&decision.status.conditions, condition::STARTED) {
         return;
     }
@@ -453,8 +452,8 @@ fn wait(scene: &Scene, decision: &mut Decision, why: String) {
         .status
         .expiry_time
         .as_ref()
-        .map_or(scene.now, |t| t.0);
-    let trouble = words::trouble(scene.seen.trouble.as_ref());
+        .map_or(ctx.now, |t| t.0);
+    let trouble = words::trouble(ctx.seen.trouble.as_ref());
     let next = format!(
         "It goes on as soon as that is over, and is cleaned up at {} in any case",
         moment(until)
@@ -462,18 +461,18 @@ fn wait(scene: &Scene, decision: &mut Decision, why: String) {
     let told = Wait {
         what: format!(
             "The copies of ProtectionGroup {} do not all run on cluster {}",
-            scene.seen.test.spec.protection_group_ref.name, scene.target
+            ctx.seen.test.spec.protection_group_ref.name, ctx.target
         ),
         by: format!("{why}{trouble}"),
         since: None,
         next: &next,
         command: format!(
             "kubectl --context {} -n {} get vm,pvc,volumesnapshot",
-            scene.target, scene.namespace
+            ctx.target, ctx.namespace
         ),
     };
     set(
-        scene,
+        ctx,
         decision,
         condition::STARTED,
         Truth::False,
@@ -483,12 +482,12 @@ fn wait(scene: &Scene, decision: &mut Decision, why: String) {
 }
 
 /// Notes a new phase.
-fn told(scene: &Scene, mut decision: Decision, before: TestPhase) -> Decision {
+fn told(ctx: &TestContext, mut decision: Decision, before: TestPhase) -> Decision {
     let phase = decision.status.phase.unwrap_or(before);
     if phase != before {
         let message = format!(
             "phase {before} → {phase} (cluster {}, namespace {})",
-            scene.target, scene.namespace
+            ctx.target, ctx.namespace
         );
         decision.notes.push(Note::normal(phase.as_str(), message));
     }
@@ -497,14 +496,14 @@ fn told(scene: &Scene, mut decision: Decision, before: TestPhase) -> Decision {
 }
 
 pub(crate) fn set(
-    scene: &Scene,
+    ctx: &TestContext,
     decision: &mut Decision,
     type_: &str,
     truth: Truth,
     reason: &str,
     message: &str,
 ) {
-    let generation = scene.seen.test.metadata.generation;
+    let generation = ctx.seen.test.metadata.generation;
     conditions::set(
         &mut decision.status.conditions,
         type_,
@@ -512,6 +511,6 @@ pub(crate) fn set(
         reason,
         message,
         generation,
-        scene.now,
+        ctx.now,
     );
 }

@@ -40,9 +40,9 @@ pub const KINDS: [Kind; 8] = [
 
 /// Everything that carries the test's label.
 #[derive(Clone, Debug, Default)]
-pub struct Made(Vec<Value>);
+pub struct TestObjects(Vec<Value>);
 
-impl Made {
+impl TestObjects {
     /// What was found, each object with its `apiVersion` and `kind`.
     pub fn new(objects: Vec<Value>) -> Self {
         Self(objects)

@@ -7,7 +7,7 @@ use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::test_failover::NetworkIsolation;
 
-use super::{Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, Scene, isolation, snapshots};
+use super::{Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, snapshots};
 use crate::failover::resolve_members;
 
 /// The cluster that runs the group.
@@ -38,13 +38,13 @@ pub fn target(seen: &Observed) -> &str {
 }
 
 /// Finds the VMs that are copied.
-pub(super) fn choose(scene: &mut Scene) -> Result<(), Failure> {
-    let (seen, spec) = (scene.seen, &scene.seen.test.spec);
+pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
+    let (seen, spec) = (ctx.seen, &ctx.seen.test.spec);
     let named = &spec.protection_group_ref.name;
     let Some(group) = &seen.group else {
         let message = format!(
             "ProtectionGroup {}/{named} does not exist; name one that does in a new TestFailover",
-            scene.hub_namespace()
+            ctx.hub_namespace()
         );
         return Err(Failure::new(condition::GROUP_NOT_FOUND, message));
     };
@@ -59,10 +59,10 @@ pub(super) fn choose(scene: &mut Scene) -> Result<(), Failure> {
         // Whether one comes under protection is waited for.
         return Ok(());
     }
-    if !clusters.contains(&scene.target.as_str()) {
+    if !clusters.contains(&ctx.target.as_str()) {
         let message = format!(
             "cluster {:?} is not in the zone, which has {}",
-            scene.target,
+            ctx.target,
             clusters.join(" and ")
         );
         return Err(Failure::new(condition::UNKNOWN_CLUSTER, message));
@@ -88,44 +88,44 @@ pub(super) fn choose(scene: &mut Scene) -> Result<(), Failure> {
         .status
         .as_ref()
         .is_some_and(|s| s.target_cluster.is_some());
-    if !begun && active(seen) == Some(scene.target.as_str()) {
+    if !begun && active(seen) == Some(ctx.target.as_str()) {
         let message = format!(
             "ProtectionGroup {named} runs on cluster {}; a test runs on the standby side, so leave spec.targetCluster out",
-            scene.target
+            ctx.target
         );
         return Err(Failure::new(condition::ALREADY_ACTIVE, message));
     }
-    scene.vms = all;
+    ctx.vms = all;
     Ok(())
 }
 
 /// The FailoverRequest that moves the group now.
-pub(super) fn failover_that_runs(scene: &Scene) -> Option<String> {
+pub(super) fn failover_that_runs(ctx: &TestContext) -> Option<String> {
     let runs = |f: &&farshore_site_recovery_api::FailoverRequest| {
         let state = f.status.as_ref().and_then(|s| s.state);
         f.status.as_ref().is_some_and(|s| s.lock.is_some())
             && state.is_some_and(|s| !s.is_terminal(f.spec.queue))
     };
-    let found = scene.seen.failovers.iter().find(runs)?;
+    let found = ctx.seen.failovers.iter().find(runs)?;
     found.metadata.name.clone()
 }
 
 /// `Pending`: whether every disk is whole, still, and of a kind that can be snapshotted.
-pub(super) fn ready(scene: &Scene, decision: &mut Decision) -> Next {
-    if snapshots::are_taken(scene, &decision.status) {
+pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
+    if snapshots::are_taken(ctx, &decision.status) {
         return Next::Done;
     }
-    let since = scene.since(decision);
-    let waits = match lacks(scene) {
+    let since = ctx.since(decision);
+    let waits = match lacks(ctx) {
         Ok(()) => {
-            decision.status.target_cluster = Some(scene.target.clone());
-            decision.status.test_namespace = Some(scene.namespace.clone());
+            decision.status.target_cluster = Some(ctx.target.clone());
+            decision.status.test_namespace = Some(ctx.namespace.clone());
             return Next::Done;
         }
-        Err(Lack::Never(failure)) => return Next::Fail(failure),
-        Err(Lack::NotYet(waits)) => waits,
+        Err(NotReady::Never(failure)) => return Next::Fail(failure),
+        Err(NotReady::NotYet(waits)) => waits,
     };
-    if scene.now >= since + SNAPSHOT_LIMIT {
+    if ctx.now >= since + SNAPSHOT_LIMIT {
         let message = format!(
             "since {} the standby could not be snapshotted: {waits}",
             moment(since)
@@ -135,47 +135,47 @@ pub(super) fn ready(scene: &Scene, decision: &mut Decision) -> Next {
     Next::Wait(waits, vec![])
 }
 
-enum Lack {
+enum NotReady {
     NotYet(String),
     Never(Failure),
 }
 
-fn lacks(scene: &Scene) -> Result<(), Lack> {
-    let spec = &scene.seen.test.spec;
+fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
+    let spec = &ctx.seen.test.spec;
     if spec.start_vms
         && spec.network_isolation == NetworkIsolation::Isolated
-        && !isolation::is_enforced(scene)
+        && !isolation::is_enforced(ctx)
     {
         let message = format!(
             "the network of cluster {} is not shown to enforce NetworkPolicies (OVN-Kubernetes is what is known to), so copies could reach production: nothing is started. Set spec.networkIsolation to None in a new TestFailover to start them all the same, or spec.startVMs to false to have their disks alone",
-            scene.target
+            ctx.target
         );
-        return Err(Lack::Never(Failure::new(
+        return Err(NotReady::Never(Failure::new(
             condition::CNI_NOT_SUPPORTED,
             message,
         )));
     }
-    let Seen::Present(resources) = &scene.seen.target.resources else {
-        return Err(Lack::NotYet(format!(
+    let Seen::Present(resources) = &ctx.seen.target.resources else {
+        return Err(NotReady::NotYet(format!(
             "cluster {} shows no DRBDResources",
-            scene.target
+            ctx.target
         )));
     };
-    for vm in &scene.vms {
+    for vm in &ctx.vms {
         let Some(resource) = resources.get(vm) else {
-            return Err(Lack::NotYet(format!(
+            return Err(NotReady::NotYet(format!(
                 "VM {vm} has no DRBDResource on cluster {}",
-                scene.target
+                ctx.target
             )));
         };
         let status = resource.status.clone().unwrap_or_default();
         for volume in &resource.spec.volumes {
-            if snapshots::class(scene, &volume.storage_class).is_none() {
+            if snapshots::class(ctx, &volume.storage_class).is_none() {
                 let message = format!(
                     "no VolumeSnapshotClass on cluster {} is for the driver of StorageClass {} (volume {} of VM {vm}); install one: kubectl --context {} get volumesnapshotclass",
-                    scene.target, volume.storage_class, volume.name, scene.target
+                    ctx.target, volume.storage_class, volume.name, ctx.target
                 );
-                return Err(Lack::Never(Failure::new(
+                return Err(NotReady::Never(Failure::new(
                     condition::SNAPSHOTS_NOT_SUPPORTED,
                     message,
                 )));
@@ -186,16 +186,16 @@ fn lacks(scene: &Scene) -> Result<(), Lack> {
         // A hold of ours is no trouble: it ends by itself.
         if !whole && resource.spec.held_until.is_none() {
             let state = |s: Option<&'static str>| s.unwrap_or("not reported");
-            return Err(Lack::NotYet(format!(
+            return Err(NotReady::NotYet(format!(
                 "the disks of VM {vm} on cluster {} are {} and their connection is {}",
-                scene.target,
+                ctx.target,
                 state(status.disk_state.map(DiskState::as_str)),
                 state(status.connection_state.map(ConnectionState::as_str))
             )));
         }
     }
-    match scene.vms.is_empty() {
-        true => Err(Lack::NotYet("no VM of the group is protected".into())),
+    match ctx.vms.is_empty() {
+        true => Err(NotReady::NotYet("no VM of the group is protected".into())),
         false => Ok(()),
     }
 }

@@ -17,32 +17,32 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::made::{self, SNAPSHOT, text};
-use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Scene, Step};
+use super::objects::{self, SNAPSHOT, text};
+use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext};
 
 /// Longest time that replication is held for one attempt.
 const HOLD: SignedDuration = SignedDuration::from_secs(60);
 const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
 
 /// Name of the snapshot of a volume; what is made of it has the same.
-pub(super) fn name(scene: &Scene, resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
+pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
     let resource = resource.metadata.name.as_deref().unwrap_or_default();
     format!(
         "test-{}-{}-{}",
-        names::test_mark(scene.uid()),
+        names::test_mark(ctx.uid()),
         names::hash_of_resource(resource),
         volume.index
     )
 }
 
 /// The VolumeSnapshotClass for volumes of a storage class: the default of its driver, else the first by name.
-pub(super) fn class(scene: &Scene, storage_class: &str) -> Option<String> {
-    let classes = scene.seen.target.storage_classes.present()?;
+pub(super) fn class(ctx: &TestContext, storage_class: &str) -> Option<String> {
+    let classes = ctx.seen.target.storage_classes.present()?;
     let driver = &classes
         .iter()
         .find(|c| c.metadata.name.as_deref() == Some(storage_class))?
         .provisioner;
-    let all = scene.seen.target.snapshot_classes.present()?;
+    let all = ctx.seen.target.snapshot_classes.present()?;
     let mut fit: Vec<&Value> = all
         .iter()
         .filter(|c| c["driver"] == driver.as_str())
@@ -56,29 +56,29 @@ pub(super) fn class(scene: &Scene, storage_class: &str) -> Option<String> {
     fit.first().map(|c| text(c, "/metadata/name").to_owned())
 }
 
-fn resource<'a>(scene: &'a Scene, vm: &VmRef) -> Option<&'a DRBDResource> {
-    scene.seen.target.resources.present()?.get(vm)
+fn resource<'a>(ctx: &'a TestContext, vm: &VmRef) -> Option<&'a DRBDResource> {
+    ctx.seen.target.resources.present()?.get(vm)
 }
 
 /// Whether the snapshots of all VMs were cut while they were held.
-pub(super) fn are_taken(scene: &Scene, status: &TestFailoverStatus) -> bool {
-    !status.snapshots.is_empty() && scene.vms.iter().all(|vm| is_taken(scene, status, vm))
+pub(super) fn are_taken(ctx: &TestContext, status: &TestFailoverStatus) -> bool {
+    !status.snapshots.is_empty() && ctx.vms.iter().all(|vm| is_taken(ctx, status, vm))
 }
 
-fn is_taken(scene: &Scene, status: &TestFailoverStatus, vm: &VmRef) -> bool {
-    resource(scene, vm).is_some_and(|r| {
+fn is_taken(ctx: &TestContext, status: &TestFailoverStatus, vm: &VmRef) -> bool {
+    resource(ctx, vm).is_some_and(|r| {
         let taken = |v| {
             status
                 .snapshots
-                .contains(&format!("{}/{}", vm.namespace, name(scene, r, v)))
+                .contains(&format!("{}/{}", vm.namespace, name(ctx, r, v)))
         };
         r.spec.volumes.iter().all(taken)
     })
 }
 
 /// Steps that let replication go on wherever this test may hold it.
-pub(super) fn let_go(scene: &Scene) -> Vec<Step> {
-    let resources = scene.seen.target.resources.present();
+pub(super) fn let_go(ctx: &TestContext) -> Vec<Step> {
+    let resources = ctx.seen.target.resources.present();
     let held = resources
         .into_iter()
         .flatten()
@@ -99,19 +99,19 @@ fn hold(resource: &DRBDResource, until: Option<Time>) -> Step {
 }
 
 /// `Snapshotting`: takes them, and begins again with a VM whose hold was over too early.
-pub(super) fn take(scene: &Scene, decision: &mut Decision) -> Next {
+pub(super) fn take(ctx: &TestContext, decision: &mut Decision) -> Next {
     let mut steps = vec![];
     let mut waits = vec![];
-    for vm in &scene.vms {
-        let Some(resource) = resource(scene, vm) else {
+    for vm in &ctx.vms {
+        let Some(resource) = resource(ctx, vm) else {
             waits.push(format!(
                 "VM {vm} has no DRBDResource on cluster {}",
-                scene.target
+                ctx.target
             ));
             continue;
         };
-        if !is_taken(scene, &decision.status, vm) {
-            match of_vm(scene, vm, resource) {
+        if !is_taken(ctx, &decision.status, vm) {
+            match of_vm(ctx, vm, resource) {
                 Ok(taken) => decision.status.snapshots.extend(taken),
                 Err((wait, due)) => {
                     waits.push(wait);
@@ -128,8 +128,8 @@ pub(super) fn take(scene: &Scene, decision: &mut Decision) -> Next {
         decision.steps.extend(steps);
         return Next::Done;
     }
-    let since = scene.since(decision);
-    if scene.now >= since + SNAPSHOT_LIMIT + SNAPSHOT_LIMIT {
+    let since = ctx.since(decision);
+    if ctx.now >= since + SNAPSHOT_LIMIT + SNAPSHOT_LIMIT {
         let message = format!(
             "the test began at {}, and not every disk has a snapshot: {}",
             moment(since),
@@ -142,28 +142,24 @@ pub(super) fn take(scene: &Scene, decision: &mut Decision) -> Next {
 
 /// The snapshots of one VM, as `namespace/name`, or what they wait for and what is due.
 fn of_vm(
-    scene: &Scene,
+    ctx: &TestContext,
     vm: &VmRef,
     resource: &DRBDResource,
 ) -> Result<Vec<String>, (String, Vec<Step>)> {
-    let Seen::Present(made) = &scene.seen.target.made else {
+    let Seen::Present(made) = &ctx.seen.target.made else {
         return Err(("what the test has made is not known".into(), vec![]));
     };
     let names: Vec<(String, &DRBDVolumeSpec)> = resource
         .spec
         .volumes
         .iter()
-        .map(|v| (name(scene, resource, v), v))
+        .map(|v| (name(ctx, resource, v), v))
         .collect();
     let found: Vec<&Value> = names
         .iter()
         .filter_map(|(n, _)| made.get(SNAPSHOT, &vm.namespace, n))
         .collect();
-    let asked = resource
-        .spec
-        .held_until
-        .as_ref()
-        .filter(|t| t.0 > scene.now);
+    let asked = resource.spec.held_until.as_ref().filter(|t| t.0 > ctx.now);
     let held =
         asked.is_some() && resource.status.as_ref().and_then(|s| s.held_until.as_ref()) == asked;
     if !held && !found.is_empty() {
@@ -183,12 +179,12 @@ fn of_vm(
     if !held {
         let due = match asked {
             Some(_) => vec![],
-            None => vec![hold(resource, Some(Time(whole_second(scene.now) + HOLD)))],
+            None => vec![hold(resource, Some(Time(whole_second(ctx.now) + HOLD)))],
         };
         return Err((
             format!(
                 "replication to the disks of VM {vm} on cluster {} is to be held for a moment",
-                scene.target
+                ctx.target
             ),
             due,
         ));
@@ -196,7 +192,7 @@ fn of_vm(
     let missing: Vec<Step> = names
         .iter()
         .filter(|(n, _)| made.get(SNAPSHOT, &vm.namespace, n).is_none())
-        .map(|(n, volume)| Step::Create(snapshot(scene, vm, n, volume)))
+        .map(|(n, volume)| Step::Create(snapshot(ctx, vm, n, volume)))
         .collect();
     if !missing.is_empty() {
         return Err((format!("the snapshots of VM {vm} are being made"), missing));
@@ -210,7 +206,7 @@ fn of_vm(
             error => format!(" ({error})"),
         };
         return Err((
-            format!("{} is not cut yet{error}", made::title(uncut)),
+            format!("{} is not cut yet{error}", objects::title(uncut)),
             vec![],
         ));
     }
@@ -220,12 +216,12 @@ fn of_vm(
         .collect())
 }
 
-fn snapshot(scene: &Scene, vm: &VmRef, name: &str, volume: &DRBDVolumeSpec) -> Value {
+fn snapshot(ctx: &TestContext, vm: &VmRef, name: &str, volume: &DRBDVolumeSpec) -> Value {
     json!({
         "apiVersion": SNAPSHOT.api_version, "kind": SNAPSHOT.kind,
-        "metadata": { "name": name, "namespace": vm.namespace, "labels": scene.labels() },
+        "metadata": { "name": name, "namespace": vm.namespace, "labels": ctx.labels() },
         "spec": {
-            "volumeSnapshotClassName": class(scene, &volume.storage_class),
+            "volumeSnapshotClassName": class(ctx, &volume.storage_class),
             "source": { "persistentVolumeClaimName": volume.pvc_name },
         },
     })

@@ -11,13 +11,13 @@ use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::made::{CLAIM, CONTENT, INSTANCE, Made, NAMESPACE, SNAPSHOT, VM, text, title};
-use super::{Decision, Next, Scene, Step, isolation, set, snapshots};
+use super::objects::{CLAIM, CONTENT, INSTANCE, NAMESPACE, SNAPSHOT, TestObjects, VM, text, title};
+use super::{Decision, Next, Step, TestContext, isolation, set, snapshots};
 use crate::needs::{self, Need};
 use crate::protection::disks;
 use crate::vm;
 
-impl Scene<'_> {
+impl TestContext<'_> {
     /// Labels of everything that the test makes.
     pub fn labels(&self) -> BTreeMap<String, String> {
         let zone = self
@@ -48,39 +48,36 @@ impl Scene<'_> {
 }
 
 /// `Provisioning`: makes what is missing.
-pub(super) fn make(scene: &Scene, _decision: &mut Decision) -> Next {
+pub(super) fn make(ctx: &TestContext, _decision: &mut Decision) -> Next {
     let (Some(made), Some(resources), Some(vms)) = (
-        scene.seen.target.made.present(),
-        scene.seen.target.resources.present(),
-        scene.seen.target.vms.present(),
+        ctx.seen.target.made.present(),
+        ctx.seen.target.resources.present(),
+        ctx.seen.target.vms.present(),
     ) else {
-        return Next::Wait(
-            format!("cluster {} was not seen whole", scene.target),
-            vec![],
-        );
+        return Next::Wait(format!("cluster {} was not seen whole", ctx.target), vec![]);
     };
     let mut wanted = vec![json!({
         "apiVersion": NAMESPACE.api_version, "kind": NAMESPACE.kind,
-        "metadata": { "name": scene.namespace, "labels": scene.labels() },
+        "metadata": { "name": ctx.namespace, "labels": ctx.labels() },
     })];
-    wanted.extend(isolation::policies(scene));
+    wanted.extend(isolation::policies(ctx));
     let mut missing: Vec<Step> = steps(made, wanted);
-    for of in &scene.vms {
+    for of in &ctx.vms {
         let Some((resource, standby)) = resources.get(of).zip(vms.get(of)) else {
             return Next::Wait(
-                format!("VM {of} has no standby on cluster {}", scene.target),
+                format!("VM {of} has no standby on cluster {}", ctx.target),
                 vec![],
             );
         };
-        if made.get(VM, &scene.namespace, &scene.copy(of)).is_some() {
+        if made.get(VM, &ctx.namespace, &ctx.copy(of)).is_some() {
             continue;
         }
-        match disks_of(scene, made, of, resource) {
+        match disks_of(ctx, made, of, resource) {
             Ok(objects) => missing.extend(steps(made, objects)),
             Err(why) => return Next::Wait(why, missing),
         }
-        missing.extend(references(scene, standby));
-        missing.push(Step::Create(copy(scene, of, resource, standby)));
+        missing.extend(references(ctx, standby));
+        missing.push(Step::Create(copy(ctx, of, resource, standby)));
     }
     if missing.is_empty() {
         return Next::Done;
@@ -96,13 +93,13 @@ pub(super) fn make(scene: &Scene, _decision: &mut Decision) -> Next {
 }
 
 /// Creates what is not there.
-fn steps(made: &Made, wanted: Vec<Value>) -> Vec<Step> {
+fn steps(made: &TestObjects, wanted: Vec<Value>) -> Vec<Step> {
     let is_there = |o: &Value| {
         let same = |m: &Value| {
             text(m, "/metadata/name") == text(o, "/metadata/name")
                 && m["metadata"]["namespace"] == o["metadata"]["namespace"]
         };
-        [NAMESPACE, super::made::POLICY, CLAIM, SNAPSHOT, CONTENT]
+        [NAMESPACE, super::objects::POLICY, CLAIM, SNAPSHOT, CONTENT]
             .iter()
             .any(|k| o["kind"] == k.kind && made.of(*k).any(same))
     };
@@ -116,18 +113,18 @@ fn steps(made: &Made, wanted: Vec<Value>) -> Vec<Step> {
 /// Disks of a copy. A claim is only made from a snapshot of its own namespace, so each snapshot is carried over: a
 /// content that names the same data, and a snapshot that is bound to it. Removing them leaves the data alone.
 fn disks_of(
-    scene: &Scene,
-    made: &Made,
+    ctx: &TestContext,
+    made: &TestObjects,
     of: &VmRef,
     resource: &DRBDResource,
 ) -> Result<Vec<Value>, String> {
     let mut all = vec![];
     for volume in &resource.spec.volumes {
-        let name = snapshots::name(scene, resource, volume);
+        let name = snapshots::name(ctx, resource, volume);
         let Some(taken) = made.get(SNAPSHOT, &of.namespace, &name) else {
             return Err(format!("VolumeSnapshot {}/{name} is gone", of.namespace));
         };
-        let content = scene
+        let content = ctx
             .seen
             .target
             .contents
@@ -139,9 +136,9 @@ fn disks_of(
             return Err(format!("{} is not ready to use yet", title(taken)));
         };
         let metadata = |namespaced: bool| {
-            let mut metadata = json!({ "name": name, "labels": scene.labels() });
+            let mut metadata = json!({ "name": name, "labels": ctx.labels() });
             if namespaced {
-                metadata["namespace"] = json!(scene.namespace);
+                metadata["namespace"] = json!(ctx.namespace);
             }
             metadata
         };
@@ -152,7 +149,7 @@ fn disks_of(
                 "driver": content["spec"]["driver"],
                 "source": { "snapshotHandle": handle },
                 "sourceVolumeMode": volume.volume_mode,
-                "volumeSnapshotRef": { "namespace": scene.namespace, "name": name },
+                "volumeSnapshotRef": { "namespace": ctx.namespace, "name": name },
             },
         }));
         all.push(json!({
@@ -172,28 +169,28 @@ fn disks_of(
 }
 
 /// What the VM refers to in its namespace, and needs in that of the test.
-fn references(scene: &Scene, standby: &Value) -> Vec<Step> {
+fn references(ctx: &TestContext, standby: &Value) -> Vec<Step> {
     let needs = needs::of(standby).into_iter().filter(Need::is_portable);
     let copied = |need| Step::CopyNeed {
         need,
-        to: scene.namespace.clone(),
-        labels: scene.labels(),
+        to: ctx.namespace.clone(),
+        labels: ctx.labels(),
     };
     needs.map(copied).collect()
 }
 
-fn copy(scene: &Scene, of: &VmRef, resource: &DRBDResource, standby: &Value) -> Value {
+fn copy(ctx: &TestContext, of: &VmRef, resource: &DRBDResource, standby: &Value) -> Value {
     let claims = resource
         .spec
         .volumes
         .iter()
-        .map(|v| (v.name.clone(), snapshots::name(scene, resource, v)))
+        .map(|v| (v.name.clone(), snapshots::name(ctx, resource, v)))
         .collect();
     let mut copy = disks::detached(standby, &claims);
     vm::leave_other_networks(&mut copy);
-    copy["metadata"]["name"] = json!(scene.copy(of));
-    copy["metadata"]["namespace"] = json!(scene.namespace);
-    for (key, value) in scene.labels() {
+    copy["metadata"]["name"] = json!(ctx.copy(of));
+    copy["metadata"]["namespace"] = json!(ctx.namespace);
+    for (key, value) in ctx.labels() {
         vm::label(&mut copy, &key, Some(&value));
         vm::set(
             &mut copy,
@@ -201,7 +198,7 @@ fn copy(scene: &Scene, of: &VmRef, resource: &DRBDResource, standby: &Value) -> 
             json!(value),
         );
     }
-    let strategy = if scene.seen.test.spec.start_vms {
+    let strategy = if ctx.seen.test.spec.start_vms {
         "Always"
     } else {
         "Halted"
@@ -211,7 +208,7 @@ fn copy(scene: &Scene, of: &VmRef, resource: &DRBDResource, standby: &Value) -> 
 }
 
 /// `Starting`: whether every copy runs. That it did is kept: what a test looked at may be stopped after.
-pub(super) fn started(scene: &Scene, decision: &mut Decision) -> Next {
+pub(super) fn started(ctx: &TestContext, decision: &mut Decision) -> Next {
     let before = std::mem::take(&mut decision.status.vm_statuses);
     let begun = |vm: &VmRef| {
         before
@@ -220,30 +217,27 @@ pub(super) fn started(scene: &Scene, decision: &mut Decision) -> Next {
             .cloned()
     };
     let mut waits = vec![];
-    for of in &scene.vms {
-        let name = scene.copy(of);
-        let made = scene.seen.target.made.present();
-        let instance = made.and_then(|m| m.get(INSTANCE, &scene.namespace, &name));
+    for of in &ctx.vms {
+        let name = ctx.copy(of);
+        let made = ctx.seen.target.made.present();
+        let instance = made.and_then(|m| m.get(INSTANCE, &ctx.namespace, &name));
         let phase = instance.map_or("", |i| text(i, "/status/phase"));
         let runs = phase == "Running";
         if !runs {
             waits.push(match phase {
                 "" => format!(
                     "VirtualMachine {}/{name} has no instance yet",
-                    scene.namespace
+                    ctx.namespace
                 ),
-                phase => format!(
-                    "VirtualMachineInstance {}/{name} is {phase}",
-                    scene.namespace
-                ),
+                phase => format!("VirtualMachineInstance {}/{name} is {phase}", ctx.namespace),
             });
         }
-        let now = Time(whole_second(scene.now));
+        let now = Time(whole_second(ctx.now));
         let old = begun(of);
         decision.status.vm_statuses.push(FailoverVmStatus {
             vm_name: of.name.clone(),
             vm_namespace: of.namespace.clone(),
-            phase: match (scene.seen.test.spec.start_vms, runs) {
+            phase: match (ctx.seen.test.spec.start_vms, runs) {
                 (false, _) => VmFailoverPhase::Stopped,
                 (true, true) => VmFailoverPhase::Running,
                 (true, false) => VmFailoverPhase::Starting,
@@ -259,17 +253,17 @@ pub(super) fn started(scene: &Scene, decision: &mut Decision) -> Next {
     if conditions::is_true(&decision.status.conditions, condition::STARTED) {
         return Next::Done;
     }
-    let vms = match scene.vms.len() {
+    let vms = match ctx.vms.len() {
         1 => "1 copy was".to_owned(),
         n => format!("{n} copies were"),
     };
-    if !scene.seen.test.spec.start_vms {
+    if !ctx.seen.test.spec.start_vms {
         let message = format!(
             "{vms} made in namespace {} and not started, as spec.startVMs asks",
-            scene.namespace
+            ctx.namespace
         );
         set(
-            scene,
+            ctx,
             decision,
             condition::STARTED,
             Truth::True,
@@ -283,10 +277,10 @@ pub(super) fn started(scene: &Scene, decision: &mut Decision) -> Next {
     }
     let message = format!(
         "{vms} seen to run in namespace {} on cluster {}",
-        scene.namespace, scene.target
+        ctx.namespace, ctx.target
     );
     set(
-        scene,
+        ctx,
         decision,
         condition::STARTED,
         Truth::True,

@@ -6,14 +6,14 @@ use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::names;
 use jiff::SignedDuration;
 
-use super::made::{JOB, title};
-use super::{Decision, Next, Scene, Step, set};
+use super::objects::{JOB, title};
+use super::{Decision, Next, Step, TestContext, set};
 use crate::failover::hooks;
 
 /// `Verifying`: runs them, and says how they ended. What a failed one says is worth a look at the copies, so they stay
 /// until the test ends.
-pub(super) fn follow(scene: &Scene, decision: &mut Decision) -> Next {
-    let all = scene
+pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
+    let all = ctx
         .seen
         .test
         .spec
@@ -26,29 +26,29 @@ pub(super) fn follow(scene: &Scene, decision: &mut Decision) -> Next {
     }
     let mut failed = vec![];
     for (index, hook) in all.iter().enumerate() {
-        let name = format!("test-{}-verify-{index}", names::test_mark(scene.uid()));
-        let made = scene.seen.target.made.present();
+        let name = format!("test-{}-verify-{index}", names::test_mark(ctx.uid()));
+        let made = ctx.seen.target.made.present();
         let timeout = SignedDuration::from_secs(hook.timeout_seconds.into());
-        let Some(job) = made.and_then(|m| m.get(JOB, &scene.namespace, &name)) else {
-            let marks = scene.labels();
+        let Some(job) = made.and_then(|m| m.get(JOB, &ctx.namespace, &name)) else {
+            let marks = ctx.labels();
             let marks = marks
                 .iter()
                 .map(|(key, value)| (key.as_str(), value.clone()));
             let job = hooks::manifest(
                 (&hook.job_template, hook.timeout_seconds),
-                (&scene.namespace, &name),
+                (&ctx.namespace, &name),
                 marks,
-                scene.now + timeout,
+                ctx.now + timeout,
             );
             return running(
-                scene,
+                ctx,
                 decision,
                 format!("hook {} is begun", hook.name),
                 vec![Step::Create(job)],
             );
         };
         let ended = serde_json::from_value(job.clone()).ok().and_then(|job| {
-            let late = hooks::deadline(&job).is_some_and(|at| at <= scene.now);
+            let late = hooks::deadline(&job).is_some_and(|at| at <= ctx.now);
             let in_time =
                 || late.then(|| Err(format!("it did not end within {} s", hook.timeout_seconds)));
             hooks::outcome(&job).or_else(in_time)
@@ -60,7 +60,7 @@ pub(super) fn follow(scene: &Scene, decision: &mut Decision) -> Next {
             }
             None => {
                 return running(
-                    scene,
+                    ctx,
                     decision,
                     format!("{} runs for hook {}", title(job), hook.name),
                     vec![],
@@ -71,7 +71,7 @@ pub(super) fn follow(scene: &Scene, decision: &mut Decision) -> Next {
     if failed.is_empty() {
         let message = format!("{} succeeded", words::count(all.len(), "Job"));
         set(
-            scene,
+            ctx,
             decision,
             condition::VERIFIED,
             Truth::True,
@@ -80,7 +80,7 @@ pub(super) fn follow(scene: &Scene, decision: &mut Decision) -> Next {
         );
     } else {
         set(
-            scene,
+            ctx,
             decision,
             condition::VERIFIED,
             Truth::False,
@@ -91,9 +91,9 @@ pub(super) fn follow(scene: &Scene, decision: &mut Decision) -> Next {
     Next::Done
 }
 
-fn running(scene: &Scene, decision: &mut Decision, what: String, steps: Vec<Step>) -> Next {
+fn running(ctx: &TestContext, decision: &mut Decision, what: String, steps: Vec<Step>) -> Next {
     set(
-        scene,
+        ctx,
         decision,
         condition::VERIFIED,
         Truth::Unknown,

@@ -61,7 +61,11 @@ pub fn accepts(zone: &ProtectionZone, cluster: &str, version: &str) -> bool {
 }
 
 /// Why nothing is known of a cluster whose request failed with `why`, as a clause, and the next command.
-pub fn describe(zone: &ProtectionZone, cluster: &str, why: &farshore_common::Cause) -> (String, String) {
+pub fn describe(
+    zone: &ProtectionZone,
+    cluster: &str,
+    why: &farshore_common::Cause,
+) -> (String, String) {
     let name = zone.metadata.name.as_deref().unwrap_or("ZONE");
     match kubeconfig_fault(zone, cluster).filter(Fault::is_certificate) {
         Some(fault) => (fault.by, fault.command),

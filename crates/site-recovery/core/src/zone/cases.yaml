@@ -13,7 +13,7 @@
 - name: a kubeconfig is not usable
   east: {credential: {invalid: "Secret dr-metro1/east-kubeconfig: kubeconfig has no current-context"}, version: null}
 - name: both clusters have trouble, what is known for certain comes first
-  east: {version: {silent: no answer within 5 s}}
+  east: {version: {unreachable: no answer within 5 s}}
   west: {version: unauthorized}
 - name: four permissions are missing
   west: {denied: {given: [{resource: nodes, verb: patch}, {resource: secrets, verb: get}, {group: kubevirt.io, resource: virtualmachines, verb: list}, {group: siterecovery.trilio.io, resource: drbdresources, subresource: status, verb: patch}]}}
@@ -58,7 +58,7 @@
 - name: a ready zone loses a cluster from sight
   was_ready: true
   east: {claim: {given: held}}
-  west: {version: {silent: connection refused}}
+  west: {version: {unreachable: connection refused}}
 - name: a ready zone's credential is revoked
   was_ready: true
   east: {claim: {given: held}}

@@ -31,6 +31,8 @@ pub use probe::Facts;
 pub use removal::remove;
 use serde::{Deserialize, Serialize};
 
+/// After this time without a response to a read, a workload cluster is unreachable.
+pub const READ_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 /// How often a healthy zone is looked at: manual changes to what it owns last no longer.
 pub const CYCLE: Duration = Duration::from_secs(60);
 /// How often a roll-out that is waited for is looked at.

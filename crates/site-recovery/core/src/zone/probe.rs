@@ -20,7 +20,7 @@ pub enum Answer<T> {
     /// The TLS handshake failed on a certificate; the string says how.
     Untrusted(String),
     /// None; the string says why.
-    Silent(String),
+    Unreachable(String),
 }
 
 impl<T> Answer<T> {
@@ -31,7 +31,7 @@ impl<T> Answer<T> {
             Self::Unauthorized => Answer::Unauthorized,
             Self::Refused(why) => Answer::Refused(why),
             Self::Untrusted(why) => Answer::Untrusted(why),
-            Self::Silent(why) => Answer::Silent(why),
+            Self::Unreachable(why) => Answer::Unreachable(why),
         }
     }
 }
@@ -71,7 +71,7 @@ pub struct Scc {
 /// What the probes showed. A later one is `None` when it was not made.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Looked {
+pub struct ProbeResults {
     /// The kubeconfig.
     pub credential: Credential,
     /// Version of the API server.
@@ -97,7 +97,7 @@ pub struct Looked {
     pub claim: Option<Answer<Claim>>,
 }
 
-impl Looked {
+impl ProbeResults {
     /// Nothing looked at yet.
     pub fn new(credential: Credential) -> Self {
         Self {
@@ -145,7 +145,7 @@ pub fn judge(
     cluster: &str,
     namespace: &str,
     secret: &str,
-    looked: &Looked,
+    looked: &ProbeResults,
 ) -> Result<Facts, Fault> {
     let judge = Judge {
         cluster,
@@ -255,7 +255,7 @@ impl Judge<'_> {
                 ),
                 grant_command(cluster),
             ),
-            Some(Answer::Silent(why)) => fault(
+            Some(Answer::Unreachable(why)) => fault(
                 reasons::CLUSTER_UNREACHABLE,
                 format!("the API server of cluster {cluster} does not answer {question}: {why}"),
                 format!("kubectl --context {cluster} get --raw /readyz"),

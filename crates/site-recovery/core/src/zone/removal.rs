@@ -29,7 +29,7 @@ pub struct Cluster {
 
 /// All that the decision needs.
 #[derive(Clone, Debug)]
-pub struct Leaving {
+pub struct DeletedZone {
     /// The zone, being deleted.
     pub zone: ProtectionZone,
     /// ProtectionRequests of its namespace.
@@ -69,7 +69,7 @@ pub struct Removal {
 
 /// Decides the next part of a removal. It waits while VMs are protected, and for clusters that do
 /// not answer: their claim would stay behind unnoticed.
-pub fn remove(leaving: &Leaving, now: Timestamp) -> Removal {
+pub fn remove(leaving: &DeletedZone, now: Timestamp) -> Removal {
     let zone = leaving.zone.metadata.name.as_deref().unwrap_or_default();
     let namespace = leaving
         .zone
@@ -132,7 +132,7 @@ pub fn remove(leaving: &Leaving, now: Timestamp) -> Removal {
     }
 }
 
-fn steps(leaving: &Leaving) -> Vec<Step> {
+fn steps(leaving: &DeletedZone) -> Vec<Step> {
     // A claim of somebody else means that what runs there is theirs.
     let ours = |claim: &Claim| matches!(claim, Claim::Held | Claim::Free | Claim::Terminating);
     let mut steps: Vec<Step> = leaving
@@ -153,7 +153,7 @@ fn steps(leaving: &Leaving) -> Vec<Step> {
     steps
 }
 
-fn deleting(leaving: &Leaving, old: ProtectionZoneStatus) -> ProtectionZoneStatus {
+fn deleting(leaving: &DeletedZone, old: ProtectionZoneStatus) -> ProtectionZoneStatus {
     ProtectionZoneStatus {
         phase: Some(ZonePhase::Deleting),
         observed_generation: leaving.zone.metadata.generation,
@@ -161,7 +161,12 @@ fn deleting(leaving: &Leaving, old: ProtectionZoneStatus) -> ProtectionZoneStatu
     }
 }
 
-fn wait(leaving: &Leaving, old: ProtectionZoneStatus, fault: &Fault, now: Timestamp) -> Removal {
+fn wait(
+    leaving: &DeletedZone,
+    old: ProtectionZoneStatus,
+    fault: &Fault,
+    now: Timestamp,
+) -> Removal {
     let since = leaving
         .zone
         .metadata

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::certificate::Certificate;
 use super::conclude::{Crds, Outcomes, Policy, Stack};
-use super::probe::{Answer, Apis, Credential, Looked, Scc, judge};
+use super::probe::{Answer, Apis, Credential, ProbeResults, Scc, judge};
 use super::*;
 
 fn at(second: i64) -> Timestamp {
@@ -33,8 +33,8 @@ fn zone(status: Option<ProtectionZoneStatus>) -> ProtectionZone {
 }
 
 /// A cluster that passes every probe.
-fn fine(uid: &str, claim: Claim) -> Looked {
-    Looked {
+fn fine(uid: &str, claim: Claim) -> ProbeResults {
+    ProbeResults {
         version: Some(Answer::Given("v1.34.0".into())),
         denied: Some(Answer::Given(Vec::new())),
         apis: Some(Answer::Given(Apis {
@@ -45,7 +45,7 @@ fn fine(uid: &str, claim: Claim) -> Looked {
         uid: Some(Answer::Given(uid.into())),
         nodes: Some(Answer::Given((2, 3))),
         claim: Some(Answer::Given(claim)),
-        ..Looked::new(Credential::Usable)
+        ..ProbeResults::new(Credential::Usable)
     }
 }
 
@@ -77,7 +77,7 @@ impl Default for Case {
     }
 }
 
-fn looked(uid: &str, over: &BTreeMap<String, Value>) -> Looked {
+fn looked(uid: &str, over: &BTreeMap<String, Value>) -> ProbeResults {
     let mut value = serde_json::to_value(fine(uid, Claim::Free)).unwrap();
     for (key, field) in over {
         value[key] = field.clone();
@@ -86,7 +86,7 @@ fn looked(uid: &str, over: &BTreeMap<String, Value>) -> Looked {
 }
 
 fn observed(case: &Case) -> Observed {
-    let cluster = |name: &str, looked: Looked| Cluster {
+    let cluster = |name: &str, looked: ProbeResults| Cluster {
         name: name.into(),
         secret_resource_version: Some("7".into()),
         not_after: None,
@@ -316,7 +316,7 @@ fn openshift_must_have_an_scc_that_the_credential_may_use() {
             kubevirt: Some("kubevirt.io/v1".into()),
             openshift: true,
         };
-        let looked = Looked {
+        let looked = ProbeResults {
             apis: Some(Answer::Given(apis)),
             scc: scc.map(Answer::Given),
             ..fine("u", Claim::Free)
@@ -359,23 +359,27 @@ fn a_probe_that_was_not_made_never_counts_as_passed() {
     for field in ["version", "denied", "apis", "uid", "nodes", "claim"] {
         let mut value = full.clone();
         value[field] = Value::Null;
-        let looked: Looked = serde_json::from_value(value).unwrap();
+        let looked: ProbeResults = serde_json::from_value(value).unwrap();
         assert!(judge("east", "dr-metro1", "s", &looked).is_err(), "{field}");
     }
 }
 
 mod leaving {
-    use super::super::removal::{Cluster, Leaving, Step, remove};
+    use super::super::removal::{Cluster, DeletedZone, Step, remove};
     use super::*;
 
-    fn leaving(requests: usize, east: Result<Claim, Fault>, west: Result<Claim, Fault>) -> Leaving {
+    fn leaving(
+        requests: usize,
+        east: Result<Claim, Fault>,
+        west: Result<Claim, Fault>,
+    ) -> DeletedZone {
         let mut zone = zone(Some(ready()));
         zone.metadata.deletion_timestamp = Some(Time(at(-60)));
         let cluster = |name: &str, claim| Cluster {
             name: name.into(),
             claim,
         };
-        Leaving {
+        DeletedZone {
             zone,
             requests,
             namespace_goes: false,
@@ -429,7 +433,7 @@ mod leaving {
     #[test]
     fn it_waits_for_vms_then_for_the_managers_objects_then_for_clusters() {
         let mut world = leaving(2, Ok(Claim::Held), Err(unreachable()));
-        let reason = |world: &Leaving| {
+        let reason = |world: &DeletedZone| {
             let removal = remove(world, at(0));
             assert_eq!(
                 (removal.steps.len(), removal.notes.len(), removal.again),
@@ -438,7 +442,7 @@ mod leaving {
             let mut told = world.zone.clone();
             told.status = Some(removal.status.clone());
             let again = remove(
-                &Leaving {
+                &DeletedZone {
                     zone: told,
                     ..world.clone()
                 },
@@ -451,7 +455,7 @@ mod leaving {
             ));
             removal.notes[0].clone()
         };
-        let orphaned = reason(&Leaving {
+        let orphaned = reason(&DeletedZone {
             namespace_goes: true,
             ..world.clone()
         });
@@ -520,7 +524,7 @@ fn the_fault_of_one_cluster_does_not_hide_that_of_the_other() {
         (json!({}), true, true),
         (json!({"version": "unauthorized"}), false, true),
         (json!({"apis": {"given": {}}}), true, true),
-        (json!({"version": {"silent": "why"}}), false, false),
+        (json!({"version": {"unreachable": "why"}}), false, false),
     ] {
         let east = json!({"version": {"untrusted": "UnknownIssuer"}});
         let zone = after(ready(), json!({"east": east, "west": west}));
@@ -538,7 +542,7 @@ fn the_fault_of_one_cluster_does_not_hide_that_of_the_other() {
 
 #[test]
 fn the_name_of_a_secret_is_one_word_in_a_command() {
-    let missing = Looked::new(Credential::Missing("why".into()));
+    let missing = ProbeResults::new(Credential::Missing("why".into()));
     let fault = judge("east", "dr-metro1", "a; b", &missing).unwrap_err();
     assert_eq!(fault.command, "kubectl -n dr-metro1 get secret 'a; b'");
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use farshore_common::{Seen, conditions};
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
 use farshore_site_recovery_api::{DRBDResource, VmRef};
-use farshore_site_recovery_core::test_failover::made::{
-    self, CLAIM, CONTENT, INSTANCE, JOB, KINDS, Made, NAMESPACE, SNAPSHOT, VM, text,
+use farshore_site_recovery_core::test_failover::objects::{
+    self, CLAIM, CONTENT, INSTANCE, JOB, KINDS, NAMESPACE, SNAPSHOT, TestObjects, VM, text,
 };
 use farshore_site_recovery_core::test_failover::{Decision, Observed, Step, Target, decide};
 use jiff::{SignedDuration, Timestamp};
@@ -65,7 +65,7 @@ impl World {
             requests: around.members,
             failovers: vec![],
             target: Target {
-                made: Seen::Present(Made::default()),
+                made: Seen::Present(TestObjects::default()),
                 contents: BTreeMap::new(),
                 resources: Seen::Present(BTreeMap::new()),
                 vms: Seen::Present(
@@ -193,7 +193,8 @@ impl World {
             .map(|o| text(o, "/status/boundVolumeSnapshotContentName"))
             .filter(|n| !n.is_empty());
         self.seen.target.contents = bound.map(|name| (name.to_owned(), content(name))).collect();
-        self.seen.target.made = Seen::Present(Made::new(self.objects.values().cloned().collect()));
+        self.seen.target.made =
+            Seen::Present(TestObjects::new(self.objects.values().cloned().collect()));
         self.seen.target.resources = Seen::Present(self.resources.clone());
     }
 
@@ -614,7 +615,7 @@ fn everything_that_is_made_carries_the_label_that_finds_it() {
             ),
             "friday",
             "{}",
-            made::title(object)
+            objects::title(object)
         );
     }
     assert_eq!(

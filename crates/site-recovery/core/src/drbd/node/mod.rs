@@ -8,8 +8,8 @@ mod config;
 pub mod leftovers;
 mod report;
 pub mod roles;
+mod snapshot_hold;
 pub mod stalled;
-mod standstill;
 pub mod taint;
 #[cfg(test)]
 mod tests;
@@ -26,7 +26,7 @@ use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
-use standstill::Standstill;
+use snapshot_hold::SnapshotHold;
 
 use super::model::{ResourceConfig, ResourceState, Secret, Series};
 
@@ -335,7 +335,7 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         );
     }
     // Giving way never waits for anything else to be right.
-    roles::give_way(seen, plan);
+    roles::demote(seen, plan);
     let found = problems(resource, seen.secret.as_ref(), &seen.others);
     if !found.is_empty() {
         return plan.fail(
@@ -348,9 +348,9 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             .steps
             .extend(seen.leftovers.iter().cloned().map(Step::Down));
     }
-    match standstill::of(seen, now) {
-        Standstill::None => {}
-        Standstill::Begin(until) => {
+    match snapshot_hold::of(seen, now) {
+        SnapshotHold::None => {}
+        SnapshotHold::Begin(until) => {
             let resources = spec
                 .volumes
                 .iter()
@@ -358,20 +358,20 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
                 .collect();
             return plan.steps.push(Step::StandStill { resources, until });
         }
-        Standstill::Standing(until) => {
+        SnapshotHold::Standing(until) => {
             let left = until.0.duration_since(now).unsigned_abs();
             plan.again(left.max(Duration::from_millis(10)));
             plan.held = Some(until);
             return;
         }
         // A status is written only by a look that finds nothing to do.
-        Standstill::End => return plan.again(Duration::from_millis(1)),
+        SnapshotHold::End => return plan.again(Duration::from_millis(1)),
     }
     for volume in &spec.volumes {
         set_up(seen, volume, now, plan);
     }
     if plan.hold.is_none() {
-        roles::take_over(seen, now, plan);
+        roles::promote(seen, now, plan);
     }
     for (volume, known) in spec.volumes.iter().zip(&seen.volumes) {
         let up = seen.kernel.contains_key(&kernel_name(resource, volume));

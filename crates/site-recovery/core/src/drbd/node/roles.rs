@@ -25,7 +25,7 @@ pub fn is_stale(seen: &Observed) -> bool {
 }
 
 /// Becomes Secondary, if that is asked for; refuses a role of an older epoch.
-pub(super) fn give_way(seen: &Observed, plan: &mut Plan) {
+pub(super) fn demote(seen: &Observed, plan: &mut Plan) {
     let spec = &seen.resource.spec;
     if is_stale(seen) {
         return plan.fail(
@@ -47,7 +47,7 @@ pub(super) fn give_way(seen: &Observed, plan: &mut Plan) {
 }
 
 /// Becomes Primary, if that is asked for.
-pub(super) fn take_over(seen: &Observed, now: Timestamp, plan: &mut Plan) {
+pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     let spec = &seen.resource.spec;
     if spec.role != Role::Primary {
         return;
@@ -73,7 +73,7 @@ pub(super) fn take_over(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             );
             continue;
         }
-        if !has_word(seen, state) {
+        if !role_is_confirmed(seen, state) {
             if state.connection_state == ConnectionState::Connecting
                 && !grace_is_over(seen, &state.name, now)
             {
@@ -135,7 +135,7 @@ pub(super) fn take_over(seen: &Observed, now: Timestamp, plan: &mut Plan) {
 /// Whether the role that is asked for is known to hold still. What a process finds when it begins may have
 /// been written before its node was down, and the VM may have left since; a peer that is connected would
 /// show it, else the manager must say so. Before any role was carried out, there is nothing to leave.
-fn has_word(seen: &Observed, state: &ResourceState) -> bool {
+fn role_is_confirmed(seen: &Observed, state: &ResourceState) -> bool {
     let spec = &seen.resource.spec;
     let status = seen.resource.status.as_ref();
     let first = spec.role_epoch == FIRST_EPOCH && status.and_then(|s| s.role_epoch).is_none();

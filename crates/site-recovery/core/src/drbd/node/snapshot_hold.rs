@@ -14,7 +14,7 @@ use super::{Observed, kernel_name};
 
 /// What a hold comes to now.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Standstill {
+pub(super) enum SnapshotHold {
     /// Nothing is held, or nothing can be: everything goes its way.
     None,
     /// All volumes are to stop now.
@@ -25,7 +25,7 @@ pub(super) enum Standstill {
     End,
 }
 
-pub(super) fn of(seen: &Observed, now: Timestamp) -> Standstill {
+pub(super) fn of(seen: &Observed, now: Timestamp) -> SnapshotHold {
     let spec = &seen.resource.spec;
     let asked = spec
         .held_until
@@ -42,7 +42,7 @@ pub(super) fn of(seen: &Observed, now: Timestamp) -> Standstill {
         && seen.held.as_ref() == Some(asked)
         && apart
     {
-        return Standstill::Standing(asked.clone());
+        return SnapshotHold::Standing(asked.clone());
     }
     if seen
         .resource
@@ -50,7 +50,7 @@ pub(super) fn of(seen: &Observed, now: Timestamp) -> Standstill {
         .as_ref()
         .is_some_and(|s| s.held_until.is_some())
     {
-        return Standstill::End;
+        return SnapshotHold::End;
     }
     let whole = all(|s| {
         s.connection_state == ConnectionState::Connected
@@ -58,7 +58,7 @@ pub(super) fn of(seen: &Observed, now: Timestamp) -> Standstill {
             && s.disk_state == DiskState::UpToDate
     });
     match asked {
-        Some(asked) if whole => Standstill::Begin(asked.clone()),
-        _ => Standstill::None,
+        Some(asked) if whole => SnapshotHold::Begin(asked.clone()),
+        _ => SnapshotHold::None,
     }
 }

@@ -11,7 +11,7 @@ use super::super::model::{ResourceConfig, ResourceState};
 use super::{Observed, Plan, SLOW, Step};
 
 /// A resync ends within milliseconds of its last block.
-const PATIENCE: SignedDuration = SignedDuration::from_secs(30);
+const STALL_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
 /// Whether this is the source of a resync with nothing left to send.
 pub fn is_drained(state: &ResourceState) -> bool {
@@ -22,11 +22,11 @@ pub(super) fn reconnect(seen: &Observed, wanted: ResourceConfig, now: Timestamp,
     let Some(since) = seen.drained_since.get(&wanted.name) else {
         return;
     };
-    if now.duration_since(*since) >= PATIENCE {
+    if now.duration_since(*since) >= STALL_TIMEOUT {
         let message = format!(
             "the resync of {} has had nothing left to send for {} s and has not ended, so the peers are connected anew. The VM keeps running",
             wanted.name,
-            PATIENCE.as_secs()
+            STALL_TIMEOUT.as_secs()
         );
         plan.warning = Some(Note::warning("ResyncStalled", message));
         plan.steps

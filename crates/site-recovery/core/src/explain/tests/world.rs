@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
-use crate::explain::{Site, World};
+use crate::explain::{ClusterObjects, ZoneObjects};
 
 /// When all troubles of these worlds began.
 pub const THEN: &str = "2026-01-01T00:00:00Z";
@@ -71,9 +71,9 @@ pub fn node(name: &str) -> Node {
 }
 
 /// A zone with two protected VMs, in which all is well.
-pub fn world() -> World {
+pub fn world() -> ZoneObjects {
     let site = |cluster: &str, peer: &str| {
-        Seen::Present(Site {
+        Seen::Present(ClusterObjects {
             resources: vec![resource("a", cluster, peer), resource("b", cluster, peer)],
             nodes: vec![node(&format!("{cluster}-1"))],
         })
@@ -91,19 +91,19 @@ pub fn world() -> World {
         "spec": {"members": [{"protectionRequestRef": "a"}, {"protectionRequestRef": "b"}]},
         "status": {"conditions": [condition("Ready", "True", "Ready")]},
     }));
-    World {
+    ZoneObjects {
         zones: vec![zone],
         groups: vec![group],
         requests: vec![request("a"), request("b")],
         sites: [("east", "west"), ("west", "east")]
             .map(|(c, p)| (c.into(), site(c, p)))
             .into(),
-        ..World::default()
+        ..ZoneObjects::default()
     }
 }
 
 /// The copies are behind, for this reason.
-pub fn degrade(world: &mut World, reason: &str) {
+pub fn degrade(world: &mut ZoneObjects, reason: &str) {
     for request in &mut world.requests {
         let status = request.status.as_mut().unwrap();
         status.phase = Some(ProtectionPhase::Degraded);
@@ -118,7 +118,7 @@ pub fn degrade(world: &mut World, reason: &str) {
     );
 }
 
-pub fn site<'a>(world: &'a mut World, cluster: &str) -> &'a mut Site {
+pub fn site<'a>(world: &'a mut ZoneObjects, cluster: &str) -> &'a mut ClusterObjects {
     match world.sites.get_mut(cluster) {
         Some(Seen::Present(site)) => site,
         _ => panic!("no {cluster}"),
@@ -126,7 +126,7 @@ pub fn site<'a>(world: &'a mut World, cluster: &str) -> &'a mut Site {
 }
 
 /// This side of all pairs says that its peer is gone.
-pub fn part(world: &mut World, cluster: &str, state: ConnectionState) {
+pub fn part(world: &mut ZoneObjects, cluster: &str, state: ConnectionState) {
     for resource in &mut site(world, cluster).resources {
         let status = resource.status.as_mut().unwrap();
         status.connection_state = Some(state);
@@ -140,13 +140,13 @@ pub fn part(world: &mut World, cluster: &str, state: ConnectionState) {
 }
 
 /// The cluster does not answer who looks.
-pub fn hide(world: &mut World, cluster: &str) {
+pub fn hide(world: &mut ZoneObjects, cluster: &str) {
     let silent = Seen::Unknown("timed out".into());
     world.sites.insert(cluster.into(), silent);
 }
 
 /// Nor does it answer the hub, since then.
-pub fn lose(world: &mut World, cluster: &str, since: &str) {
+pub fn lose(world: &mut ZoneObjects, cluster: &str, since: &str) {
     hide(world, cluster);
     let group = world.groups[0].status.as_mut().unwrap();
     let lost = json!({"cluster": cluster, "currentState": "unknown", "unreachableSince": since});

@@ -67,7 +67,7 @@ pub fn take(seen: &mut Observed, step: &Step) {
                 node.spec.get_or_insert_default().taints = Some(taints.clone());
             }
         }
-        Step::Flip {
+        Step::SetSourceCluster {
             protection_request,
             to,
             answers_for,
@@ -87,8 +87,8 @@ pub fn take(seen: &mut Observed, step: &Step) {
 
 /// The workload clusters follow: VMs, roles, Jobs.
 pub fn settle(seen: &mut Observed) {
-    obey(&mut seen.source);
-    obey(&mut seen.target);
+    apply_desired_state(&mut seen.source);
+    apply_desired_state(&mut seen.target);
     let members = seen.members.iter().chain(&seen.former);
     let roles: Vec<(VmRef, String, bool)> = members
         .map(|m| {
@@ -123,7 +123,7 @@ pub fn lose_peers(side: &mut Side) {
 }
 
 /// The mirror's VMs do what it says.
-fn obey(side: &mut Side) {
+fn apply_desired_state(side: &mut Side) {
     let Seen::Present(mirror) = &mut side.mirror else {
         return;
     };

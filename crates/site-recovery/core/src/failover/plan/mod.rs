@@ -1,8 +1,8 @@
 //! What a failover would do, before it is asked for: the very decision of [`super::decide`], carried out in
-//! a world that does as it is told ([`rehearsal`]). On a world that does not change otherwise, the steps
+//! a world that does as it is told ([`dry_run`]). On a world that does not change otherwise, the steps
 //! that are then taken are these.
 
-pub mod rehearsal;
+pub mod dry_run;
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use farshore_site_recovery_api::{VmRef, names};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::evidence::{data_at_risk, uncopied};
+use super::evidence::{data_at_risk, unreplicated};
 use super::{LockPurpose, Observed, Step, decide, unplanned};
 
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
@@ -55,40 +55,40 @@ pub struct Plan {
     /// Bytes by VM that the target did not hold when this was planned, where that is known.
     pub missing: BTreeMap<VmRef, i64>,
     /// What is written to disks of which the target has no copy.
-    pub uncopied: Vec<String>,
+    pub unreplicated: Vec<String>,
     /// VMs of which nobody can say what the target holds.
     pub unknown: Vec<VmRef>,
 }
 
 /// Plans a failover from a fresh look at the world, as it would begin now.
 pub fn plan(seen: &Observed, now: Timestamp) -> Plan {
-    let mut plan = rehearse(seen, now);
-    if unplanned::silent(seen).is_some() && unplanned::alive(seen).is_some() {
+    let mut plan = simulate(seen, now);
+    if unplanned::unreachable(seen).is_some() && unplanned::alive(seen).is_some() {
         let mut lost = seen.clone();
-        rehearsal::lose_peers(&mut lost.target);
-        let other = rehearse(&lost, now);
+        dry_run::lose_peers(&mut lost.target);
+        let other = simulate(&lost, now);
         plan.if_lost = (other.ends != plan.ends).then(|| Box::new(other));
     }
     plan
 }
 
-fn rehearse(seen: &Observed, mut now: Timestamp) -> Plan {
+fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
     let mut world = seen.clone();
     let mut steps = Vec::new();
     for _ in 0..ROUNDS {
-        rehearsal::settle(&mut world);
+        dry_run::settle(&mut world);
         let decision = decide(&world, now);
         let at_rest =
             decision.steps.is_empty() && world.request.status.as_ref() == Some(&decision.status);
-        rehearsal::carry_out(&mut world, &decision);
+        dry_run::carry_out(&mut world, &decision);
         steps.extend(decision.steps.into_iter().filter(|step| !is_renewal(step)));
         let state = decision.status.state;
         if at_rest
             && state == Some(FailoverState::StoppingOnSource)
-            && unplanned::silent(seen).is_some()
+            && unplanned::unreachable(seen).is_some()
         {
             // The one wait that time alone ends.
-            now += unplanned::SILENCE;
+            now += unplanned::UNREACHABLE_TIMEOUT;
         } else if at_rest {
             break;
         }
@@ -107,7 +107,10 @@ fn rehearse(seen: &Observed, mut now: Timestamp) -> Plan {
             .as_ref()
             .map(|(name, took)| (name.clone(), took.as_secs())),
         missing,
-        uncopied: uncopied(seen).into_iter().map(|(_, what)| what).collect(),
+        unreplicated: unreplicated(seen)
+            .into_iter()
+            .map(|(_, what)| what)
+            .collect(),
         unknown,
     }
 }
@@ -169,15 +172,15 @@ seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.
         }
         // Of what stands still before anything is stopped, not everything was looked at.
         let known = self.ends == FailoverState::Completed && self.unknown.is_empty();
-        if known && self.missing.is_empty() && self.uncopied.is_empty() {
+        if known && self.missing.is_empty() && self.unreplicated.is_empty() {
             lines.push(format!(
                 "{NO_RISK}; cluster {target} held everything that was written when this was planned."
             ));
         }
-        if !self.uncopied.is_empty() {
+        if !self.unreplicated.is_empty() {
             lines.push(format!(
                 "Cluster {target} has no copy of some disks: {}.",
-                words::list(&self.uncopied)
+                words::list(&self.unreplicated)
             ));
         }
         if !self.unknown.is_empty() {
@@ -194,7 +197,7 @@ seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.
 
 /// Whether two steps are told in one sentence: a group has as many role changes as it has VMs.
 fn is_alike(one: &Step, next: &Step) -> bool {
-    matches!((one, next), (Step::Flip { to: a, .. }, Step::Flip { to: b, .. }) if a == b)
+    matches!((one, next), (Step::SetSourceCluster { to: a, .. }, Step::SetSourceCluster { to: b, .. }) if a == b)
 }
 
 /// The VMs of the group in the order in which they do as they are told: a wave begins when the one before it is there.
@@ -274,9 +277,9 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
             "Take taint {} off node {node} of cluster {cluster}.",
             words::list(removed)
         ),
-        Step::Flip { to, .. } => {
+        Step::SetSourceCluster { to, .. } => {
             let named = |step: &Step| match step {
-                Step::Flip {
+                Step::SetSourceCluster {
                     protection_request, ..
                 } => protection_request.clone(),
                 _ => String::new(),

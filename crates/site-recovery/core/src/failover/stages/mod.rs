@@ -1,7 +1,7 @@
 //! The states one by one: what each looks at, what it does while it waits, and where it leads.
 
-mod before;
-mod flip;
+mod prepare;
+mod promote;
 mod rollback;
 mod stop;
 
@@ -17,11 +17,11 @@ use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::Timestamp;
 
+use super::context::{FailoverContext, Member};
 use super::evidence::{is_up_to_date, may_have_been_primary, mirror_says, out_of_sync, reports};
-use super::journal::{Cause, Journal};
+use super::journal::{Failure, Journal};
 use super::observed::Side;
 use super::preflight::Obstacle;
-use super::scene::{Member, Scene};
 use super::step::Step;
 use super::{LOOK_AGAIN, unplanned};
 
@@ -33,12 +33,12 @@ pub enum Next {
     /// It was not; these steps bring it about.
     Wait(Wait, Vec<Step>),
     /// Give up and start the source again.
-    RollBack(Cause),
+    RollBack(Failure),
     /// Another group is in the way.
-    Block(Cause, Option<bool>),
+    Block(Failure, Option<bool>),
     /// Give up here. `rolled_back` and `resumable` as in the status.
     Fail {
-        cause: Cause,
+        cause: Failure,
         rolled_back: Option<bool>,
         resumable: Option<bool>,
     },
@@ -59,7 +59,7 @@ pub struct Wait {
 
 /// One look at one state.
 pub struct Stage<'a> {
-    seen: &'a Scene<'a>,
+    seen: &'a FailoverContext<'a>,
     state: State,
     /// When the state was entered.
     since: Timestamp,
@@ -76,7 +76,7 @@ pub struct Stage<'a> {
 
 impl<'a> Stage<'a> {
     /// The current state of the journal.
-    pub fn new(seen: &'a Scene<'a>, journal: &Journal, now: Timestamp) -> Self {
+    pub fn new(seen: &'a FailoverContext<'a>, journal: &Journal, now: Timestamp) -> Self {
         let (reason, message) = journal.cause();
         Self {
             seen,
@@ -88,7 +88,7 @@ impl<'a> Stage<'a> {
             has_flipped: journal.reason_of(reason::ROLES_FLIPPED).is_some(),
             flipped_all: matches!(
                 journal.reason_of(reason::ROLES_FLIPPED),
-                Some(flip::FLIPPING | flip::FLIPPED | rollback::RETURNED)
+                Some(promote::FLIPPING | promote::FLIPPED | rollback::RETURNED)
             ),
         }
     }
@@ -153,12 +153,12 @@ impl<'a> Stage<'a> {
     }
 
     /// Gives up in the way that the state allows.
-    fn give_up(&self, reason: &'static str, why: String) -> Next {
+    fn fail_or_roll_back(&self, reason: &'static str, why: String) -> Next {
         let seen = self.seen;
         let (target, source) = (&seen.target.cluster, &seen.source.cluster);
         let untouched = !source_may_be_stopped(self.state) && !self.state.is_past_flip();
         let fail = |how: String, rolled_back, resumable| Next::Fail {
-            cause: Cause::new(reason, format!("{why} {how}")),
+            cause: Failure::new(reason, format!("{why} {how}")),
             rolled_back,
             resumable,
         };
@@ -177,14 +177,14 @@ impl<'a> Stage<'a> {
         let kept_from_it =
             self.state == State::PromotingTarget && !self.has_flipped && !seen.any_flipped();
         let stays = kept_from_it || !may_have_flipped(seen, self.state);
-        if stays && unplanned::silent(seen).is_some() {
+        if stays && unplanned::unreachable(seen).is_some() {
             let how = format!(
                 "Nothing was moved to cluster {target}, and cluster {source} does not answer: what runs there goes on."
             );
             return fail(how, Some(false), None);
         }
         if stays {
-            return Next::RollBack(Cause::new(reason, why));
+            return Next::RollBack(Failure::new(reason, why));
         }
         let leaves = |g: &ProtectionGroup| g.metadata.deletion_timestamp.is_some();
         let how = match self.state {
@@ -213,21 +213,21 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         journal.ignore_abort(&abort_too_late(stage));
     }
     let next = match stage.state {
-        State::Validating => before::validating(stage, journal),
-        State::RunningPreHooks => before::running_pre_hooks(stage, journal),
+        State::Validating => prepare::validating(stage, journal),
+        State::RunningPreHooks => prepare::running_pre_hooks(stage, journal),
         State::StoppingOnSource => stop::stopping_on_source(stage, journal),
         State::RemovingTaints => stop::removing_taints(stage, journal),
-        State::PromotingTarget => flip::promoting_target(stage, journal),
-        State::StartingOnTarget => flip::starting_on_target(stage, journal),
-        State::RunningPostHooks => flip::running_post_hooks(stage, journal),
-        State::Blocked => before::blocked(stage, journal),
+        State::PromotingTarget => promote::promoting_target(stage, journal),
+        State::StartingOnTarget => promote::starting_on_target(stage, journal),
+        State::RunningPostHooks => promote::running_post_hooks(stage, journal),
+        State::Blocked => prepare::blocked(stage, journal),
         State::RollingBack => rollback::rolling_back(stage, journal),
         // These are not looked at: they are before the lock, or after the end.
         State::Pending | State::Completed | State::Failed => {
             Next::Enter(State::Validating, "the lock is taken".into())
         }
     };
-    within_budget(stage, next)
+    within_timeout(stage, next)
 }
 
 /// What ends a failover from outside: its group is gone, it is deleted, or it is told to abort. After
@@ -245,13 +245,13 @@ fn interruption(stage: &Stage) -> Option<Next> {
         return None;
     }
     if seen.request.metadata.deletion_timestamp.is_some() {
-        return Some(stage.give_up(
+        return Some(stage.fail_or_roll_back(
             reason::DELETED,
             "The FailoverRequest was deleted before the role flip.".into(),
         ));
     }
     if seen.request.spec.abort {
-        return Some(stage.give_up(
+        return Some(stage.fail_or_roll_back(
             reason::ABORTED,
             "Aborted by spec.abort before the role flip.".into(),
         ));
@@ -260,20 +260,20 @@ fn interruption(stage: &Stage) -> Option<Next> {
 }
 
 /// Before the flip a state ends with the budget, whatever it waits for.
-fn within_budget(stage: &Stage, next: Next) -> Next {
+fn within_timeout(stage: &Stage, next: Next) -> Next {
     let bound = stage.state != State::RollingBack && !stage.state.is_past_flip();
     if !bound || stage.now < stage.deadline {
         return next;
     }
     match next {
-        Next::Wait(wait, _) => over_budget(stage, &wait.fact),
-        Next::Enter(..) => over_budget(stage, "it had not come to the role flip"),
+        Next::Wait(wait, _) => time_out(stage, &wait.fact),
+        Next::Enter(..) => time_out(stage, "it had not come to the role flip"),
         ended => ended,
     }
 }
 
-fn over_budget(stage: &Stage, what: &str) -> Next {
-    stage.give_up(reason::BUDGET_EXCEEDED, budget_sentence(stage, what))
+fn time_out(stage: &Stage, what: &str) -> Next {
+    stage.fail_or_roll_back(reason::BUDGET_EXCEEDED, budget_sentence(stage, what))
 }
 
 fn budget_sentence(stage: &Stage, what: &str) -> String {
@@ -286,7 +286,7 @@ fn budget_sentence(stage: &Stage, what: &str) -> String {
 }
 
 /// What the hub wants the group to be, and what a mirror reports then.
-fn wanted(seen: &Scene) -> (DesiredState, CurrentState) {
+fn wanted(seen: &FailoverContext) -> (DesiredState, CurrentState) {
     let group = seen.group.as_ref();
     match group.map_or(DesiredState::Running, |g| g.spec.desired_state) {
         DesiredState::Running => (DesiredState::Running, CurrentState::Running),
@@ -295,14 +295,14 @@ fn wanted(seen: &Scene) -> (DesiredState, CurrentState) {
 }
 
 /// Why a failover ends whose group is gone.
-pub fn group_is_gone(seen: &Scene, state: State) -> Cause {
+pub fn group_is_gone(seen: &FailoverContext, state: State) -> Failure {
     let message = format!(
         "{} was deleted while this failover ran in {state}. Nothing more is done; see whether its VMs run: kubectl get vm -A on clusters {} and {}.",
         seen.group_title(),
         seen.source.cluster,
         seen.target.cluster
     );
-    Cause::new(reason::GROUP_NOT_FOUND, message)
+    Failure::new(reason::GROUP_NOT_FOUND, message)
 }
 
 /// The answer to an abort after the roles began to change.
@@ -340,7 +340,7 @@ fn abort_too_late(stage: &Stage) -> String {
 }
 
 /// The answer to an abort of a failover that has ended.
-pub fn abort_after_the_end(seen: &Scene, state: State) -> String {
+pub fn abort_after_the_end(seen: &FailoverContext, state: State) -> String {
     format!(
         "The failover of {} is not aborted: it has ended as {state}, and nothing of it is undone. To move the group, create a new FailoverRequest; look with: kubectl get protectiongroup -n {} {}",
         seen.group_title(),
@@ -363,7 +363,7 @@ pub fn may_return(stage: &Stage) -> Result<(), String> {
     nothing_was_started(stage)?;
     let seen = stage.seen;
     let (source, target) = (&seen.source, &seen.target);
-    for Member { vm, .. } in &seen.cast {
+    for Member { vm, .. } in &seen.vms {
         if let Some(why) = may_have_been_primary(target, vm) {
             return Err(format!("VM {vm} {why} on cluster {}", target.cluster));
         }
@@ -374,8 +374,8 @@ pub fn may_return(stage: &Stage) -> Result<(), String> {
             ));
         }
     }
-    let mut cast = seen.cast.iter();
-    if cast.all(|m| out_of_sync(target, &m.vm).is_none()) {
+    let mut vms = seen.vms.iter();
+    if vms.all(|m| out_of_sync(target, &m.vm).is_none()) {
         return Err(format!(
             "the disks on cluster {} can be promoted",
             target.cluster
@@ -403,7 +403,7 @@ pub fn may_return_without(stage: &Stage) -> Result<(), String> {
     nothing_was_started(stage)?;
     let seen = stage.seen;
     let (source, target) = (&seen.source, &seen.target);
-    for Member { vm, .. } in &seen.cast {
+    for Member { vm, .. } in &seen.vms {
         let untouched =
             target.resource(vm).is_absent() || may_have_been_primary(target, vm).is_none();
         let whole = if untouched {
@@ -422,9 +422,9 @@ pub fn may_return_without(stage: &Stage) -> Result<(), String> {
 }
 
 /// Whether any member's role may be on the target: a point that no failover returns from.
-pub fn may_have_flipped(seen: &Scene, state: State) -> bool {
-    let cast = &seen.cast;
-    let mut requests = cast.iter().filter_map(|m| m.request);
+pub fn may_have_flipped(seen: &FailoverContext, state: State) -> bool {
+    let vms = &seen.vms;
+    let mut requests = vms.iter().filter_map(|m| m.request);
     state.is_past_flip() || requests.any(|r| seen.flipped(r))
 }
 
@@ -437,7 +437,7 @@ fn source_may_be_stopped(state: State) -> bool {
 }
 
 /// Tells a mirror what to do, if it was not told already. One that was not seen cannot be told.
-fn tell(side: &Side, desired: DesiredState) -> Vec<Step> {
+fn set_desired_state(side: &Side, desired: DesiredState) -> Vec<Step> {
     match &side.mirror {
         Seen::Present(mirror) if mirror.spec.desired_state != desired => {
             vec![Step::SetDesiredState {

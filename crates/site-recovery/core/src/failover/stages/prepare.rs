@@ -62,7 +62,7 @@ fn wait_for_the_way(stage: &Stage, obstacle: Obstacle) -> Next {
             obstacle.fact,
             obstacle.command
         );
-        return stage.give_up(obstacle.reason, why);
+        return stage.fail_or_roll_back(obstacle.reason, why);
     }
     let next = format!(
         "It goes on as soon as this has changed, and fails without having stopped anything at {}",
@@ -101,7 +101,7 @@ pub(super) fn running_pre_hooks(stage: &Stage, journal: &mut Journal) -> Next {
                 reason::HOOK_FAILED,
                 &failure,
             );
-            stage.give_up(
+            stage.fail_or_roll_back(
                 reason::HOOK_FAILED,
                 format!("A pre-failover hook failed: {failure}."),
             )

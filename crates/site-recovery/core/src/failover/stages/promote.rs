@@ -10,14 +10,14 @@ use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::DesiredState;
 
 use super::{
-    Next, Stage, budget_sentence, may_return, may_return_without, mirror_command, over_budget,
-    passed_hooks, tell, wanted,
+    Next, Stage, budget_sentence, may_return, may_return_without, mirror_command, passed_hooks,
+    set_desired_state, time_out, wanted,
 };
+use crate::failover::context::{FailoverContext, Member};
 use crate::failover::evidence::{all_primary, group_reports};
 use crate::failover::hooks::{self, Progress, When};
-use crate::failover::journal::{Cause, Journal};
+use crate::failover::journal::{Failure, Journal};
 use crate::failover::preflight::Obstacle;
-use crate::failover::scene::{Member, Scene};
 use crate::failover::step::Step;
 use crate::failover::unplanned;
 
@@ -31,26 +31,30 @@ const CONTINUED: &str = "Continued";
 /// The role flip.
 pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
-    let cast = &seen.cast;
-    let to_flip: Vec<_> = cast
+    let vms = &seen.vms;
+    let to_flip: Vec<_> = vms
         .iter()
         .filter(|m| m.request.is_none_or(|r| !unplanned::flipped(seen, r)))
         .collect();
     if !to_flip.is_empty() {
         let names: Vec<String> = to_flip.iter().map(|m| m.vm.to_string()).collect();
         let command = format!("kubectl get protectionrequest -n {}", seen.namespace());
-        if let Err(fact) = unplanned::source_gave_way(seen) {
+        if let Err(fact) = unplanned::source_released(seen) {
             // Somebody started the source again: no flip until it is stopped.
             let obstacle = Obstacle {
                 reason: reason::IN_PROGRESS,
                 fact,
                 command: mirror_command(stage, &seen.source),
             };
-            return wait_after_flip(stage, obstacle, tell(&seen.source, DesiredState::Stopped));
+            return wait_after_flip(
+                stage,
+                obstacle,
+                set_desired_state(&seen.source, DesiredState::Stopped),
+            );
         }
-        unplanned::tell_risk(seen, journal);
+        unplanned::report_data_at_risk(seen, journal);
         if journal.reason_of(reason::ROLES_FLIPPED).is_none() {
-            let how = if to_flip.len() == cast.len() {
+            let how = if to_flip.len() == vms.len() {
                 FLIPPING
             } else {
                 CONTINUING
@@ -61,7 +65,7 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
         let to = &seen.target.cluster;
         let flip = |m: &&Member| {
             let request = m.request?;
-            Some(Step::Flip {
+            Some(Step::SetSourceCluster {
                 protection_request: request.metadata.name.clone()?,
                 to: to.clone(),
                 answers_for: unplanned::answers_for(seen, request),
@@ -119,9 +123,9 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
 }
 
 /// Tells a source that was silent, and answers again, to stop.
-fn fence(seen: &Scene) -> Vec<Step> {
+fn fence(seen: &FailoverContext) -> Vec<Step> {
     match unplanned::is(seen) {
-        true => tell(&seen.source, DesiredState::Stopped),
+        true => set_desired_state(&seen.source, DesiredState::Stopped),
         false => vec![],
     }
 }
@@ -170,7 +174,7 @@ pub(super) fn starting_on_target(stage: &Stage, journal: &mut Journal) -> Next {
     }
     journal.fact(reason::TARGET_RUNNING, Truth::Unknown, "Starting", &fact);
     let mut steps = fence(seen);
-    steps.extend(tell(&seen.target, wanted));
+    steps.extend(set_desired_state(&seen.target, wanted));
     let command = mirror_command(stage, &seen.target);
     wait_after_flip(
         stage,
@@ -237,16 +241,16 @@ pub(super) fn running_post_hooks(stage: &Stage, journal: &mut Journal) -> Next {
         seen.target.cluster
     );
     Next::Fail {
-        cause: Cause::new(reason::HOOK_FAILED, message),
+        cause: Failure::new(reason::HOOK_FAILED, message),
         rolled_back: Some(false),
         resumable: Some(false),
     }
 }
 
 /// The VMs whose DRBDResource on the target was seen gone, with their ProtectionRequests.
-fn lost_on_target<'a>(seen: &'a Scene) -> Option<Vec<&'a Member<'a>>> {
+fn lost_on_target<'a>(seen: &'a FailoverContext) -> Option<Vec<&'a Member<'a>>> {
     let gone = |m: &&Member| seen.target.resource(&m.vm).is_absent();
-    let lost: Vec<_> = seen.cast.iter().filter(gone).collect();
+    let lost: Vec<_> = seen.vms.iter().filter(gone).collect();
     (!lost.is_empty()).then_some(lost)
 }
 
@@ -263,7 +267,7 @@ fn without_resource(stage: &Stage, lost: &[&Member]) -> Next {
         let why = format!(
             "{why} Nothing was started on cluster {target}, so the roles go back to cluster {source}, whose disks hold everything."
         );
-        return Next::RollBack(Cause::new(reason::RESOURCE_MISSING, why));
+        return Next::RollBack(Failure::new(reason::RESOURCE_MISSING, why));
     }
     let requests = requests_of(lost);
     let own = format!(
@@ -284,7 +288,7 @@ fn without_resource(stage: &Stage, lost: &[&Member]) -> Next {
 
 /// The VMs whose DRBDResource on the source was seen gone while DRBD on the target does not call its copy
 /// UpToDate: it was told of the last write by nobody, and does not become Primary alone.
-fn stranded_on_target<'a>(seen: &'a Scene) -> Vec<&'a Member<'a>> {
+fn stranded_on_target<'a>(seen: &'a FailoverContext) -> Vec<&'a Member<'a>> {
     let stranded = |m: &&Member| {
         let target = seen.target.resource(&m.vm);
         let status = target.present().and_then(|r| r.status.as_ref());
@@ -295,7 +299,7 @@ fn stranded_on_target<'a>(seen: &'a Scene) -> Vec<&'a Member<'a>> {
         });
         alone && seen.source.resource(&m.vm).is_absent()
     };
-    seen.cast.iter().filter(stranded).collect()
+    seen.vms.iter().filter(stranded).collect()
 }
 
 /// The other side of a copy that is not called UpToDate is gone: nobody can confirm it. The VM's own
@@ -314,7 +318,7 @@ fn without_peer(stage: &Stage, stranded: &[&Member]) -> Next {
 /// It ends where it stands, and no further request takes it up.
 fn for_good(message: String) -> Next {
     Next::Fail {
-        cause: Cause::new(reason::RESOURCE_MISSING, message),
+        cause: Failure::new(reason::RESOURCE_MISSING, message),
         rolled_back: Some(false),
         resumable: Some(false),
     }
@@ -338,7 +342,7 @@ fn wait_after_flip(stage: &Stage, obstacle: Obstacle, steps: Vec<Step>) -> Next 
     );
     if back && stage.seen.request.spec.abort {
         let why = format!("Aborted by spec.abort while {}. {safely}", obstacle.fact);
-        return Next::RollBack(Cause::new(reason::ABORTED, why));
+        return Next::RollBack(Failure::new(reason::ABORTED, why));
     }
     if stage.now < stage.deadline {
         let next = if back {
@@ -352,8 +356,8 @@ fn wait_after_flip(stage: &Stage, obstacle: Obstacle, steps: Vec<Step>) -> Next 
         return stage.wait(obstacle, &next, steps);
     }
     if !back {
-        return over_budget(stage, &obstacle.fact);
+        return time_out(stage, &obstacle.fact);
     }
     let why = format!("{} {safely}", budget_sentence(stage, &obstacle.fact));
-    Next::RollBack(Cause::new(reason::BUDGET_EXCEEDED, why))
+    Next::RollBack(Failure::new(reason::BUDGET_EXCEEDED, why))
 }

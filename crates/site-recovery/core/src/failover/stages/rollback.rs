@@ -7,10 +7,10 @@ use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use jiff::SignedDuration;
 
-use super::{Next, Stage, may_have_flipped, mirror_command, tell, wanted};
+use super::{Next, Stage, may_have_flipped, mirror_command, set_desired_state, wanted};
 use crate::failover::ROLLBACK_LIMIT;
 use crate::failover::evidence::{all_primary, group_reports};
-use crate::failover::journal::{Cause, Journal};
+use crate::failover::journal::{Failure, Journal};
 use crate::failover::preflight::Obstacle;
 use crate::failover::step::Step;
 
@@ -30,7 +30,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
             seen.target.cluster
         );
         return Next::Fail {
-            cause: Cause::new(cause, message),
+            cause: Failure::new(cause, message),
             rolled_back: Some(false),
             resumable: Some(true),
         };
@@ -49,7 +49,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
     let arrived = group_reports(seen, source, wanted, reached);
     if not_primary.is_none() && arrived.is_ok() {
         started_again(stage, journal);
-        let cause = Cause::new(
+        let cause = Failure::new(
             cause,
             format!(
                 "{why} Rolled back: the group is {reached} on cluster {}.",
@@ -67,7 +67,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
     }
     let steps = match &not_primary {
         Some(_) => return_roles(stage),
-        None => tell(source, wanted),
+        None => set_desired_state(source, wanted),
     };
     let waits_for_role = not_primary.is_some();
     let fact = not_primary.or(arrived.err()).unwrap_or_default();
@@ -92,7 +92,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
             ROLLBACK_LIMIT.as_secs()
         );
         return Next::Fail {
-            cause: Cause::new(cause, message),
+            cause: Failure::new(cause, message),
             rolled_back: Some(false),
             resumable: None,
         };
@@ -131,11 +131,11 @@ fn started_again(stage: &Stage, journal: &mut Journal) {
 /// Every role that this request has changed, back to the source.
 fn return_roles(stage: &Stage) -> Vec<Step> {
     let seen = stage.seen;
-    let requests = seen.cast.iter().filter_map(|m| m.request);
+    let requests = seen.vms.iter().filter_map(|m| m.request);
     requests
         .filter(|r| seen.flipped(r))
         .filter_map(|r| {
-            Some(Step::Flip {
+            Some(Step::SetSourceCluster {
                 protection_request: r.metadata.name.clone()?,
                 to: seen.source.cluster.clone(),
                 answers_for: None,

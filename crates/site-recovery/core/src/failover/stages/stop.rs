@@ -8,7 +8,7 @@ use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use jiff::SignedDuration;
 
-use super::{Next, Stage, mirror_command, target_silent, tell};
+use super::{Next, Stage, mirror_command, set_desired_state, target_silent};
 use crate::failover::evidence::source_stopped;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
@@ -38,7 +38,7 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
         journal.fact(reason::SOURCE_STOPPED, Truth::True, "DisksGone", &sentence);
         return Next::Enter(State::RemovingTaints, sentence);
     }
-    if let Some(why) = unplanned::silent(seen) {
+    if let Some(why) = unplanned::unreachable(seen) {
         return without_the_source(stage, journal, &why);
     }
     journal.fact(reason::SOURCE_STOPPED, Truth::Unknown, "Stopping", &fact);
@@ -54,7 +54,7 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
     }
     let until = stage.since + SignedDuration::from_secs(limit);
     if stage.now >= until {
-        return stage.give_up(
+        return stage.fail_or_roll_back(
             reason::VM_STOP_TIMEOUT,
             format!("The VMs did not stop within {limit} s: {fact}.{advice}"),
         );
@@ -68,7 +68,11 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
         "It goes on as soon as the group is seen stopped, and rolls back at {}",
         moment(until.min(stage.deadline))
     );
-    stage.wait(obstacle, &next, tell(&seen.source, DesiredState::Stopped))
+    stage.wait(
+        obstacle,
+        &next,
+        set_desired_state(&seen.source, DesiredState::Stopped),
+    )
 }
 
 /// Goes on without a source that has been silent for long enough.
@@ -82,11 +86,11 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &str) -> Next {
     let alive = unplanned::alive(stage.seen);
     let patience = match alive {
         Some(_) => SignedDuration::from_secs(unplanned::STOP_LIMIT.as_secs().cast_signed()),
-        None => unplanned::SILENCE,
+        None => unplanned::UNREACHABLE_TIMEOUT,
     };
     let until = stage.since + patience;
     if let Some(alive) = alive.as_ref().filter(|_| stage.now >= until) {
-        return stage.give_up(
+        return stage.fail_or_roll_back(
             reason::CLUSTER_UNREACHABLE,
             format!(
                 "Nobody on cluster {source} answers for the VMs ({why}), but {alive}. Stop the VMs there, or cut the power of their nodes, and create a new FailoverRequest."
@@ -121,14 +125,14 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &str) -> Next {
         ),
     };
     // Its API server may answer though its nodes do not.
-    let steps = tell(&stage.seen.source, DesiredState::Stopped);
+    let steps = set_desired_state(&stage.seen.source, DesiredState::Stopped);
     stage.wait(obstacle, &next, steps)
 }
 
 /// Checks, with the source stopped, that nothing can be lost and nobody is hurt; takes the taints off.
 pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
-    if let Err(fact) = unplanned::source_gave_way(seen) {
+    if let Err(fact) = unplanned::source_released(seen) {
         let obstacle = Obstacle {
             reason: reason::IN_PROGRESS,
             fact,
@@ -137,12 +141,12 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
         return stage.wait(
             obstacle,
             &stage.or_gives_up(),
-            tell(&seen.source, DesiredState::Stopped),
+            set_desired_state(&seen.source, DesiredState::Stopped),
         );
     }
     // To wait would keep the VMs down for what may never change back.
     if let Some(lost) = preflight::protection_lost(seen) {
-        return stage.give_up(
+        return stage.fail_or_roll_back(
             reason::MEMBERS_NOT_PROTECTED,
             format!("{lost}: what it has written would not be on the target."),
         );
@@ -173,7 +177,7 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
             };
             stage.wait(obstacle, &stage.or_gives_up(), safety::removals(seen))
         }
-        Verdict::Conflicts(conflicts) => stage.give_up(
+        Verdict::Conflicts(conflicts) => stage.fail_or_roll_back(
             reason::CONFLICTING_GROUPS,
             safety::blocked(seen, &conflicts).message,
         ),

@@ -287,7 +287,7 @@ impl<'a> Hub<'a> {
     }
 
     /// This hub has older data than its clusters: whom it would stop may be the one that runs.
-    fn tell_overtaken(&mut self, cluster: &str) {
+    fn report_overtaken(&mut self, cluster: &str) {
         let told = Wait {
             what: format!(
                 "ProtectionGroup {} starts and stops nothing, and cannot fail over",
@@ -337,9 +337,9 @@ impl<'a> Hub<'a> {
         }
         self.replication_status();
         self.report(active.as_deref().ok());
-        self.tell(&members, &active);
+        self.report_conditions(&members, &active);
         if let Some(cluster) = later {
-            self.tell_overtaken(cluster);
+            self.report_overtaken(cluster);
         }
         if !self.decision.steps.is_empty() {
             self.decision.requeue = Some(MOVING);

@@ -76,7 +76,7 @@ impl Hub<'_> {
         }
     }
 
-    pub(super) fn tell(
+    pub(super) fn report_conditions(
         &mut self,
         members: &[Member],
         active: &Result<String, BTreeMap<String, Vec<String>>>,
@@ -100,8 +100,8 @@ impl Hub<'_> {
                 "no failover runs",
             ),
         }
-        self.tell_mirrors();
-        let protected = self.tell_members(members);
+        self.report_mirrors();
+        let protected = self.report_members(members);
         let mirrored = conditions::is_true(&self.decision.status.conditions, condition::SYNCED);
         let ready = |hub: &mut Self, truth, reason: &str, message: String| {
             hub.decision.requeue = Some(if truth == Truth::True {
@@ -163,7 +163,7 @@ impl Hub<'_> {
         }
     }
 
-    fn tell_mirrors(&mut self) {
+    fn report_mirrors(&mut self) {
         let Some(zone) = &self.seen.zone else {
             let message = "there is no ProtectionZone in this namespace; create one, or wait until it is back";
             return self.set(condition::SYNCED, Truth::Unknown, "ZoneNotFound", message);
@@ -228,7 +228,7 @@ impl Hub<'_> {
     }
 
     /// Whether every member is there and protected.
-    fn tell_members(&mut self, members: &[Member]) -> bool {
+    fn report_members(&mut self, members: &[Member]) -> bool {
         let namespace = self
             .seen
             .group

@@ -99,13 +99,13 @@ struct Writer<'a> {
 }
 
 /// A condition to be set.
-struct Says {
+struct NewCondition {
     truth: Truth,
     reason: String,
     message: String,
 }
 
-impl Says {
+impl NewCondition {
     fn new(truth: Truth, reason: &str, message: impl Into<String>) -> Self {
         Self {
             truth,
@@ -153,38 +153,42 @@ impl<'a> Writer<'a> {
             ]
         };
 
-        let unfinished = parts.iter().find(|(_, says)| says.truth != Truth::True);
+        let unfinished = parts
+            .iter()
+            .find(|(_, condition)| condition.truth != Truth::True);
         let complete = fault.is_none() && unfinished.is_none();
         let validated = complete || kept || (self.observed.validated() && fault.is_none());
-        let says_validated = if validated {
-            Says::new(Truth::True, types::VALIDATED, self.validated_message())
+        let validated_condition = if validated {
+            NewCondition::new(Truth::True, types::VALIDATED, self.validated_message())
         } else {
             match (fault, unfinished) {
-                (Some(fault), _) => Says::new(
+                (Some(fault), _) => NewCondition::new(
                     Truth::False,
                     &fault.reason,
                     self.fault_message(&faults, fault),
                 ),
-                (None, Some((type_, says))) => Says::new(
+                (None, Some((type_, condition))) => NewCondition::new(
                     Truth::False,
-                    &says.reason,
-                    format!("{type_} is not True yet: {}", says.message),
+                    &condition.reason,
+                    format!("{type_} is not True yet: {}", condition.message),
                 ),
-                (None, None) => Says::new(Truth::True, types::VALIDATED, self.validated_message()),
+                (None, None) => {
+                    NewCondition::new(Truth::True, types::VALIDATED, self.validated_message())
+                }
             }
         };
         let ready = match (fault, unfinished) {
-            (Some(fault), _) => Says::new(
+            (Some(fault), _) => NewCondition::new(
                 Truth::False,
                 &fault.reason,
                 self.fault_message(&faults, fault),
             ),
-            (None, Some((type_, says))) => Says::new(
+            (None, Some((type_, condition))) => NewCondition::new(
                 Truth::False,
-                &says.reason,
-                format!("{type_} is not True: {}", says.message),
+                &condition.reason,
+                format!("{type_} is not True: {}", condition.message),
             ),
-            (None, None) => Says::new(
+            (None, None) => NewCondition::new(
                 Truth::True,
                 types::READY,
                 "both clusters are claimed, provisioned and running",
@@ -202,17 +206,17 @@ impl<'a> Writer<'a> {
                 (false, false, false) => ZonePhase::Claiming,
             },
         );
-        let mut notes = self.notes(&says_validated, &ready);
-        let all = std::iter::once((types::CLUSTERS_VALIDATED, says_validated))
+        let mut notes = self.notes(&validated_condition, &ready);
+        let all = std::iter::once((types::CLUSTERS_VALIDATED, validated_condition))
             .chain(parts)
             .chain([(types::READY, ready)]);
-        for (type_, says) in all {
+        for (type_, condition) in all {
             conditions::set(
                 &mut status.conditions,
                 type_,
-                says.truth,
-                says.reason,
-                says.message,
+                condition.truth,
+                condition.reason,
+                condition.message,
                 status.observed_generation,
                 self.now,
             );
@@ -298,11 +302,11 @@ impl<'a> Writer<'a> {
             .all(|c| self.claim(&c.name) == Some(Claim::Held))
     }
 
-    fn leases(&self) -> Says {
+    fn leases(&self) -> NewCondition {
         for cluster in &self.observed.clusters {
             let name = &cluster.name;
             if let Some(Err(why)) = self.outcomes.claims.get(name) {
-                return Says::new(
+                return NewCondition::new(
                     Truth::False,
                     "ClaimFailed",
                     format!(
@@ -313,14 +317,14 @@ impl<'a> Writer<'a> {
             match self.claim(name) {
                 Some(Claim::Held) => {}
                 Some(Claim::Free) => {
-                    return Says::new(
+                    return NewCondition::new(
                         Truth::False,
                         "NotClaimed",
                         format!("cluster {name} is not claimed yet"),
                     );
                 }
                 Some(Claim::Terminating) => {
-                    return Says::new(
+                    return NewCondition::new(
                         Truth::False,
                         "NamespaceTerminating",
                         format!(
@@ -329,7 +333,7 @@ impl<'a> Writer<'a> {
                     );
                 }
                 Some(Claim::Foreign { zone, .. }) => {
-                    return Says::new(
+                    return NewCondition::new(
                         Truth::False,
                         types::CLUSTER_ALREADY_CLAIMED,
                         format!("cluster {name} is claimed by ProtectionZone {zone}"),
@@ -338,7 +342,7 @@ impl<'a> Writer<'a> {
                 None => return self.unseen(name),
             }
         }
-        Says::new(
+        NewCondition::new(
             Truth::True,
             "Held",
             format!("Namespace {WORKLOAD_NAMESPACE} of both clusters carries this zone's claim"),
@@ -346,7 +350,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Nothing is known of a cluster in this cycle.
-    fn unseen(&self, cluster: &str) -> Says {
+    fn unseen(&self, cluster: &str) -> NewCondition {
         let fault = self
             .observed
             .clusters
@@ -354,7 +358,7 @@ impl<'a> Writer<'a> {
             .find(|c| c.name == cluster)
             .and_then(|c| c.probe.as_ref().err());
         let reason = fault.map_or(types::CLUSTER_UNREACHABLE, |f| f.reason.as_str());
-        Says::new(
+        NewCondition::new(
             Truth::Unknown,
             reason,
             format!("cluster {cluster} could not be looked at; whatever runs there was left alone"),
@@ -369,12 +373,12 @@ impl<'a> Writer<'a> {
             .collect()
     }
 
-    fn crds(&self) -> Says {
+    fn crds(&self) -> NewCondition {
         for site in &self.sites() {
             match self.outcomes.crds.get(site) {
                 Some(Crds::Applied(_)) => {}
                 Some(Crds::Failed(why)) => {
-                    return Says::new(
+                    return NewCondition::new(
                         Truth::False,
                         "ApplyFailed",
                         format!(
@@ -385,14 +389,14 @@ impl<'a> Writer<'a> {
                 None => return self.untried(site),
             }
         }
-        Says::new(
+        NewCondition::new(
             Truth::True,
             "Applied",
             "the CustomResourceDefinitions of all three clusters are as this version ships them",
         )
     }
 
-    fn certificates(&self) -> Says {
+    fn certificates(&self) -> NewCondition {
         let mut first: Option<(Timestamp, Site)> = None;
         let mut renewing = None;
         for site in self.sites() {
@@ -406,7 +410,7 @@ impl<'a> Writer<'a> {
                     renewing = renewing.or(Some((*until, site)));
                 }
                 Some(Certificate::Failed(why)) => {
-                    return Says::new(
+                    return NewCondition::new(
                         Truth::False,
                         types::ISSUE_FAILED,
                         format!(
@@ -419,7 +423,7 @@ impl<'a> Writer<'a> {
             }
         }
         match (renewing, first) {
-            (Some((until, site)), _) => Says::new(
+            (Some((until, site)), _) => NewCondition::new(
                 Truth::False,
                 types::RENEWING,
                 format!(
@@ -431,7 +435,7 @@ impl<'a> Writer<'a> {
                     self.look_at_certificate(&site)
                 ),
             ),
-            (None, Some((until, site))) => Says::new(
+            (None, Some((until, site))) => NewCondition::new(
                 Truth::True,
                 "Issued",
                 format!(
@@ -453,7 +457,7 @@ impl<'a> Writer<'a> {
         )
     }
 
-    fn untried(&self, site: &Site) -> Says {
+    fn untried(&self, site: &Site) -> NewCondition {
         match site {
             Site::Cluster(name)
                 if self
@@ -464,14 +468,14 @@ impl<'a> Writer<'a> {
             {
                 self.unseen(name)
             }
-            Site::Cluster(_) => Says::new(
+            Site::Cluster(_) => NewCondition::new(
                 Truth::False,
                 "Waiting",
                 format!(
                     "nothing was done on {site}: it must be usable and claimed by this zone first"
                 ),
             ),
-            Site::Hub => Says::new(
+            Site::Hub => NewCondition::new(
                 Truth::False,
                 "Waiting",
                 "nothing was done on the hub: both clusters must be usable and claimed first",
@@ -479,7 +483,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    fn stack(&self, sites: &[Site]) -> Says {
+    fn stack(&self, sites: &[Site]) -> NewCondition {
         let mut waiting = Vec::new();
         for site in sites {
             match self.outcomes.stacks.get(site) {
@@ -488,7 +492,7 @@ impl<'a> Writer<'a> {
                     waiting.extend(what.iter().map(|w| format!("{w} ({site})")))
                 }
                 Some(Stack::Failed(why)) => {
-                    return Says::new(
+                    return NewCondition::new(
                         Truth::False,
                         types::HELM_INSTALL_FAILED,
                         format!("the stack of {site} is not installed: {why}. It is tried again"),
@@ -498,7 +502,7 @@ impl<'a> Writer<'a> {
             }
         }
         if waiting.is_empty() {
-            return Says::new(Truth::True, "Deployed", "installed and running");
+            return NewCondition::new(Truth::True, "Deployed", "installed and running");
         }
         let first = sites
             .iter()
@@ -514,7 +518,7 @@ impl<'a> Writer<'a> {
                 site.kubectl()
             )
         });
-        Says::new(
+        NewCondition::new(
             Truth::False,
             types::ROLLOUT_PENDING,
             format!(
@@ -526,23 +530,23 @@ impl<'a> Writer<'a> {
         )
     }
 
-    fn policy(&self) -> Says {
+    fn policy(&self) -> NewCondition {
         let name = names::default_policy(self.observed.name());
         let namespace = self.observed.namespace();
         match &self.outcomes.policy {
-            Some(Policy::Ready) => Says::new(
+            Some(Policy::Ready) => NewCondition::new(
                 Truth::True,
                 "Ready",
                 format!("DRBDReplicationPolicy {name} is the default"),
             ),
-            Some(Policy::NotDefault) => Says::new(
+            Some(Policy::NotDefault) => NewCondition::new(
                 Truth::False,
                 "NotDefault",
                 format!(
                     "DRBDReplicationPolicy {namespace}/{name} has isDefault false, so nothing governs new ProtectionRequests. It is looked at again within 5 min. Change it with: kubectl -n {namespace} patch drbdreplicationpolicy {name} --type=merge -p '{{\"spec\":{{\"isDefault\":true}}}}'"
                 ),
             ),
-            Some(Policy::Failed(why)) => Says::new(
+            Some(Policy::Failed(why)) => NewCondition::new(
                 Truth::False,
                 "CreateFailed",
                 format!(

@@ -5,27 +5,28 @@ use farshore_common::{Note, words};
 use farshore_site_recovery_api::conditions::zone as types;
 
 use super::super::certificate::{self, Certificate, Done, Service};
-use super::{Crds, Says, Writer};
+use super::{Crds, NewCondition, Writer};
 
 impl Writer<'_> {
     /// Tells of transitions only.
-    pub(super) fn notes(&self, validated: &Says, ready: &Says) -> Vec<Note> {
+    pub(super) fn notes(&self, validated: &NewCondition, ready: &NewCondition) -> Vec<Note> {
         let mut notes = Vec::new();
-        for (type_, says) in [
+        for (type_, condition) in [
             (types::CLUSTERS_VALIDATED, validated),
             (types::READY, ready),
         ] {
             let before = conditions::get(&self.old.conditions, type_);
-            let changed =
-                before.is_none_or(|c| c.status != says.truth.as_str() || c.reason != says.reason);
-            let fresh = !notes.iter().any(|n: &Note| n.reason == says.reason);
+            let changed = before.is_none_or(|c| {
+                c.status != condition.truth.as_str() || c.reason != condition.reason
+            });
+            let fresh = !notes.iter().any(|n: &Note| n.reason == condition.reason);
             if changed && fresh {
                 let waits =
-                    [types::ROLLOUT_PENDING, types::RENEWING].contains(&says.reason.as_str());
+                    [types::ROLLOUT_PENDING, types::RENEWING].contains(&condition.reason.as_str());
                 notes.push(Note {
-                    warning: says.truth != Truth::True && !waits,
-                    reason: says.reason.clone(),
-                    message: says.message.clone(),
+                    warning: condition.truth != Truth::True && !waits,
+                    reason: condition.reason.clone(),
+                    message: condition.message.clone(),
                 });
             }
         }

@@ -5,7 +5,7 @@ use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
     ProtectionZone, TestFailover,
 };
-use farshore_site_recovery_core::admission::{Asked, Change, Ours, Requester, Subjects};
+use farshore_site_recovery_core::admission::{Asked, Change, OwnIdentities, Requester, Subjects};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -39,12 +39,12 @@ pub fn user(name: &str) -> Requester {
     }
 }
 
-pub fn on_hub() -> Ours {
-    Ours::on_hub(NS, "site-recovery-system")
+pub fn on_hub() -> OwnIdentities {
+    OwnIdentities::on_hub(NS, "site-recovery-system")
 }
 
-pub fn on_workload() -> Ours {
-    Ours::on_workload(Subjects {
+pub fn on_workload() -> OwnIdentities {
+    OwnIdentities::on_workload(Subjects {
         users: [REMOTE.to_string()].into(),
         groups: ["dr-managers".to_string()].into(),
     })

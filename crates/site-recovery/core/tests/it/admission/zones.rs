@@ -2,7 +2,9 @@
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::ProtectionZone;
-use farshore_site_recovery_core::admission::{Asked, Ours, Requester, Verdict, zone as of_zone};
+use farshore_site_recovery_core::admission::{
+    Asked, OwnIdentities, Requester, Verdict, zone as of_zone,
+};
 use serde_json::json;
 
 use super::world::*;
@@ -215,7 +217,7 @@ fn the_product_is_known_by_the_service_accounts_of_its_charts() {
     ] {
         let line = format!("serviceAccountName: {account}\n");
         assert!(read(chart).contains(&line), "{chart}");
-        let is = |ours: &Ours, namespace: &str| {
+        let is = |ours: &OwnIdentities, namespace: &str| {
             ours.has(&user(&format!(
                 "system:serviceaccount:{namespace}:{account}"
             )))

@@ -135,7 +135,12 @@ fn what_is_in_the_way_is_told_before_anything_is_done() {
         change(&mut world);
         let plan = plan(&world.seen, world.now);
         assert_ne!(plan.ends, FailoverState::Completed, "{name}");
-        let touches = |s: &Step| matches!(s, Step::SetDesiredState { .. } | Step::Flip { .. });
+        let touches = |s: &Step| {
+            matches!(
+                s,
+                Step::SetDesiredState { .. } | Step::SetSourceCluster { .. }
+            )
+        };
         assert!(!plan.steps.iter().any(touches), "{name}: {plan:?}");
         let lines = text(&plan, &world);
         assert!(!lines.contains("Data at risk: none"), "{name}: {lines}");
@@ -152,7 +157,7 @@ fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_wh
         namespace: "shop".into(),
         name: format!("vm-{n:03}"),
     });
-    let flip = |n| Step::Flip {
+    let flip = |n| Step::SetSourceCluster {
         protection_request: format!("vm-{n:03}"),
         to: "west".into(),
         answers_for: None,

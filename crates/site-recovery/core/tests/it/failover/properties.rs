@@ -268,12 +268,12 @@ proptest! {
     fn no_world_makes_a_decision_unsafe(world in random_world()) {
         let decision = decide(&world.seen, world.now);
         let stored = world.state();
-        let flips_to = |cluster: &str| decision.steps.iter().any(|s| matches!(s, Step::Flip { to, .. } if to == cluster));
+        let flips_to = |cluster: &str| decision.steps.iter().any(|s| matches!(s, Step::SetSourceCluster { to, .. } if to == cluster));
         let (flips, returns) = (flips_to("west"), flips_to("east"));
         let stopped = reports(&world, true, DesiredState::Stopped, CurrentState::Stopped);
         let any_flipped = world.seen.any_flipped();
         let stopped_group = world.seen.group.as_ref().is_some_and(|g| g.spec.desired_state == DesiredState::Stopped);
-        let ours = matches!(standing(world.seen.lease.as_ref(), UID, world.now), Standing::Ours { expired: false, .. });
+        let ours = matches!(standing(world.seen.lease.as_ref(), UID, world.now), Standing::OwnIdentities { expired: false, .. });
         let writes_world = decision.steps.iter().any(|s| !matches!(s, Step::WriteLock { .. } | Step::AddFinalizer | Step::RemoveFinalizer));
 
         // (a) No flip before the source was observed stopped, in this very look, in the state for it.

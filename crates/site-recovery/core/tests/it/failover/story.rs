@@ -23,7 +23,7 @@ fn kinds(world: &World) -> Vec<String> {
             cluster, desired, ..
         } => format!("{cluster} {desired}"),
         Step::SetTaints { node, removed, .. } => format!("untaint {node} {}", removed.join(",")),
-        Step::Flip {
+        Step::SetSourceCluster {
             protection_request,
             to,
             ..

@@ -2,7 +2,7 @@
 
 use farshore_site_recovery_api::failover_request::{FailoverRequestSpec, FailoverType};
 use farshore_site_recovery_api::protection_group::Hooks;
-use farshore_site_recovery_core::failover::{decide, terms};
+use farshore_site_recovery_core::failover::{accepted, decide};
 
 use super::cases::cases;
 use super::world::World;
@@ -34,7 +34,7 @@ fn turned(spec: &FailoverRequestSpec) -> FailoverRequestSpec {
 fn with_spec(mut world: World, spec: FailoverRequestSpec) -> World {
     let mut request = world.seen.request.clone();
     request.spec = spec;
-    (world.seen.request, world.seen.changed) = terms::hold(request);
+    (world.seen.request, world.seen.changed) = accepted::hold(request);
     world
 }
 
@@ -46,7 +46,7 @@ fn in_every_state_a_spec_that_was_turned_changes_nothing_but_a_condition() {
         let Some(status) = &mut world.seen.request.status else {
             continue;
         };
-        status.accepted = Some(terms::terms(&asked));
+        status.accepted = Some(accepted::terms(&asked));
         let expected = decide(&world.seen, world.now);
         let world = with_spec(world, turned(&asked));
         let mut decision = decide(&world.seen, world.now);
@@ -82,7 +82,7 @@ fn a_spec_that_is_turned_back_is_told_once_and_one_that_stays_turned_is_not_told
     let mut world = World::new();
     let asked = world.seen.request.spec.clone();
     let first = decide(&world.seen, world.now);
-    assert_eq!(first.status.accepted, Some(terms::terms(&asked)));
+    assert_eq!(first.status.accepted, Some(accepted::terms(&asked)));
     world.seen.request.status = Some(first.status);
 
     let mut world = with_spec(world, turned(&asked));
@@ -114,7 +114,7 @@ fn an_abort_that_comes_later_is_heard() {
         farshore_site_recovery_api::failover_request::FailoverState::StoppingOnSource,
     );
     let asked = world.seen.request.spec.clone();
-    world.seen.request.status.as_mut().unwrap().accepted = Some(terms::terms(&asked));
+    world.seen.request.status.as_mut().unwrap().accepted = Some(accepted::terms(&asked));
     let abort = FailoverRequestSpec {
         abort: true,
         ..turned(&asked)

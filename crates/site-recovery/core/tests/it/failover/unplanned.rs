@@ -50,7 +50,7 @@ fn said(status: &str, reason: &str) -> Option<(String, String)> {
 
 fn flips(world: &World) -> Vec<Option<i64>> {
     let flip = |step: &Step| match step {
-        Step::Flip { answers_for, .. } => Some(*answers_for),
+        Step::SetSourceCluster { answers_for, .. } => Some(*answers_for),
         _ => None,
     };
     world.trace.iter().filter_map(flip).collect()
@@ -64,7 +64,7 @@ fn a_lost_source_is_not_waited_for() {
     assert!(world.seen.all_flipped());
     // Each flip answers for the epoch that it begins.
     assert_eq!(flips(&world), [Some(2), Some(2)]);
-    assert!(world.now >= begin + unplanned::SILENCE);
+    assert!(world.now >= begin + unplanned::UNREACHABLE_TIMEOUT);
     assert_eq!(
         reason(&world, "SourceStopped"),
         said("Unknown", "ClusterUnreachable")
@@ -110,7 +110,12 @@ fn a_hub_with_old_roles_moves_nobody_away_from_where_they_run() {
         );
     }
     assert_eq!(world.run(), Failed);
-    let touches = |s: &Step| matches!(s, Step::SetDesiredState { .. } | Step::Flip { .. });
+    let touches = |s: &Step| {
+        matches!(
+            s,
+            Step::SetDesiredState { .. } | Step::SetSourceCluster { .. }
+        )
+    };
     assert!(!world.trace.iter().any(touches), "{:?}", world.trace);
 }
 
@@ -131,7 +136,7 @@ fn a_source_that_answers_is_stopped_first() {
     let mut world = unplanned();
     assert_eq!(world.run(), Completed);
     let stopped = |s: &Step| matches!(s, Step::SetDesiredState { desired: DesiredState::Stopped, cluster, .. } if cluster == "east");
-    let flips = |s: &Step| matches!(s, Step::Flip { .. });
+    let flips = |s: &Step| matches!(s, Step::SetSourceCluster { .. });
     let first = |what: fn(&Step) -> bool| world.trace.iter().position(what);
     assert!(first(stopped) < first(flips));
     assert_eq!(reason(&world, "SourceStopped"), said("True", "Stopped"));

@@ -11,7 +11,7 @@ use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, ProtectionGroupStatus,
 };
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
-use farshore_site_recovery_core::failover::plan::rehearsal;
+use farshore_site_recovery_core::failover::plan::dry_run;
 use farshore_site_recovery_core::failover::{Decision, Neighbour, Observed, Side, Step, decide};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -276,14 +276,14 @@ impl World {
         for step in &decision.steps {
             self.trace.push(step.clone());
             if reach(step) {
-                rehearsal::take(&mut self.seen, step);
+                dry_run::take(&mut self.seen, step);
             }
         }
     }
 
     /// The workload side does what it was told: VMs, roles, Jobs.
     pub fn settle(&mut self) {
-        rehearsal::settle(&mut self.seen);
+        dry_run::settle(&mut self.seen);
     }
 
     pub fn pass(&mut self, time: Duration) {
