@@ -5,12 +5,12 @@ import { FailoverButton } from "../dialogs/FailoverButton";
 import { GroupEditor } from "../dialogs/GroupEditor";
 import { TestButton } from "../dialogs/TestButton";
 import { Listing } from "../parts/Listing";
-import { OperationsOf } from "../parts/OperationList";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
-import { Named, Subjects, Summary } from "../parts/Subjects";
 import { Ago } from "../parts/Time";
 import { Verdict } from "../parts/Verdict";
+import { OperationsOf } from "../tables/OperationList";
+import { Named, Subjects, Summary } from "../tables/Subjects";
 import { bytes, duration } from "../units";
 import { NO_ZONE } from "./Zones";
 

@@ -2,9 +2,9 @@ import { useLive } from "../api/board";
 import type { Schema } from "../api/client";
 import { byId, Listing } from "../parts/Listing";
 import { Facts, Screen, Section } from "../parts/Screen";
-import { Named } from "../parts/Subjects";
 import { Verdict } from "../parts/Verdict";
 import { ENGINES, worstFirst } from "../subjects";
+import { Named } from "../tables/Subjects";
 
 export function Clusters({ of }: { of: Schema["Pair"][] }) {
   const sites = of.flatMap((pair) => pair.sites.map((site) => ({ ...site, pair, id: `${pair.id}/${site.name}` })));

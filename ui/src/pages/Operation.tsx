@@ -16,11 +16,11 @@ import { answer, api, type Schema } from "../api/client";
 import { StopButton } from "../dialogs/StopButton";
 import { byName, Listing } from "../parts/Listing";
 import { Failure, Message } from "../parts/Message";
-import { Took } from "../parts/OperationList";
 import { Conditions, Facts, Screen, Section } from "../parts/Screen";
-import { Named } from "../parts/Subjects";
 import { Verdict } from "../parts/Verdict";
 import { nameOf, rank } from "../subjects";
+import { Took } from "../tables/OperationList";
+import { Named } from "../tables/Subjects";
 import { duration, moment } from "../units";
 
 /** Reads an operation again whenever the board says that it has changed, one request at a time. */

@@ -1,11 +1,11 @@
 import { useBoard } from "../api/board";
 import { TestButton } from "../dialogs/TestButton";
 import { byId, Listing } from "../parts/Listing";
-import { OperationList } from "../parts/OperationList";
 import { Screen, Section } from "../parts/Screen";
-import { Named } from "../parts/Subjects";
 import { Ago } from "../parts/Time";
 import { ENGINES } from "../subjects";
+import { OperationList } from "../tables/OperationList";
+import { Named } from "../tables/Subjects";
 
 export function Operations() {
   const { operations } = useBoard();

@@ -1,11 +1,11 @@
 import { useState } from "react";
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
-import { OperationList } from "../parts/OperationList";
 import { Screen, Section } from "../parts/Screen";
 import { SiteMap } from "../parts/SiteMap";
-import { Subjects } from "../parts/Subjects";
 import { HEALTHS, subjects } from "../subjects";
+import { OperationList } from "../tables/OperationList";
+import { Subjects } from "../tables/Subjects";
 
 const TILES: Record<Schema["Health"], string> = {
   critical: "Critical",

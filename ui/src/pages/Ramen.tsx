@@ -5,11 +5,11 @@ import type { Schema } from "../api/client";
 import { Opener } from "../dialogs/Dialog";
 import { FailoverButton } from "../dialogs/FailoverButton";
 import { RamenAction } from "../dialogs/RamenAction";
-import { OperationsOf } from "../parts/OperationList";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
-import { Subjects, Summary } from "../parts/Subjects";
 import { State } from "../parts/Verdict";
 import { worstFirst } from "../subjects";
+import { OperationsOf } from "../tables/OperationList";
+import { Subjects, Summary } from "../tables/Subjects";
 import { count, few } from "../units";
 
 const requested = (row: Schema["Application"]) => (row.action ? `${row.action} to ${row.target}` : null);

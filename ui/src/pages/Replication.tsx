@@ -5,9 +5,9 @@ import { Select } from "../parts/Field";
 import { byId, Listing } from "../parts/Listing";
 import { RpoChart } from "../parts/RpoChart";
 import { Screen, Section } from "../parts/Screen";
-import { Named } from "../parts/Subjects";
 import { Exposure, State } from "../parts/Verdict";
 import { ENGINES, subjects, worstFirst } from "../subjects";
+import { Named } from "../tables/Subjects";
 import { bytes, duration } from "../units";
 
 export function Replication() {

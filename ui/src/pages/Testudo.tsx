@@ -3,12 +3,12 @@ import { Opener } from "../dialogs/Dialog";
 import { FailoverButton } from "../dialogs/FailoverButton";
 import { firstOperation, InstanceOperation, VERBS } from "../dialogs/InstanceOperation";
 import { TestButton } from "../dialogs/TestButton";
-import { OperationList, OperationsOf } from "../parts/OperationList";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
-import { Subjects, Summary } from "../parts/Subjects";
 import { Ago } from "../parts/Time";
 import { lostSites } from "../subjects";
+import { OperationList, OperationsOf } from "../tables/OperationList";
+import { Subjects, Summary } from "../tables/Subjects";
 
 export function Testudo() {
   const { instances, operations } = useBoard();

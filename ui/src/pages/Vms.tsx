@@ -5,9 +5,9 @@ import { ProtectWizard } from "../dialogs/ProtectWizard";
 import { Disks, Synced } from "../parts/Disks";
 import { byId, Listing } from "../parts/Listing";
 import { Missing, Screen, Section, useNamed } from "../parts/Screen";
-import { Named, Summary } from "../parts/Subjects";
 import { Verdict } from "../parts/Verdict";
 import { worstFirst } from "../subjects";
+import { Named, Summary } from "../tables/Subjects";
 import { NO_ZONE } from "./Zones";
 
 const groupOf = (vm: Schema["Vm"]) => vm.group && <Named id={`protectiongroups/${vm.namespace}/${vm.group}`} />;

@@ -3,9 +3,9 @@ import { byId, Listing } from "../parts/Listing";
 import { Message } from "../parts/Message";
 import { Conditions, Facts, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { SiteMap } from "../parts/SiteMap";
-import { Named, Subjects } from "../parts/Subjects";
 import { Verdict } from "../parts/Verdict";
 import { subjects, worstFirst } from "../subjects";
+import { Named, Subjects } from "../tables/Subjects";
 import { duration, moment } from "../units";
 import { Clusters } from "./Health";
 

@@ -2,13 +2,13 @@ import { Link } from "react-router";
 import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
 import { StopButton } from "../dialogs/StopButton";
+import { byId, Listing } from "../parts/Listing";
+import { Section } from "../parts/Screen";
+import { Age, Ago } from "../parts/Time";
+import { Verdict } from "../parts/Verdict";
 import { newestFirst } from "../subjects";
 import { between } from "../units";
-import { byId, Listing } from "./Listing";
-import { Section } from "./Screen";
 import { Named } from "./Subjects";
-import { Age, Ago } from "./Time";
-import { Verdict } from "./Verdict";
 
 export function Took({ of }: { of: Pick<Schema["Operation"], "startTime" | "endTime"> }) {
   if (!of.startTime) return "–";

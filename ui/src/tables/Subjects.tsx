@@ -3,10 +3,10 @@
 import type { ReactNode } from "react";
 import { Link } from "react-router";
 import { FailoverButton } from "../dialogs/FailoverButton";
+import { byId, Listing } from "../parts/Listing";
+import { Facts } from "../parts/Screen";
+import { Exposure, Verdict } from "../parts/Verdict";
 import { ENGINES, nameOf, pageOf, type Subject, worstFirst } from "../subjects";
-import { byId, Listing } from "./Listing";
-import { Facts } from "./Screen";
-import { Exposure, Verdict } from "./Verdict";
 
 /** The name of a row, which leads to its page. */
 export function Named({ id, text = nameOf(id) }: { id: string; text?: string }) {
