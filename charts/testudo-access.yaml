@@ -1,9 +1,9 @@
-# What Testudo may do on a workload cluster, and the ServiceAccount that it does it as. Apply it after Velero is installed,
+# Testudo's ServiceAccount and permissions on a workload cluster. Apply it after Velero is installed,
 # and again with each new version:
 #
 #   kubectl --context east apply -f charts/testudo-access.yaml
 #
-# docs/testudo/velero.md makes the kubeconfig of it. Guard that like an administrator's: whoever may create Velero's
+# docs/install/testudo.md shows how to create its kubeconfig. Protect it like an administrator's: anyone who can create Velero's
 # Backups and Restores can read and write whatever Velero can.
 apiVersion: v1
 kind: Namespace

@@ -1,18 +1,18 @@
-# The image is <registry>/testudo-operator:<tag>. None is published, so name your own registry. The tag is the chart's
+# The image is <registry>/testudo-operator:<tag>. No image is published, so set your own registry. The tag is the chart's
 # appVersion unless set here.
 image:
   registry: farshore
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
-# One leads; further ones wait for its Lease.
+# Only the leader is active. Other replicas wait for its Lease.
 replicas: 1
 # Whether the API server refuses objects outside the operator's namespace, and warns of plain credentials and of fields
-# without effect. Needs Kubernetes 1.30 on the hub.
+# that have no effect. Requires Kubernetes 1.30 on the hub.
 admissionPolicies: true
-# Filter of the log, as in RUST_LOG.
+# Log filter, as in RUST_LOG.
 logLevel: info
-# Where the process tells Prometheus its figures, over HTTP; the port stays 8080. Empty: it does not.
+# Listen address for Prometheus metrics, over HTTP. The port must stay 8080. Empty disables metrics.
 metrics:
   address: 0.0.0.0:8080
 resources:
@@ -20,7 +20,7 @@ resources:
     cpu: 50m
     memory: 64Mi
 nodeSelector: {}
-# A node that is lost is waited for half a minute, and not the five that Kubernetes would.
+# Reschedule 30 s after a node is lost, instead of Kubernetes' default of 5 minutes.
 tolerations:
   - key: node.kubernetes.io/not-ready
     operator: Exists

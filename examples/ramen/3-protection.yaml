@@ -1,7 +1,7 @@
-# Protects both. They share a replication group, so they move only when both are asked to:
+# Protects both. They share a replication group, so they fail over only when both request it:
 #   kubectl -n app-1-ns patch drpc app-1 --type merge -p '{"spec":{"action":"Failover","failoverCluster":"west"}}'
 #   kubectl -n app-2-ns patch drpc app-2 --type merge -p '{"spec":{"action":"Failover","failoverCluster":"west"}}'
-# And back, with {"spec":{"action":"Relocate","preferredCluster":"east"}} for each.
+# To fail back, set {"spec":{"action":"Relocate","preferredCluster":"east"}} for each.
 apiVersion: ramendr.openshift.io/v1alpha1
 kind: DRPlacementControl
 metadata:

@@ -1,4 +1,4 @@
-# On the hub: start a copy from the last backups beside the standby. Deleting the drill removes the copy.
+# On the hub: test a failover from the latest backups, next to the standby. Deleting the drill cleans it up.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterDrill
 metadata:

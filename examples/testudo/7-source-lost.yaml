@@ -1,4 +1,4 @@
-# On the hub: start the standby without the primary cluster. What was written since the last sync is lost.
+# On the hub: start the standby without the primary cluster. Writes since the last sync are lost.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterOperation
 metadata:

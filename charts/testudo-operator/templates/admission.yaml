@@ -47,10 +47,10 @@ spec:
   validations:
     - expression: >-
         !has(object.spec.kubeConfig) && !has(object.spec.token)
-      message: whoever may read Clusters can read this credential; move it to a Secret and set kubeConfigSecretRef
+      message: anyone who can read Clusters can read this credential; move it to a Secret and set kubeConfigSecretRef
     - expression: >-
         !has(object.spec.secretKey)
-      message: whoever may read StorageRepositories can read these keys; move them to a Secret and set credentialSecretRef
+      message: anyone who can read StorageRepositories can read these keys; move them to a Secret and set credentialSecretRef
     - expression: >-
         !has(object.spec.imageSources)
       message: imageSources has no effect; rewrite images in the instance's restorePolicy
@@ -60,14 +60,14 @@ spec:
       message: the registry in veleroInstall has no effect; install Velero yourself, and set trafficlessConfig.image in the DataSync
     - expression: >-
         !has(object.spec.dataSyncInterval) && !has(object.spec.resourcesSyncInterval) && !has(object.spec.resourcesSyncPolicy)
-      message: intervals schedule nothing; name DisasterPolicies in dataSyncPolicy and resourceSyncPolicy
+      message: the interval fields have no effect; set DisasterPolicies in dataSyncPolicy and resourceSyncPolicy
     - expression: >-
         !has(object.spec.ttl) || object.spec.type == 'AutoBackup'
-      message: ttl has no effect on syncs, which keep backups by their own retention
+      message: ttl has no effect on syncs, which use their own retention
     - expression: >-
         !has(object.spec.schedule)
         || !object.spec.schedule.matches('^ *((CRON_)?TZ=[^ ]+ +)?([^ ]*/(6[1-9]|[7-9][0-9]|[1-9][0-9][0-9])|[^ =]+ +[^ ]*/(2[5-9]|[3-9][0-9]|[1-9][0-9][0-9]))')
-      message: a step above 60 minutes or 24 hours matches only the first minute or hour; for a fixed interval write it like @every 90m
+      message: a step above 60 minutes or 24 hours matches only the first minute or hour; for a fixed interval use a value such as @every 90m
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

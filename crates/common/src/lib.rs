@@ -6,6 +6,7 @@ pub mod conditions;
 pub mod crds;
 pub mod kind;
 pub mod lease;
+pub mod meta;
 pub mod note;
 pub mod object;
 pub mod pod;

@@ -28,14 +28,14 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DRClusterSpec {
-    /// The networks of its nodes. Only their form is checked.
+    /// The networks of the cluster's nodes. Only their syntax is checked.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cidrs: Vec<String>,
-    /// ManuallyFenced says that a person has cut the cluster off from the shared storage, ManuallyUnfenced that this is
-    /// undone. Fenced and Unfenced are not supported.
+    /// Set ManuallyFenced after you have disconnected the cluster from the shared storage, and ManuallyUnfenced after you have
+    /// reconnected it. Fenced and Unfenced are not supported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_fence: Option<Fence>,
-    /// For people.
+    /// The region. Informational only.
     #[x_kube(validation = ("self == oldSelf", "region is immutable"))]
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub region: String,
@@ -45,7 +45,7 @@ pub struct DRClusterSpec {
 }
 
 string_enum! {
-    /// Whether a cluster is cut off from shared storage, and by whom.
+    /// Whether and how a cluster is fenced from shared storage.
     pub enum Fence { Unfenced = "Unfenced", Fenced = "Fenced", ManuallyFenced = "ManuallyFenced", ManuallyUnfenced = "ManuallyUnfenced" }
 }
 
@@ -56,7 +56,7 @@ pub struct DRClusterStatus {
     /// Starting, Available, Fenced or Unfenced.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub phase: String,
-    /// The identity that the cluster showed first. Nothing is sent to one that shows another.
+    /// The ID that the cluster first reported. The hub sends nothing to a cluster that reports a different ID.
     #[serde(
         rename = "clusterID",
         default,
@@ -81,7 +81,7 @@ pub struct ClusterMaintenanceMode {
     /// The replication ID.
     #[serde(rename = "targetID", default, skip_serializing_if = "String::is_empty")]
     pub target_id: String,
-    /// As the vendor reports it.
+    /// The state reported by the storage vendor.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub state: String,
     /// `FailoverActivated`.
@@ -89,7 +89,7 @@ pub struct ClusterMaintenanceMode {
     pub conditions: Vec<Condition>,
 }
 
-/// What the hub and a workload cluster tell each other about the cluster as a whole. The hub makes it.
+/// Cluster-wide settings and storage classes, exchanged between the hub and a workload cluster. The hub creates it.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -106,15 +106,15 @@ pub struct ClusterMaintenanceMode {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DRClusterConfigSpec {
-    /// The intervals of all policies that name this cluster.
+    /// The intervals of all policies that include this cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replication_schedules: Vec<String>,
-    /// The cluster's identity.
+    /// The cluster's ID.
     #[serde(rename = "clusterID")]
     #[x_kube(validation = ("self == oldSelf", "ClusterID is immutable"))]
     pub cluster_id: String,
-    /// VRGs, as namespace/name, whose DRPC leaves its global group. A ManifestWork that is being deleted carries no more
-    /// annotations to its VRG.
+    /// VRGs, as namespace/name, whose DRPC is leaving its global group. They are listed here because a ManifestWork that is being
+    /// deleted no longer updates its VRG.
     #[serde(rename = "leavingVRGs", default, skip_serializing_if = "Vec::is_empty")]
     pub leaving_vrgs: Vec<String>,
 }
@@ -126,24 +126,24 @@ pub struct DRClusterConfigStatus {
     /// `Processed`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// Those with the label `storageid`.
+    /// StorageClasses with the label `storageid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub storage_classes: Vec<String>,
-    /// Those with the label `storageid`.
+    /// VolumeSnapshotClasses with the label `storageid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volume_snapshot_classes: Vec<String>,
-    /// Those with the label `storageid`.
+    /// VolumeGroupSnapshotClasses with the label `storageid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volume_group_snapshot_classes: Vec<String>,
-    /// Those with the label `replicationid`.
+    /// VolumeReplicationClasses with the label `replicationid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volume_replication_classes: Vec<String>,
-    /// Those with the label `groupreplicationid`.
+    /// VolumeGroupReplicationClasses with the label `groupreplicationid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volume_group_replication_classes: Vec<String>,
 }
 
-/// Asks the storage vendor to prepare for a failover. The hub makes it.
+/// Asks the storage vendor to prepare for a failover. The hub creates it.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -176,14 +176,14 @@ string_enum! {
     pub enum Mode { Failover = "Failover" }
 }
 
-/// The vendor's answer.
+/// The status reported by the storage vendor.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MaintenanceModeStatus {
     /// Unknown, Error, Progressing or Completed.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub state: String,
-    /// The generation that it answers.
+    /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// `FailoverActivated`.

@@ -19,7 +19,7 @@ pub const AVAILABLE: &str = "Available";
 pub const PEER_READY: &str = "PeerReady";
 /// DRPC: volumes are replicated, and what restores them is stored.
 pub const PROTECTED: &str = "Protected";
-/// DRPC: all DRPCs of the global group ask for the same (S4 5.1).
+/// DRPC: all DRPCs of the global group ask for the same.
 pub const GLOBAL_ACTION: &str = "GlobalAction";
 /// DRPC of a global group: nothing of its own keeps it from the action that it asks for.
 pub const READY_TO_MOVE: &str = "ReadyToMove";
@@ -44,9 +44,9 @@ pub const NO_CLUSTER_DATA_CONFLICT: &str = "NoClusterDataConflict";
 pub const AUTO_CLEANUP: &str = "AutoCleanup";
 /// VRG: a recipe's hooks have run. Always Unused.
 pub const HOOKS_READY: &str = "HooksReady";
-/// VRG: all VRGs of the global group on this cluster want the same state (S4 4.1).
+/// VRG: all VRGs of the global group on this cluster want the same state.
 pub const GLOBAL_STATE: &str = "GlobalState";
-/// VRG: its PVCs let the shared VolumeGroupReplication become secondary (S4 4.4).
+/// VRG: its PVCs let the shared VolumeGroupReplication become secondary.
 pub const GLOBAL_SECONDARY: &str = "GlobalSecondary";
-/// VRG that is being deleted: all VRGs of the global group on this cluster are (S4 4.3).
+/// VRG that is being deleted: all VRGs of the global group on this cluster are.
 pub const GLOBAL_DELETION: &str = "GlobalDeletion";

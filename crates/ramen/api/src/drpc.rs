@@ -1,4 +1,4 @@
-//! DRPlacementControl: where one application runs, and how it is moved.
+//! DRPlacementControl: where one application runs, and its failover and relocation.
 
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
@@ -75,14 +75,14 @@ use super::{Action, Opaque};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DRPlacementControlSpec {
-    /// The Placement or PlacementRule of the application, in this namespace. With direct access to the clusters the kind
-    /// may be empty: a person then deploys the application where status.preferredDecision points.
+    /// The application's Placement or PlacementRule, in this namespace. With the direct transport the kind may be empty; you then
+    /// deploy the application yourself on the cluster in status.preferredDecision.
     #[x_kube(validation = ("self == oldSelf", "placementRef is immutable"))]
     pub placement_ref: ObjectReference,
     /// The DRPolicy.
     #[x_kube(validation = ("self == oldSelf", "drPolicyRef is immutable"))]
     pub dr_policy_ref: ObjectReference,
-    /// The PVCs to protect. Empty selects all of the application's namespace.
+    /// The PVCs to protect. An empty selector selects all PVCs in the application's namespace.
     #[x_kube(validation = ("self == oldSelf", "pvcSelector is immutable"))]
     pub pvc_selector: LabelSelector,
     /// Where the application is deployed first, and the target of Relocate.
@@ -91,14 +91,14 @@ pub struct DRPlacementControlSpec {
     /// The target of Failover.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub failover_cluster: String,
-    /// Failover starts the application on failoverCluster without waiting for the other; what was not replicated is lost.
-    /// Relocate stops it first, and loses nothing.
+    /// Failover starts the application on failoverCluster without waiting for the other cluster; unreplicated data is lost.
+    /// Relocate stops the application first and loses no data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
     /// The application's namespaces, for a DRPC in the ops namespace. Only their PVCs are protected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protected_namespaces: Vec<String>,
-    /// Not supported: no action is carried out while it is set.
+    /// Not supported. No action runs while it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
     /// Has no effect: only PVs and PVCs are protected.
@@ -127,7 +127,7 @@ impl DRPlacementControlSpec {
 }
 
 string_enum! {
-    /// Where an application stands.
+    /// Phase of an application.
     pub enum Phase {
         WaitForUser = "WaitForUser", Initiating = "Initiating", Deploying = "Deploying", Deployed = "Deployed",
         FailingOver = "FailingOver", FailedOver = "FailedOver", Relocating = "Relocating", Relocated = "Relocated",
@@ -136,7 +136,7 @@ string_enum! {
 }
 
 string_enum! {
-    /// The step that an action is at.
+    /// The current step of an action.
     pub enum Progression {
         Completed = "Completed", CreatingMw = "CreatingMW", UpdatingPlRule = "UpdatingPlRule",
         WaitForReadiness = "WaitForReadiness", CleaningUp = "Cleaning Up", WaitOnUserToCleanUp = "WaitOnUserToCleanUp",
@@ -153,34 +153,34 @@ string_enum! {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRPlacementControlStatus {
-    /// Where the application stands.
+    /// Phase of the application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// The step of the action. Completed once the other cluster is a secondary again.
+    /// The current step of the action. Completed once the other cluster is a secondary again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progression: Option<Progression>,
-    /// The generation that this status answers.
+    /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The action and its target that actionStartTime belongs to.
+    /// The action and target to which actionStartTime refers.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub observed_action: String,
-    /// When that was asked for.
+    /// When the action was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action_start_time: Option<Time>,
-    /// How long it took, such as 42s.
+    /// Duration of the action, such as 42s.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub action_duration: String,
-    /// The cluster that the application was last placed on: the one with its newest data.
+    /// The cluster on which the application was last placed. It has the newest data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred_decision: Option<PreferredDecision>,
-    /// The cluster that was promoted last. The VRGs and the placement follow from it.
+    /// The cluster that was promoted last. The VRGs and the placement are derived from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<Primary>,
-    /// A global group that this application could not join, because that runs on the other cluster.
+    /// A global group that this application could not join, because the group runs on the other cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub refused_by_group: String,
-    /// The maintenance modes that the storage of the target must be in during a failover.
+    /// The maintenance modes that the target's storage must be in during a failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub required_maintenance_modes: Vec<RequiredMode>,
     /// `Available`, `PeerReady` and `Protected`, in this order; `GlobalAction`, `ReadyToMove`, `Stalled` and `Unsupported`
@@ -193,52 +193,52 @@ pub struct DRPlacementControlStatus {
     /// When this status last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_update_time: Option<Time>,
-    /// The moment up to which all PVCs are replicated.
+    /// The time up to which all PVCs are replicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_time: Option<Time>,
-    /// How long the slowest PVC's last sync took.
+    /// Duration of the slowest PVC's last sync.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_group_sync_duration: String,
-    /// Bytes that the last syncs of all PVCs carried.
+    /// Bytes transferred by the last syncs of all PVCs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_bytes: Option<i64>,
-    /// Failovers that have placed the application.
+    /// Number of failovers that placed the application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<i64>,
-    /// Relocations that have.
+    /// Number of relocations that placed the application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relocations: Option<i64>,
 }
 
-/// A cluster, as a placement names it.
+/// A cluster in a placement decision.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PreferredDecision {
-    /// Its name.
+    /// Name of the cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub cluster_name: String,
-    /// Its namespace on the hub: the same.
+    /// The cluster's namespace on the hub, equal to its name.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub cluster_namespace: String,
 }
 
-/// One cluster's time as the primary.
+/// The current primary cluster.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Primary {
     /// The cluster.
     pub cluster: String,
-    /// Rises with each promotion. Both VRGs carry it.
+    /// Increases with each promotion. Both VRGs carry it.
     pub epoch: i64,
-    /// What promoted it; absent for the first deployment.
+    /// The action that promoted the cluster. Absent for the first deployment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
-    /// How far it is.
+    /// Stage of the promotion.
     pub stage: Stage,
 }
 
 string_enum! {
-    /// Promoting: its volumes are being made primary. Placed: the application belongs there. Vacating: a relocation is
-    /// taking it away.
+    /// Promoting: the volumes are being promoted. Placed: the application is placed on the cluster. Vacating: a relocation is
+    /// removing the application.
     pub enum Stage { Promoting = "Promoting", Placed = "Placed", Vacating = "Vacating" }
 }
 
@@ -260,31 +260,31 @@ pub struct ResourceConditions {
     /// The VRG.
     #[serde(default)]
     pub resource_meta: ResourceMeta,
-    /// Absent while its cluster does not answer.
+    /// The VRG's conditions. Absent while its cluster is unreachable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
 
-/// A VRG, and what it protected when it was last seen with the application.
+/// A VRG, and the PVCs that it last protected as primary.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ResourceMeta {
     /// VolumeReplicationGroup.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub kind: String,
-    /// Its name.
+    /// Name of the VRG.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its namespace.
+    /// Namespace of the VRG.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// Its generation.
+    /// Generation of the VRG.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<i64>,
-    /// Names of its PVCs. The application is not started where one of them is missing.
+    /// Names of the protected PVCs. The application is not started on a cluster where one is missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protectedpvcs: Vec<String>,
-    /// Those that are replicated together.
+    /// Groups of PVCs that are replicated together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pvcgroups: Vec<super::vrg::PvcGroup>,
 }

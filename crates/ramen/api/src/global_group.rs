@@ -1,4 +1,4 @@
-//! DRGlobalGroup: all applications of one storage replication group, at a glance.
+//! DRGlobalGroup: an overview of all applications of one storage replication group.
 
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Action;
 use super::drpc::{Phase, Progression};
 
-/// Shows the DRPCs that share a global VolumeGroupReplication, and what each waits for. The hub makes and removes it.
+/// Lists the DRPCs that share a global VolumeGroupReplication, and what each waits for. The hub creates and deletes it.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -34,19 +34,19 @@ pub struct DRGlobalGroupSpec {}
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRGlobalGroupStatus {
-    /// How many there are.
+    /// Number of members.
     #[serde(default)]
     pub size: i64,
-    /// How many of them wait for something.
+    /// Number of members that are waiting.
     #[serde(default)]
     pub waiting: i64,
-    /// Their primary cluster; both while they differ.
+    /// The members' primary cluster, or both clusters while they differ.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub cluster: String,
-    /// What they ask for.
+    /// The actions that the members request.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub summary: String,
-    /// Those that wait come first.
+    /// The members, waiting ones first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<GroupMember>,
 }
@@ -55,25 +55,25 @@ pub struct DRGlobalGroupStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupMember {
-    /// Its namespace.
+    /// Namespace of the DRPC.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// Its name.
+    /// Name of the DRPC.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its spec.action.
+    /// The DRPC's spec.action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
-    /// The cluster that it asks for.
+    /// The requested cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub target: String,
-    /// Its phase.
+    /// The DRPC's phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// Its progression.
+    /// The DRPC's progression.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progression: Option<Progression>,
-    /// What it waits for. Only the first 100 members have it, so that the object stays small.
+    /// What the DRPC waits for. Set only for the first 100 members, to keep the object small.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub waits_for: String,
 }

@@ -1,5 +1,4 @@
-//! The kinds of Ramen: regional disaster recovery over a storage system's own replication. `(S4)` is the "Global
-//! VolumeGroupReplication Design Document".
+//! The kinds of Ramen: regional disaster recovery over a storage system's own replication.
 
 #![allow(
     clippy::duplicated_attributes,
@@ -35,11 +34,11 @@ pub const GROUP: &str = "ramendr.openshift.io";
 pub const API_VERSION: &str = "ramendr.openshift.io/v1alpha1";
 
 string_enum! {
-    /// How an application is moved.
+    /// A failover or a relocation.
     pub enum Action { Failover = "Failover", Relocate = "Relocate" }
 }
 
-/// An object that is kept as it was written, and not looked into.
+/// An object that is stored as written and not interpreted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Opaque(pub serde_json::Map<String, serde_json::Value>);
 

@@ -10,7 +10,7 @@ pub const HUB_LEASE: &str = "ramen-hub";
 pub const CLUSTER_IMAGE: &str = "farshore/ramen-dr-cluster";
 /// The S3 profile that stands for no store.
 pub const NO_S3: &str = "NoS3";
-/// The scheduling interval that leaves the timing to the storage system (S4 4.7).
+/// The scheduling interval that leaves the timing to the storage system.
 pub const UNSCHEDULED: &str = "0m";
 
 /// Labels.
@@ -23,13 +23,13 @@ pub mod labels {
     pub const REPLICATION_ID: &str = "ramendr.openshift.io/replicationid";
     /// On classes: the replication group.
     pub const GROUP_REPLICATION_ID: &str = "ramendr.openshift.io/groupreplicationid";
-    /// "true" on the VolumeGroupReplicationClass of both clusters: all applications share one group (S4 2).
+    /// "true" on the VolumeGroupReplicationClass of both clusters: all applications share one group.
     pub const GLOBAL: &str = "ramendr.openshift.io/global";
     /// On a replication class: the maintenance modes that its storage needs, with commas between them.
     pub const MAINTENANCE_MODES: &str = "ramendr.openshift.io/maintenancemodes";
     /// On a PVC: its replication group.
     pub const CONSISTENCY_GROUP: &str = "ramendr.openshift.io/consistency-group";
-    /// On a VRG and a DRPC: the name of the shared VolumeGroupReplication (S4 3).
+    /// On a VRG and a DRPC: the name of the shared VolumeGroupReplication.
     pub const GLOBAL_VGR: &str = "ramendr.openshift.io/global-vgr";
     /// Namespace of the VRG that protects or made the object.
     pub const OWNER_NAMESPACE: &str = "ramendr.openshift.io/owner-namespace-name";
@@ -103,7 +103,7 @@ pub mod finalizers {
     pub const PVC: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
 }
 
-/// Name of the VolumeGroupReplication that all applications of a replication group share (S4 4.2).
+/// Name of the VolumeGroupReplication that all applications of a replication group share.
 pub fn global_vgr(group_replication_id: &str) -> String {
     fitted(&format!("global-{group_replication_id}"))
 }

@@ -1,4 +1,4 @@
-//! DRPolicy: two clusters that stand in for each other, and the storage classes by which they can.
+//! DRPolicy: a pair of clusters, and the storage classes that they have in common.
 
 use farshore_common::LocalRef;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
@@ -6,7 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Pairs two DRClusters and says how often volumes are replicated between them.
+/// Pairs two DRClusters and sets how often volumes are replicated between them.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -34,8 +34,8 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DRPolicySpec {
-    /// Time between two syncs, such as 5m. It must equal the parameter of a replication class. `0m` leaves the timing to
-    /// the storage system; empty is for storage that both clusters share.
+    /// Time between syncs, such as 5m. It must equal the schedulingInterval parameter of a replication class. `0m` leaves the
+    /// timing to the storage system. Leave it empty for storage that both clusters share.
     #[schemars(regex(pattern = r"^(|\d+[mhd])$"))]
     #[x_kube(validation = ("self == oldSelf", "schedulingInterval is immutable"))]
     pub scheduling_interval: String,
@@ -71,7 +71,7 @@ pub struct DRPolicyStatus {
     /// `Validated`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// What the peer classes show. Absent while there are none: it is never guessed.
+    /// Derived from the peer classes. Absent while there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dr_type: Option<DrType>,
     /// Classes that are replicated.
@@ -80,12 +80,12 @@ pub struct DRPolicyStatus {
     /// Classes that are shared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync: Option<PeerClasses>,
-    /// The same as async.peerClasses (S4 2).
+    /// The same as async.peerClasses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peer_classes: Vec<PeerClass>,
 }
 
-/// Peer classes of one sort.
+/// Peer classes of one type.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerClasses {
@@ -94,7 +94,7 @@ pub struct PeerClasses {
     pub peer_classes: Vec<PeerClass>,
 }
 
-/// A StorageClass that both clusters have, and how its volumes get across.
+/// A StorageClass that both clusters have, and how its volumes are replicated.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerClass {
@@ -118,7 +118,7 @@ pub struct PeerClass {
     /// Name of the StorageClass.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub storage_class_name: String,
-    /// The identities of both clusters.
+    /// The IDs of both clusters.
     #[serde(rename = "clusterIDs", default, skip_serializing_if = "Vec::is_empty")]
     pub cluster_ids: Vec<String>,
     /// Whether volumes are replicated as a group.

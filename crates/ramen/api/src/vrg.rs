@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::policy::{PeerClass, PeerClasses};
 use super::{Action, Opaque};
 
-/// Keeps the PVCs of one application primary or secondary on this cluster. A DRPC makes one on each of its clusters.
+/// Keeps the PVCs of one application primary or secondary on this cluster. A DRPC creates one on each of its clusters.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -33,11 +33,11 @@ use super::{Action, Opaque};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeReplicationGroupSpec {
-    /// The PVCs to protect. Empty selects all of the namespace.
+    /// The PVCs to protect. An empty selector selects all PVCs in the namespace.
     pub pvc_selector: LabelSelector,
     /// primary or secondary.
     pub replication_state: String,
-    /// The stores that keep its PVs and PVCs. NoS3 stands for none.
+    /// The S3 profiles that store the PVs and PVCs. NoS3 means none.
     pub s3_profiles: Vec<String>,
     /// For storage that is replicated.
     #[serde(rename = "async", default, skip_serializing_if = "Option::is_none")]
@@ -51,10 +51,10 @@ pub struct VolumeReplicationGroupSpec {
     /// A relocation is about to remove the application.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prepare_for_final_sync: bool,
-    /// It is removing it.
+    /// A relocation is removing the application.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub run_final_sync: bool,
-    /// What brought this state about. After Failover a secondary gives up what it alone has written.
+    /// The action that led to this state. After Failover, a secondary discards its unreplicated writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
     /// Not supported: the VRG does nothing while it is set.
@@ -117,7 +117,7 @@ pub struct AsyncSpec {
     /// Has no effect: VolSync is not supported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_group_snapshot_class_selector: Option<LabelSelector>,
-    /// It must equal the parameter of a replication class.
+    /// Must equal the schedulingInterval parameter of a replication class.
     #[schemars(regex(pattern = r"^\d+[mhd]$"))]
     pub scheduling_interval: String,
     /// From the DRPolicy.
@@ -125,44 +125,44 @@ pub struct AsyncSpec {
     pub peer_classes: Vec<PeerClass>,
 }
 
-/// How far the volumes are.
+/// Status of the volumes.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeReplicationGroupStatus {
     /// Unknown until DataReady is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<State>,
-    /// The PVCs that it protects, or is about to.
+    /// The PVCs that are protected or about to be.
     #[serde(default, rename = "protectedPVCs")]
     pub protected_pvcs: Vec<ProtectedPvc>,
-    /// Those that are replicated together.
+    /// Groups of PVCs that are replicated together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pvcgroups: Vec<PvcGroup>,
     /// DataReady, DataProtected, ClusterDataReady, ClusterDataProtected and others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// The generation that this status answers.
+    /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The highest epoch that it has been given. It does not follow a lower one.
+    /// The highest epoch received. A spec with a lower epoch is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_epoch: Option<i64>,
     /// When this status last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_update_time: Option<Time>,
-    /// It has seen prepareForFinalSync.
+    /// prepareForFinalSync has been processed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prepare_for_final_sync_complete: bool,
-    /// It has seen runFinalSync. The last data crosses when the volumes are demoted.
+    /// runFinalSync has been processed. The last data is replicated when the volumes are demoted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub final_sync_complete: bool,
-    /// The moment up to which all PVCs are replicated; absent unless each has one.
+    /// The time up to which all PVCs are replicated. Absent unless every PVC has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_time: Option<Time>,
-    /// How long the slowest PVC's last sync took.
+    /// Duration of the slowest PVC's last sync.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_group_sync_duration: String,
-    /// Bytes that the last syncs carried.
+    /// Bytes transferred by the last syncs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_bytes: Option<i64>,
 }
@@ -171,7 +171,7 @@ pub struct VolumeReplicationGroupStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PvcGroup {
-    /// Their names.
+    /// Names of the PVCs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub grouped: Vec<String>,
 }
@@ -180,19 +180,19 @@ pub struct PvcGroup {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectedPvc {
-    /// Its namespace.
+    /// Namespace of the PVC.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// Its name.
+    /// Name of the PVC.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its StorageClass.
+    /// StorageClass of the PVC.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub storage_class_name: String,
-    /// That class's CSI driver.
+    /// CSI driver of the StorageClass.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub csi_provisioner: String,
-    /// That class's storage system.
+    /// Storage system of the StorageClass.
     #[serde(rename = "storageID", default, skip_serializing_if = "Option::is_none")]
     pub storage_id: Option<Identifier>,
     /// The replication class's ID.
@@ -202,25 +202,25 @@ pub struct ProtectedPvc {
         skip_serializing_if = "Option::is_none"
     )]
     pub replication_id: Option<Identifier>,
-    /// As in its spec.
+    /// Copied from the PVC's spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access_modes: Vec<String>,
-    /// As in its spec.
+    /// Copied from the PVC's spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Opaque>,
-    /// As in its spec.
+    /// Copied from the PVC's spec.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub volume_mode: String,
     /// `DataReady` and `DataProtected`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// The moment up to which it is replicated.
+    /// The time up to which the PVC is replicated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync_time: Option<Time>,
-    /// How long its last sync took.
+    /// Duration of the last sync.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_sync_duration: String,
-    /// Bytes that this carried, for a group those of all its PVCs.
+    /// Bytes transferred by the last sync. For a group, the total of all its PVCs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync_bytes: Option<i64>,
 }
@@ -232,12 +232,12 @@ pub struct Identifier {
     /// The label's value.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub id: String,
-    /// The maintenance modes that the class asks for.
+    /// The maintenance modes that the class requires.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modes: Vec<String>,
 }
 
-/// Lists the VRGs in an object store, once. To list again, make another.
+/// Lists the VRGs in an object store, once. To list again, create another.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -254,21 +254,21 @@ pub struct Identifier {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectedVolumeReplicationGroupListSpec {
-    /// The store.
+    /// The S3 profile to read.
     pub s3_profile_name: String,
 }
 
-/// What the store held.
+/// Contents of the store.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectedVolumeReplicationGroupListStatus {
-    /// When it was read.
+    /// When the store was read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sample_time: Option<Time>,
     /// The VRGs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub items: Vec<Opaque>,
-    /// Why it has not been read yet.
+    /// Why the store has not been read yet.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
 }

@@ -1,10 +1,12 @@
-//! Whether a DRCluster can be used, and what the hub and the cluster tell each other beside the VRGs.
+//! Validation of a DRCluster, and the DRClusterConfig that the hub and the cluster exchange.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID, Truth};
-use farshore_common::{Cause, Seen, object, words};
+use farshore_common::meta::{self, annotation};
+use farshore_common::text::shell;
+use farshore_common::{Cause, CauseKind, Problem, Seen, object, words};
 use farshore_ramen_api::cluster::{
     ClusterMaintenanceMode, DRClusterConfigSpec, DRClusterConfigStatus, DRClusterStatus, Fence,
 };
@@ -20,19 +22,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::kinds::{self, Kind};
 use super::peer_classes::Classes;
 use super::report::Report;
-use super::{annotation, drpc, place};
 
 /// Reason of `Validated` while the name leads to another cluster than at first.
 pub const ID_CHANGED: &str = "ClusterIDChanged";
-
-/// Why a cluster's identity is not known; the string is a sentence.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unidentified {
-    /// It responds, but the TLS handshake fails on a certificate.
-    Certificate(Cause),
-    /// Any other cause.
-    Unreachable(Cause),
-}
 
 /// The condition `Validated` of a cluster, while it reports a certificate error.
 pub fn certificate_fault(cluster: &DRCluster) -> Option<&Condition> {
@@ -45,8 +37,8 @@ pub fn certificate_fault(cluster: &DRCluster) -> Option<&Condition> {
 pub struct Observed {
     /// The DRCluster.
     pub cluster: DRCluster,
-    /// Who the cluster says it is.
-    pub identity: Result<String, Unidentified>,
+    /// The ID that the cluster reports.
+    pub identity: Result<String, Cause>,
     /// Whether its bucket can be listed; an error is a reason and a sentence.
     pub store: Result<(), (&'static str, String)>,
     /// Its DRClusterConfig.
@@ -85,7 +77,7 @@ pub fn asked(
         format!(
             "{}/{}",
             annotation(&drpc.metadata, annotations::APP_NAMESPACE),
-            place(&drpc.metadata).1
+            meta::name(&drpc.metadata)
         )
     };
     let arriving = here()
@@ -95,12 +87,18 @@ pub fn asked(
         .filter(|status| status.phase == Some(Phase::FailingOver))
         .flat_map(|status| &status.required_maintenance_modes);
     (
-        here()
-            .filter(|drpc| drpc::leaves_group(drpc))
-            .map(vrg)
-            .collect(),
+        here().filter(|drpc| leaves_group(drpc)).map(vrg).collect(),
         modes.cloned().collect(),
     )
+}
+
+/// Whether a DRPC's VRGs are deleted without waiting for their global group.
+fn leaves_group(drpc: &DRPlacementControl) -> bool {
+    annotation(&drpc.metadata, annotations::LEAVE_GLOBAL_GROUP) == "true"
+        || drpc
+            .status
+            .as_ref()
+            .is_some_and(|status| !status.refused_by_group.is_empty())
 }
 
 /// The status of a DRClusterConfig, on a cluster that has `count` of them.
@@ -116,8 +114,8 @@ pub fn offer(
         .map_or(&[][..], |status| &status.conditions);
     let mut report = Report::new(old, config.metadata.generation, now);
     match count {
-        0 | 1 => report.say(PROCESSED, true, "Succeeded", "Configuration processed and validated"),
-        _ => report.say(PROCESSED, false, "Failed", "multiple DRClusterConfigs found; delete those that no DRCluster of the hub is named like"),
+        0 | 1 => report.set(PROCESSED, true, "Succeeded", "Configuration processed and validated"),
+        _ => report.set(PROCESSED, false, "Failed", "multiple DRClusterConfigs found; delete those whose name matches no DRCluster on the hub"),
     }
     let with = |classes: &[serde_json::Value], key| {
         classes
@@ -161,18 +159,13 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     }
     let mut report = Report::new(&status.conditions, o.cluster.metadata.generation, now);
     let (truth, reason, message) = validity(o, &status.cluster_id);
-    report.say(VALIDATED, truth, reason, message);
+    report.set(VALIDATED, truth, reason, message);
     match malformed(o) {
-        None => report.say(
-            CIDRS_VALIDATED,
-            true,
-            "Succeeded",
-            "spec.cidrs are well formed",
-        ),
-        Some(why) => report.say(CIDRS_VALIDATED, false, "InvalidCIDRsFormat", why),
+        None => report.set(CIDRS_VALIDATED, true, "Succeeded", "spec.cidrs are valid"),
+        Some(why) => report.set(CIDRS_VALIDATED, false, "InvalidCIDRsFormat", why),
     }
     // A fence is a person's word, and must be heard while the cluster and its store are gone.
-    let unsupported = "Farshore makes no NetworkFence; cut the cluster off at the storage yourself, then set spec.clusterFence to ManuallyFenced";
+    let unsupported = "Automatic fencing is not supported. Disconnect the cluster from the storage, then set spec.clusterFence to ManuallyFenced";
     let (reason, message, phase) = match o.cluster.spec.cluster_fence {
         Some(Fence::ManuallyFenced) => ("Fenced", "Cluster Manually fenced", "Fenced"),
         Some(Fence::Fenced) => ("FenceError", unsupported, "Available"),
@@ -187,8 +180,8 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         None => ("Unfenced", "Cluster Clean", "Starting"),
     };
     let fenced = reason == "Fenced";
-    report.say(FENCED, fenced, reason, message);
-    report.say(
+    report.set(FENCED, fenced, reason, message);
+    report.set(
         CLEAN,
         !fenced,
         if fenced { "Fenced" } else { "Clean" },
@@ -229,14 +222,14 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
 }
 
 fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
-    let name = place(&o.cluster.metadata).1;
+    let name = meta::name(&o.cluster.metadata);
     if o.cluster.metadata.deletion_timestamp.is_some() {
-        let policies = words::list_by(&o.policies, |policy| place(&policy.metadata).1.into());
+        let policies = words::list_by(&o.policies, |policy| meta::name(&policy.metadata).into());
         return (
             Truth::False,
             "Deleting",
             format!(
-                "no DRPC waits for this cluster any more; it goes when DRPolicy {policies} is deleted"
+                "DRPCs no longer wait for this cluster. To finish the deletion, delete DRPolicy {policies}."
             ),
         );
     }
@@ -245,17 +238,17 @@ fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
             Truth::False,
             ID_CHANGED,
             format!(
-                "the name {name} now leads to the cluster {id}, not to {known}, so nothing is sent to it. Correct its kubeconfig; for a cluster that was built anew, forget the old one with: kubectl patch drcluster {name} --subresource=status --type=merge -p '{{\"status\":{{\"clusterID\":null}}}}'"
+                "Cluster {name} now has ID {id} instead of {known}, so the hub sends nothing to it. Correct its kubeconfig. If the cluster was rebuilt, clear the old ID. Run: kubectl patch drcluster {name} --subresource=status --type=merge -p '{{\"status\":{{\"clusterID\":null}}}}'"
             ),
         ),
-        (Err(Unidentified::Certificate(why)), ..) => (
+        (Err(why), ..) if why.kind == CauseKind::InvalidCertificate => (
             Truth::Unknown,
             CERTIFICATE_INVALID,
             format!(
-                "cluster {name} responds, but the TLS certificate check failed ({why}); store a kubeconfig with its current CA in Secret {name}"
+                "cluster {name} responds, but the TLS certificate check failed ({why}). Store a kubeconfig with its current CA in Secret {name}"
             ),
         ),
-        (Err(Unidentified::Unreachable(why)), ..) | (_, _, Seen::Unknown(why)) => (
+        (Err(why), ..) | (_, _, Seen::Unknown(why)) => (
             Truth::Unknown,
             "DrClustersDeployStatusCheckFailed",
             words::unavailable(name, why),
@@ -273,9 +266,15 @@ fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
                 None => (
                     Truth::False,
                     "DRClusterConfigInProgress",
-                    format!(
-                        "the operator on {name} has not answered its DRClusterConfig yet. Look with: kubectl --context {name} -n ramen-system get pods"
-                    ),
+                    Problem::new(
+                        format!("Cluster {name} is not validated yet"),
+                        "its operator has not processed the DRClusterConfig",
+                    )
+                    .run(format!(
+                        "kubectl --context {} -n ramen-system get pods",
+                        shell(name)
+                    ))
+                    .into(),
                 ),
             }
         }
@@ -300,6 +299,6 @@ fn malformed(o: &Observed) -> Option<String> {
         .enumerate()
         .find(|(_, text)| is_cidr(text).is_none())?;
     Some(format!(
-        "spec.cidrs[{at}] is {text:?}; write it like 10.0.0.0/24"
+        "spec.cidrs[{at}] is {text:?}; use a CIDR such as 10.0.0.0/24"
     ))
 }

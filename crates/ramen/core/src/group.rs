@@ -1,17 +1,17 @@
-//! A global group at a glance.
+//! The status of a DRGlobalGroup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions;
+use farshore_common::meta;
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED};
 use farshore_ramen_api::global_group::{DRGlobalGroupStatus, GroupMember};
 
-use super::drpc::wish_in_words;
-use super::place;
+use super::drpc::describe_action;
 
-/// Members that are told with what they wait for. An object must stay below etcd's limit.
-const TOLD: usize = 100;
+/// How many members have `waitsFor`. An object must stay below etcd's limit.
+const MAX_DETAILED: usize = 100;
 
 /// The view of these DRPCs.
 pub fn view(drpcs: &[DRPlacementControl]) -> DRGlobalGroupStatus {
@@ -23,13 +23,13 @@ pub fn view(drpcs: &[DRPlacementControl]) -> DRGlobalGroupStatus {
         .count();
     members
         .iter_mut()
-        .skip(TOLD)
+        .skip(MAX_DETAILED)
         .for_each(|member| member.waits_for.clear());
     let mut wishes = BTreeMap::<String, usize>::new();
     for drpc in drpcs {
         let wish = match drpc.metadata.deletion_timestamp {
             Some(_) => "to leave".into(),
-            None => wish_in_words(drpc.spec.action, drpc.spec.target()),
+            None => describe_action(drpc.spec.action, drpc.spec.target()),
         };
         *wishes.entry(wish).or_default() += 1;
     }
@@ -51,7 +51,7 @@ pub fn view(drpcs: &[DRPlacementControl]) -> DRGlobalGroupStatus {
 }
 
 fn member(drpc: &DRPlacementControl) -> GroupMember {
-    let (namespace, name) = place(&drpc.metadata);
+    let (namespace, name) = meta::namespace_and_name(&drpc.metadata);
     let status = drpc.status.as_ref();
     let unmet = [AVAILABLE, PEER_READY, PROTECTED]
         .into_iter()

@@ -123,7 +123,7 @@ fn replicated(sides: [(&Classes, &Value); 2], wanted: Wanted) -> Option<PeerClas
     );
     if offloaded {
         let group = group?;
-        // Both sides must say so [S4 2].
+        // Both sides must say so.
         let global = sides.iter().all(|(classes, _)| {
             let class = classes
                 .group_replication

@@ -1,14 +1,14 @@
-//! Whether a DRPolicy can be used, and its peer classes. What a silent cluster had stays as it was: a policy must not
+//! Whether a DRPolicy can be used, and its peer classes. What an unreachable cluster had stays as it was: a policy must not
 //! change its nature in the disaster that it is there for.
 
-use farshore_common::{Seen, conditions, words};
+use farshore_common::meta;
+use farshore_common::{Problem, Seen, conditions, words};
 use farshore_ramen_api::conditions::VALIDATED;
 use farshore_ramen_api::policy::{DRPolicyStatus, DrType, PeerClass, PeerClasses};
 use farshore_ramen_api::{DRCluster, DRPolicy};
 use jiff::Timestamp;
 
 use super::peer_classes::{self, Classes, Wanted};
-use super::place;
 use super::report::Report;
 
 /// One cluster of the policy.
@@ -55,8 +55,8 @@ pub fn decide(o: &Observed, now: Timestamp) -> DRPolicyStatus {
     }
     let mut report = Report::new(&status.conditions, o.policy.metadata.generation, now);
     match fault(o, &status) {
-        None => report.say(VALIDATED, true, "Succeeded", "drpolicy validated"),
-        Some((reason, message)) => report.say(VALIDATED, false, reason, message),
+        None => report.set(VALIDATED, true, "Succeeded", "drpolicy validated"),
+        Some((reason, message)) => report.set(VALIDATED, false, reason, message),
     }
     DRPolicyStatus {
         conditions: report.conditions,
@@ -87,21 +87,21 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
         return Some((
             "DeletionBlocked",
             format!(
-                "this drpolicy is referenced in existing drpc resource name '{users}'; it goes when they are deleted"
+                "this drpolicy is referenced in existing drpc resource name '{users}'. Delete them first."
             ),
         ));
     }
     if spec.dr_clusters.first() == spec.dr_clusters.last() {
         return Some((
             "ValidationFailed",
-            "spec.drClusters names one cluster twice; create the policy anew".into(),
+            "spec.drClusters lists one cluster twice. Recreate the policy.".into(),
         ));
     }
     if let Some(side) = o.sides.iter().find(|side| side.cluster.is_none()) {
         return Some((
             "DRClusterNotFound",
             format!(
-                "DRCluster {} of spec.drClusters does not exist; create it",
+                "DRCluster {} in spec.drClusters does not exist. Create it.",
                 side.name
             ),
         ));
@@ -113,11 +113,11 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
     if !statuses.any(|status| conditions::is_true(&status.conditions, VALIDATED)) {
         return Some((
             "DRClustersUnavailable",
-            "neither DRCluster is Validated. Look with: kubectl describe drcluster".into(),
+            "Neither DRCluster is Validated. Run: kubectl describe drcluster".into(),
         ));
     }
     if status.sync.is_some() && status.async_.is_some() {
-        let message = "the clusters share some storage and replicate other; a policy can be for one sort only. Leave spec.schedulingInterval empty for the shared, or take the label storageid from its classes";
+        let message = "The clusters have both shared and replicated storage, and a policy can cover only one type. For shared storage, leave spec.schedulingInterval empty. For replicated storage, remove the label storageid from the shared classes.";
         return Some(("DRPolicyConflictFound", message.into()));
     }
     if status.dr_type.is_none() {
@@ -127,17 +127,18 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
                 classes: Seen::Unknown(why),
                 ..
             }) => words::unavailable(name, why),
-            Some(side) => format!("cluster {} has not named its classes yet", side.name),
+            Some(side) => format!("cluster {} has not reported its classes yet", side.name),
             None => format!(
-                "no StorageClass has the label ramendr.openshift.io/storageid on both clusters, and replication classes for schedulingInterval {:?}",
+                "no StorageClass has the label ramendr.openshift.io/storageid on both clusters together with replication classes for schedulingInterval {:?}",
                 spec.scheduling_interval
             ),
         };
         return Some((
             "ValidationFailed",
-            format!(
-                "there is no peer class: {why}. Look on each cluster with: kubectl get drclusterconfig -o yaml"
-            ),
+            Problem::new("No peer class was found", why)
+                .advise("Check the classes on each cluster")
+                .run("kubectl get drclusterconfig -o yaml")
+                .into(),
         ));
     }
     let age = |policy: &DRPolicy| {
@@ -159,11 +160,11 @@ fn fault(o: &Observed, status: &DRPolicyStatus) -> Option<(&'static str, String)
             && shared
             && age(other) < age(&o.policy)
     })?;
-    let older = place(&older.metadata).1;
+    let older = meta::name(&older.metadata);
     Some((
         "DRPolicyConflictFound",
         format!(
-            "the Metro policy {older} has one of these clusters already, and a fence would hit both; use that policy"
+            "Metro policy {older} already includes one of these clusters, and fencing would affect both policies. Use {older}."
         ),
     ))
 }

@@ -2,7 +2,7 @@
 //! not evaluated keeps its old generation, and whoever reads it takes it for unknown.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::Wait;
+use farshore_common::{Cause, Problem};
 use farshore_ramen_api::conditions::UNSUPPORTED;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -22,7 +22,7 @@ impl Report {
         }
     }
 
-    pub fn say(
+    pub fn set(
         &mut self,
         type_: &str,
         truth: impl Into<Truth>,
@@ -40,33 +40,14 @@ impl Report {
         );
     }
 
-    /// Sets a condition whose message says since when it has this value, and why the last attempt failed.
-    pub fn wait(
-        &mut self,
-        type_: &str,
-        truth: impl Into<Truth>,
-        reason: &str,
-        wait: Wait,
-        trouble: Option<&str>,
-    ) {
-        let truth = truth.into();
-        let old =
-            conditions::get(&self.conditions, type_).filter(|old| old.status == truth.as_str());
-        let since = wait
-            .since
-            .or(old.map(|old| old.last_transition_time.0))
-            .or(Some(self.now));
-        self.say(type_, truth, reason, Wait { since, ..wait }.after(trouble));
-    }
-
     /// Sets a condition that is not there yet.
-    pub fn begin(&mut self, type_: &str, truth: Truth, reason: &str, message: &str) {
+    pub fn init(&mut self, type_: &str, truth: Truth, reason: &str, message: &str) {
         if conditions::get(&self.conditions, type_).is_none() {
-            self.say(type_, truth, reason, message);
+            self.set(type_, truth, reason, message);
         }
     }
 
-    pub fn drop(&mut self, type_: &str) {
+    pub fn remove(&mut self, type_: &str) {
         conditions::remove(&mut self.conditions, type_);
     }
 
@@ -78,13 +59,23 @@ impl Report {
             .map(|(field, _)| *field)
             .collect();
         if set.is_empty() {
-            return self.drop(UNSUPPORTED);
+            return self.remove(UNSUPPORTED);
         }
         let message = format!(
-            "Without effect: {}. Only PVs and PVCs are protected, by the storage's own replication; deploy everything else from Git",
+            "Ignored fields: {}. Storage replication protects only PVs and PVCs. Deploy everything else from Git.",
             set.join(", ")
         );
-        self.say(UNSUPPORTED, true, "FieldsIgnored", message);
+        self.set(UNSUPPORTED, true, "FieldsIgnored", message);
+    }
+}
+
+/// The message of a problem, with the error of the last attempt if there was one.
+pub(super) fn with_last_error(problem: Problem, error: Option<&Cause>) -> String {
+    match error {
+        Some(error) => problem
+            .advise(format!("The last attempt failed: {error}"))
+            .into(),
+        None => problem.into(),
     }
 }
 

@@ -1,13 +1,14 @@
 //! What an object store holds of a VRG, under `<namespace>/<name>/`.
 
 use farshore_common::Seen;
+use farshore_common::meta::annotation;
 use farshore_common::object::{name, namespace, text};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::meta::annotations;
 use serde_json::{Map, Value, json};
 
+use super::epoch;
 use super::kinds::Kind;
-use super::{annotation, epoch};
 
 /// Key of the VRG itself. It is written last and deleted last, so it vouches for the others.
 pub const VRG_KEY: &str = "v1alpha1.VolumeReplicationGroup/a";
@@ -72,8 +73,8 @@ pub fn newest(stores: &Stores) -> Option<&Stored> {
         .max_by_key(|stored| (stored.epoch(), written(stored)))
 }
 
-/// `S3 profile a: why` for each store that did not answer.
-pub(super) fn silent(stores: &Stores) -> Vec<String> {
+/// `S3 profile a (why)` for each store that could not be read.
+pub(super) fn unreadable(stores: &Stores) -> Vec<String> {
     let why = |(profile, seen): &(String, Seen<Stored>)| {
         Some(format!("S3 profile {profile} ({})", seen.unknown()?))
     };

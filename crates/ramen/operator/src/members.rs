@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use farshore_common::meta;
 use farshore_ramen_api::meta::labels::GLOBAL_VGR;
-use farshore_ramen_core::place;
 use farshore_runtime::frame::{Frame, Own, lock};
 use futures::StreamExt;
 use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
@@ -28,10 +28,10 @@ fn pace(members: usize) -> Duration {
 }
 
 /// The groups of objects `K`, of which a member needs to know `M`.
-pub(crate) struct Roster<K, M> {
+pub(crate) struct GroupMembers<K, M> {
     project: fn(&K) -> M,
     groups: Mutex<BTreeMap<String, Arc<Group<M>>>>,
-    begun: UnboundedSender<String>,
+    new_groups: UnboundedSender<String>,
 }
 
 struct Group<M> {
@@ -41,21 +41,21 @@ struct Group<M> {
 }
 
 /// The groups that nobody follows yet.
-pub(crate) struct Begun(UnboundedReceiver<String>);
+pub(crate) struct NewGroups(UnboundedReceiver<String>);
 
 /// What is done with each list that a change has brought about.
 pub(crate) type Listed<K> = for<'a> fn(&'a Frame, &'a str, &'a [K]) -> BoxFuture<'a, Result<()>>;
 
-impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
-    pub fn new(project: fn(&K) -> M) -> (Self, Begun) {
-        let (begun, names) = mpsc::unbounded();
+impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
+    pub fn new(project: fn(&K) -> M) -> (Self, NewGroups) {
+        let (new_groups, names) = mpsc::unbounded();
         (
             Self {
                 project,
                 groups: Mutex::default(),
-                begun,
+                new_groups,
             },
-            Begun(names),
+            NewGroups(names),
         )
     }
 
@@ -68,7 +68,7 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
         let mut groups = lock(&self.groups);
         let group = groups.entry(name.into()).or_insert_with(|| {
             // Closed only at shutdown.
-            let _ = self.begun.unbounded_send(name.into());
+            let _ = self.new_groups.unbounded_send(name.into());
             Arc::new(Group {
                 listed: None.into(),
                 readers: Mutex::default(),
@@ -82,8 +82,7 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
     pub async fn members(&self, frame: &Frame, name: &str, reader: &K) -> Result<Arc<Vec<M>>> {
         let group = self.group(name);
         let mut listed = group.listed.lock().await;
-        let own = (farshore_ramen_core::label(reader.meta(), GLOBAL_VGR) == name)
-            .then(|| (self.project)(reader));
+        let own = (meta::label(reader.meta(), GLOBAL_VGR) == name).then(|| (self.project)(reader));
         let members = match &*listed {
             Some((_, members)) if own.is_none_or(|own| members.contains(&own)) => members.clone(),
             _ => {
@@ -92,7 +91,7 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
                     .1
             }
         };
-        let (namespace, name) = place(reader.meta());
+        let (namespace, name) = meta::namespace_and_name(reader.meta());
         lock(&group.readers).insert((namespace.into(), name.into()));
         Ok(members)
     }
@@ -117,7 +116,8 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
         if let Some((at, members)) = listed {
             sleep_until(*at + pace(members.len())).await;
         }
-        let objects = frame
+        // Others use this list as evidence.
+ let objects = frame.live()
             .own::<K>("")
             .list(&format!("{GLOBAL_VGR}={name}"))
             .await?;
@@ -135,8 +135,8 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
     }
 
     /// Keeps the lists up to date, for ever.
-    pub async fn run(&self, frame: &Frame, begun: Begun, then: Listed<K>) {
-        begun
+    pub async fn run(&self, frame: &Frame, new_groups: NewGroups, then: Listed<K>) {
+        new_groups
             .0
             .for_each_concurrent(
                 None,
@@ -152,11 +152,11 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
             let listed = self
                 .list(&following, name, &group, &mut *group.listed.lock().await)
                 .await;
-            let told = match listed {
+            let result = match listed {
                 Ok((objects, _)) => then(frame, name, &objects).await.map(|()| objects.len()),
                 Err(error) => Err(error),
             };
-            match told {
+            match result {
                 Ok(0) if self.end(name, &group) => return,
                 Ok(members) => {
                     let _ = timeout(LONGEST, changed).await;
@@ -164,7 +164,7 @@ impl<K: Own, M: PartialEq + Send + Sync> Roster<K, M> {
                     sleep(pace(members)).await;
                 }
                 Err(error) => {
-                    tracing::warn!(group = name, %error, "again in {} s", RETRY.as_secs());
+                    tracing::warn!(group = name, %error, "cannot update the group; retrying in {} s", RETRY.as_secs());
                     sleep(RETRY).await;
                 }
             }

@@ -1,25 +1,39 @@
 //! What both processes do alike.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::time::Duration;
 
 use farshore_common::object::{name, namespace, text};
 use farshore_ramen_api::config::{self, RamenConfig};
 use farshore_ramen_core::{Write, kinds};
-use farshore_runtime::frame::{Collection, Frame, lock};
+use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Watch};
+use farshore_runtime::Process;
+use farshore_ramen_api::GROUP;
 use serde_json::Value;
 
 use crate::{ReconcileError, Result};
 
+/// The frame of a process. `kubeconfig` finds that of another cluster.
+pub(crate) fn frame(process: &Process, manager: &'static str, kubeconfig: Option<FindKubeconfig>) -> Frame {
+    let engine = Engine {
+        manager,
+        group: GROUP,
+        all_namespaces: true,
+        watch: Box::new(|_, read| watch(read)),
+        kubeconfig,
+        remote_read_timeout: Duration::from_secs(10),
+        strict: true,
+    };
+    Frame::new(process, engine)
+}
+
 /// One watch for each kind, over all namespaces: applications are in hundreds. Secrets are read again when they are used.
-pub(crate) fn watch(read: &Collection) -> Option<Collection> {
+fn watch(read: &Collection) -> Option<Watch> {
     match &*read.kind {
         "Secret" | "Namespace" => None,
-        "ConfigMap" => Some(read.clone()),
-        _ => Some(Collection {
-            namespace: String::new(),
-            ..read.clone()
-        }),
+        "ConfigMap" => Some(Watch::cache(read.clone())),
+        // Most of these belong to no protected application.
+        "Pod" | "PersistentVolume" | "VolumeAttachment" => Some(Watch::metadata(read.everywhere())),
+        _ => Some(Watch::cache(read.everywhere())),
     }
 }
 
@@ -32,7 +46,7 @@ pub(crate) async fn config(frame: &Frame, name: &str) -> Result<RamenConfig> {
         .await?;
     serde_saphyr::from_str(text(&map["data"][config::KEY])).map_err(|why| {
         ReconcileError::new(format!(
-            "key {} of ConfigMap {namespace}/{name} cannot be read ({why}); correct it",
+            "key {} of ConfigMap {namespace}/{name} is invalid: {why}",
             config::KEY
         ))
     })
@@ -53,25 +67,6 @@ pub(crate) async fn write(frame: &Frame, write: &Write) -> Result<()> {
             objects
                 .delete_uid(name(object), text(&object["metadata"]["uid"]))
                 .await
-        }
-    }
-}
-
-/// Why the last steps for each object failed. The status is written before the steps, so the next decision tells of it.
-#[derive(Default)]
-pub(crate) struct Troubles(Mutex<BTreeMap<String, String>>);
-
-impl Troubles {
-    pub fn of(&self, path: &str) -> Option<String> {
-        lock(&self.0).get(path).cloned()
-    }
-
-    /// A conflict is no trouble: somebody wrote, and the next look sees it.
-    pub fn note(&self, path: String, done: &Result<()>) {
-        match done {
-            Ok(()) => drop(lock(&self.0).remove(&path)),
-            Err(error) if error.is_conflict() => {}
-            Err(error) => drop(lock(&self.0).insert(path, error.to_string())),
         }
     }
 }

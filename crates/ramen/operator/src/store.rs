@@ -51,8 +51,7 @@ impl Store<'_> {
             .s3_store_profiles
             .iter()
             .find(|profile| profile.s3_profile_name == name);
-        let profile =
-            profile.ok_or("it is not among the s3StoreProfiles in the operator's ConfigMap")?;
+        let profile = profile.ok_or("it is not in s3StoreProfiles of the operator's ConfigMap")?;
         let keys = self
             .frame
             .secret(
@@ -88,7 +87,7 @@ impl Store<'_> {
             .map(|profile| {
                 (
                     profile.clone(),
-                    Seen::Unknown("it is slower than another".into()),
+                    Seen::Unknown("it responded slower than another store".into()),
                 )
             })
             .collect();
@@ -220,7 +219,7 @@ async fn object<T: DeserializeOwned>(bucket: &Bucket, key: &str) -> Result<Optio
         .map_err(|why| why.to_string());
     let decoded = read.and_then(|_| serde_json::from_slice(&json).map_err(|why| why.to_string()));
     Ok(decoded
-        .inspect_err(|why| tracing::warn!(key, why, "a stored object is damaged"))
+        .inspect_err(|why| tracing::warn!(key, why, "a stored object is corrupt"))
         .ok())
 }
 

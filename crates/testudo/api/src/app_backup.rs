@@ -1,4 +1,4 @@
-//! AppBackup: Velero Backups of one template on one cluster (S3).
+//! AppBackup: Velero Backups of one template on one cluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::velero;
 
-/// Takes Velero Backups on a cluster, on request or on a schedule. Deleting it deletes them.
+/// Takes Velero Backups on a cluster, on request or on a schedule. Deleting the AppBackup deletes its backups.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -42,20 +42,20 @@ pub struct AppBackupSpec {
     /// The Cluster to back up.
     #[schemars(length(min = 1, max = 253))]
     pub cluster: String,
-    /// Five-field cron expression of a Velero Schedule, in UTC. With none or `@manual`, and no action, one backup is
-    /// taken at once.
+    /// Cron expression of a Velero Schedule, in UTC. If it is empty or `@manual` and no action is set, one backup is taken
+    /// immediately.
     #[serde(default)]
     pub schedule: String,
     /// The spec of a Velero Backup. Its storageLocation names a StorageRepository. includedNamespaces is required;
     /// ["*"] means all.
     pub template: velero::BackupSpec,
-    /// Carried out once, when it differs from status.lastAction and is not older.
+    /// A request. It runs once, if it differs from status.lastAction and is not older.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<BackupAction>,
-    /// DisasterPolicy of type AutoBackup whose schedule and ttl take the place of those given here.
+    /// DisasterPolicy of type AutoBackup. Its schedule and ttl override those set here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disaster_policy: Option<String>,
-    /// Pauses the schedule. Actions are still carried out.
+    /// Pauses the schedule. Actions still run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
     /// Passed to the Velero Schedule.
@@ -64,7 +64,7 @@ pub struct AppBackupSpec {
     /// Passed to the Velero Schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub use_owner_references_in_backup: Option<bool>,
-    /// Longest time of a backup, not counting its wait in Velero's queue; 2h when absent.
+    /// Timeout of a backup, excluding its time in Velero's queue. Default 2h.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = super::DURATION))]
     pub timeout: Option<String>,
@@ -74,18 +74,18 @@ pub struct AppBackupSpec {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupAction {
-    /// Backup and Retry take a new backup. Cancel gives up a running one. Delete removes one with its data.
+    /// Backup and Retry take a new backup. Cancel stops a running backup. Delete removes a backup and its data.
     #[serde(rename = "type")]
     pub type_: BackupActionType,
-    /// When it was asked for. The name of the backup is made from it.
+    /// Time of the request. The backup's name is derived from it.
     pub request_at: Time,
-    /// The Velero Backup to cancel or delete. Cancel without it means all that run.
+    /// The Velero Backup to cancel or delete. Without it, Cancel stops all running backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_backup: Option<String>,
 }
 
 string_enum! {
-    /// What an AppBackup is asked to do.
+    /// Type of a request to an AppBackup.
     pub enum BackupActionType { Backup = "Backup", Retry = "Retry", Cancel = "Cancel", Delete = "Delete" }
 }
 
@@ -103,7 +103,7 @@ string_enum! {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AppBackupStatus {
-    /// Whether backups can be asked of Velero. It says nothing of their outcome.
+    /// Whether Velero can accept backups. It does not reflect their outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<AppBackupPhase>,
     /// Outcome of the newest backup.
@@ -112,13 +112,13 @@ pub struct AppBackupStatus {
     /// Backups that exist on the cluster.
     #[serde(default)]
     pub total_backups: i64,
-    /// Whether a backup was ever asked for.
+    /// Whether a backup was ever requested.
     #[serde(default)]
     pub has_run_initial_backup: bool,
-    /// The last action that was taken on.
+    /// The last action that was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_action: Option<BackupAction>,
-    /// The 20 newest backups, newest first. Completed ones leave when they are deleted.
+    /// The 20 newest backups, newest first. A completed backup is removed from the list when it is deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<BackupRecord>,
     /// Status of the newest Velero Backup.
@@ -128,16 +128,16 @@ pub struct AppBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub schedule_status: Option<Value>,
-    /// Since when Velero cannot be reached or cannot work.
+    /// Time since which Velero has been unreachable or unusable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stalled_since: Option<Time>,
-    /// Clusters on which something was made, to be removed with this object.
+    /// Clusters with Velero objects that are deleted together with this AppBackup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<String>,
     /// ReconcileError, InvalidSpec, TimeoutExceeded, BackupFailed or BackupPartiallyFailed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What waits or failed, and what to do.
+    /// The current problem, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -146,37 +146,37 @@ pub struct AppBackupStatus {
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupRecord {
-    /// Its name.
+    /// Name of the Velero Backup.
     pub name: String,
-    /// The Cluster that it is taken of.
+    /// The Cluster that is backed up.
     #[serde(default)]
     pub cluster: String,
-    /// Velero's phase; Requested until Velero's object was seen, TimeoutFailed or Canceled when it was given up.
+    /// Velero's phase. Requested until the Velero Backup exists; TimeoutFailed or Canceled if the operator stopped it.
     pub phase: String,
-    /// Its outcome. PartiallyFailed counts as Failed.
+    /// The outcome. PartiallyFailed counts as Failed.
     pub managed_status: BackupState,
-    /// When the operator took it on.
+    /// When the operator accepted the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_timestamp: Option<Time>,
-    /// When Velero began, by that cluster's clock.
+    /// When Velero started, by that cluster's clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_timestamp: Option<Time>,
-    /// When it ended.
+    /// When the backup ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_timestamp: Option<Time>,
-    /// When Velero deletes it.
+    /// When Velero deletes the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiration: Option<Time>,
-    /// Errors that Velero counted.
+    /// Number of errors reported by Velero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub errors: Option<i64>,
-    /// Warnings that Velero counted.
+    /// Number of warnings reported by Velero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warnings: Option<i64>,
-    /// Velero's progress and hookStatus, once it has ended.
+    /// Velero's progress and hookStatus, once the backup has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_status: Option<velero::Status>,
-    /// Why it failed.
+    /// Why the backup failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! AppRestore: one Velero Restore on a registered cluster, and the proof that its data arrived (S3).
+//! AppRestore: one Velero Restore on a registered cluster, and the proof that its data arrived.
 
 use std::collections::BTreeMap;
 
@@ -36,8 +36,8 @@ pub mod reason {
     pub const SKELETON_INCOMPLETE: &str = "SkeletonIncomplete";
 }
 
-/// Restores one Velero Backup on a registered cluster. It succeeds only when every volume of the backup is shown to have
-/// arrived, and refuses to write volumes that are in use.
+/// Restores one Velero Backup on a registered cluster. The restore succeeds only when every volume is verified. It never writes
+/// to volumes that are in use.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -62,52 +62,52 @@ pub struct AppRestoreSpec {
     /// Name of the Velero Backup.
     #[schemars(length(min = 1, max = 253))]
     pub backup_source: String,
-    /// The Cluster on which the backup was taken; `cluster` when absent. It need not answer.
+    /// The Cluster on which the backup was taken. Defaults to `cluster`. It may be unreachable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<String>,
-    /// The StorageRepository that holds the backup; when absent, the one that the Backup on `cluster` names.
+    /// The StorageRepository that holds the backup. Defaults to the one named by the Backup on `cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_repository: Option<String>,
-    /// The Velero Restore.
+    /// The spec of the Velero Restore.
     pub template: velero::RestoreSpec,
-    /// Changes to the objects on their way.
+    /// Changes to apply to the restored objects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resource_modifier_rules: Vec<ResourceModifierRule>,
-    /// Changes to the images of workloads, from the backup's prefix to the target's. The rules above win over them.
+    /// Rewrites of workload images, from the backup's prefix to the target's. resourceModifierRules take precedence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_rewrites: Vec<ImagePrefixes>,
-    /// Set by syncs and drills. Data: files that the backup lacks are removed from the volumes, and the trafficless pods
-    /// are deleted afterwards. Resources: refused while a workload of the backup runs on the target.
+    /// Set by syncs and drills. Data: files that are not in the backup are removed from the volumes, and the trafficless pods are
+    /// deleted afterwards. Resources: the restore is refused while a workload of the backup runs on the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<Part>,
-    /// Cancels the restore, or repeats one that did not succeed.
+    /// Cancels the restore, or retries a failed one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<RestoreAction>,
-    /// How long Velero may work on it, such as `1h`. The time in Velero's queue does not count.
+    /// Timeout of the restore, such as `1h`, excluding its time in Velero's queue.
     #[schemars(regex(pattern = r"^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
 }
 
 string_enum! {
-    /// The two halves of a standby.
+    /// The part of a standby that a restore covers.
     pub enum Part { Data = "Data", Resources = "Resources" }
 }
 
-/// A request to an AppRestore. Each is followed once.
+/// A request to an AppRestore. Each request runs once.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreAction {
-    /// Cancel; Withdraw, which cancels only if Velero has not begun; Retry or Restore.
+    /// Cancel, Retry, Restore, or Withdraw, which cancels only if Velero has not started.
     #[serde(rename = "type")]
     #[schemars(regex(pattern = "^([Cc]ancel|[Ww]ithdraw|[Rr]etry|[Rr]estore)$"))]
     pub type_: String,
-    /// When it was asked for.
+    /// Time of the request.
     pub request_at: Time,
 }
 
 string_enum! {
-    /// Pending: nothing was asked of Velero. Initiating: the Velero Restore is being created. Restoring: it exists.
+    /// Pending: preparing. Initiating: the Velero Restore is being created. Restoring: the Velero Restore exists.
     pub enum RestorePhase {
         Pending = "Pending",
         Initiating = "Initiating",
@@ -126,26 +126,26 @@ impl RestorePhase {
     }
 }
 
-/// How far a restore is.
+/// Progress of a restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppRestoreStatus {
     /// The phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<RestorePhase>,
-    /// Why it did not succeed.
+    /// Why the restore did not succeed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What it waits for, or how it ended.
+    /// Current progress, problem or result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// When the phase, or the clean-up, began.
+    /// When the current phase or the cleanup started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// When something was last seen to move.
+    /// When progress was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_progress_time: Option<Time>,
-    /// The phase that follows when Velero has stopped and the trafficless pods are gone.
+    /// The phase that is set once Velero has stopped and the trafficless pods are deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<RestorePhase>,
     /// Whether volumes on the target may have been written to.
@@ -164,16 +164,16 @@ pub struct AppRestoreStatus {
     /// Job has 1, or 0 if it was suspended.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replicas: BTreeMap<String, i32>,
-    /// How the target differs from the backup in ways that a restore does not mend, by the type of a sync's condition.
+    /// Differences between the target and the backup that a restore does not fix, keyed by the condition type of the sync.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub differences: BTreeMap<String, String>,
-    /// The last action that was followed.
+    /// The last action that was processed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_action: Option<RestoreAction>,
 }
 
 string_enum! {
-    /// What became of a PVC. The last five say why the backup has no data of it.
+    /// Result for a PVC. The last five values give the reason why the backup has no data for it.
     pub enum VolumeState {
         Pending = "Pending",
         Verified = "Verified",
@@ -193,27 +193,27 @@ impl VolumeState {
     }
 }
 
-/// A PVC on its way to the target.
+/// A PVC of the backup, and its restore.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Volume {
-    /// Its namespace on the target.
+    /// Namespace of the PVC on the target.
     pub namespace: String,
     /// Name of the PVC.
     pub pvc: String,
-    /// What became of it.
+    /// Result for the PVC.
     pub state: VolumeState,
-    /// The pod through which it is copied.
+    /// The pod through which the data is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
-    /// That pod's name for the volume.
+    /// Name of the volume in that pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<String>,
     /// Velero's snapshot; absent when the volume was empty.
     #[serde(rename = "snapshotID")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_id: Option<String>,
-    /// In the status of a DataSync: when the backup was requested whose data the standby's PVC holds.
+    /// In a DataSync's status: request time of the backup that the standby's PVC holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_time: Option<Time>,
     /// Bytes in the backup.
@@ -225,10 +225,10 @@ pub struct Volume {
     /// Files counted on the target afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<i64>,
-    /// Files removed from the target because the backup does not have them.
+    /// Files removed from the target because they are not in the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_files: Option<i64>,
-    /// Why it failed; of a verified volume, why it may hold files that the backup does not have.
+    /// Why the volume failed. For a verified volume: why it may hold files that are not in the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -32,16 +32,16 @@ pub struct ClusterSpec {
     /// Secret in the operator's namespace with a self-contained kubeconfig.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_config_secret_ref: Option<KubeConfigSecretRef>,
-    /// The kubeconfig in base64, readable by whoever may read Clusters. Prefer kubeConfigSecretRef.
+    /// The kubeconfig in base64. Anyone who can read Clusters can read it. Prefer kubeConfigSecretRef.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_config: Option<String>,
     /// A bearer token, used with endpoint when there is no kubeconfig. Prefer kubeConfigSecretRef.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
-    /// URL of the API server. The operator's system must trust its certificate.
+    /// URL of the API server. The operator's system trust store must include its CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    /// Without effect: images are rewritten by an instance's restorePolicy.
+    /// Has no effect. To rewrite images, use the instance's restorePolicy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_sources: Vec<ImageSource>,
     /// How this cluster reaches images and the object store. The operator does not install Velero.
@@ -49,14 +49,14 @@ pub struct ClusterSpec {
     pub velero_install: Option<VeleroInstall>,
 }
 
-/// Where a kubeconfig is kept.
+/// Reference to a kubeconfig in a Secret.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KubeConfigSecretRef {
     /// Name of the Secret.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its key; `kubeconfig` when absent.
+    /// Key in the Secret. Default `kubeconfig`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
@@ -65,9 +65,9 @@ pub struct KubeConfigSecretRef {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ImageSource {
-    /// Its name.
+    /// Name of the registry.
     pub name: String,
-    /// Its host and path.
+    /// Host and path of the registry.
     pub registry: String,
 }
 
@@ -75,28 +75,28 @@ pub struct ImageSource {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VeleroInstall {
-    /// Without effect: the image of trafficless pods is set in the DataSync.
+    /// Has no effect. Set the image of trafficless pods in the DataSync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_registry: Option<String>,
-    /// Without effect: trafficless pods keep the pull secrets of the application.
+    /// Has no effect. Trafficless pods use the application's pull secrets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry_credential_secret_ref: Option<LocalRef>,
-    /// URL of the object store as this cluster reaches it, in place of the StorageRepository's endpoint.
+    /// URL of the object store as seen from this cluster. Overrides the StorageRepository's endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bsl_endpoint: Option<String>,
 }
 
-/// What the last probe found. What it could not ask stays as it was.
+/// Result of the last probe. Fields that it could not read keep their previous values.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
-    /// Whether backups and restores can run there.
+    /// Whether backups and restores can run on the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ClusterPhase>,
-    /// Why not, in CamelCase.
+    /// Why the cluster is not Ready, in CamelCase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Why not, and what to do.
+    /// Why the cluster is not Ready, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// URL of the API server.
@@ -108,17 +108,17 @@ pub struct ClusterStatus {
     /// Version of Velero's server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_version: Option<String>,
-    /// The image whose version that is.
+    /// The Velero image that reported this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_image: Option<String>,
-    /// UID of the namespace kube-system, which tells clusters apart.
+    /// UID of the namespace kube-system, which identifies the cluster.
     #[serde(
         rename = "clusterUID",
         default,
         skip_serializing_if = "Option::is_none"
     )]
     pub cluster_uid: Option<String>,
-    /// When the kubeconfig was last found to open another cluster than before.
+    /// When the kubeconfig was last found to point to a different cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_time: Option<Time>,
     /// Number of nodes.
@@ -127,13 +127,13 @@ pub struct ClusterStatus {
     /// Number of namespaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_count: Option<i64>,
-    /// When the credential expires, if it is a JSON Web Token that says so.
+    /// When the credential expires, if it is a JSON Web Token with an expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_expiration: Option<Time>,
-    /// When a probe last found something new.
+    /// When a probe last changed this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_check_time: Option<Time>,
-    /// Since when it is Ready.
+    /// When the cluster last became Ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_timestamp: Option<Time>,
     /// The generation that was probed.

@@ -7,7 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Pairs two Clusters through a StorageRepository. Which of them is primary at a time is said by each instance.
+/// Pairs two Clusters through a StorageRepository. Each DisasterInstance records which of them is its primary.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -35,39 +35,39 @@ use serde::{Deserialize, Serialize};
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self.sourceCluster != self.targetCluster", "sourceCluster and targetCluster must be two clusters"))]
+#[x_kube(validation = ("self.sourceCluster != self.targetCluster", "sourceCluster and targetCluster must differ"))]
 #[x_kube(validation = ("self.sourceCluster == oldSelf.sourceCluster && self.targetCluster == oldSelf.targetCluster", "the clusters cannot be changed: a failover swaps their roles, and another pair needs another DisasterConfig"))]
 #[x_kube(validation = ("!has(self.dataSyncType) || self.dataSyncType in ['', 'fsb']", "only fsb, Velero's file-system backup, is implemented"))]
 #[x_kube(validation = ("!has(self.imageRewrite) || !self.imageRewrite.enabled", "imageRewrite is not implemented: use the action rewriteImage in the instance's restorePolicy.bulkModifierActions"))]
 pub struct DisasterConfigSpec {
-    /// The Cluster on which applications run at first.
+    /// The initial primary Cluster.
     #[schemars(length(min = 1, max = 253))]
     pub source_cluster: String,
-    /// The Cluster that is their standby at first.
+    /// The initial standby Cluster.
     #[schemars(length(min = 1, max = 253))]
     pub target_cluster: String,
-    /// The StorageRepository; `default` when empty.
+    /// The StorageRepository. Default `default`.
     #[serde(default)]
     pub storage_repository: String,
-    /// DisasterPolicy of type DataSync, for instances that name none.
+    /// Default DisasterPolicy of type DataSync for the instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_policy: Option<String>,
-    /// DisasterPolicy of type ResourceSync, for instances that name none.
+    /// Default DisasterPolicy of type ResourceSync for the instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_sync_policy: Option<String>,
     /// How data is copied: `fsb`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_type: Option<String>,
-    /// Cannot be enabled: images are rewritten by an instance's restorePolicy.
+    /// Cannot be enabled. To rewrite images, use the instance's restorePolicy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_rewrite: Option<ImageRewrite>,
-    /// Deprecated, without effect: use dataSyncPolicy.
+    /// Deprecated and has no effect. Use dataSyncPolicy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_interval: Option<i64>,
-    /// Deprecated, without effect: use resourceSyncPolicy.
+    /// Deprecated and has no effect. Use resourceSyncPolicy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources_sync_interval: Option<i64>,
-    /// Deprecated, without effect: use resourceSyncPolicy.
+    /// Deprecated and has no effect. Use resourceSyncPolicy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources_sync_policy: Option<i64>,
 }
@@ -82,7 +82,7 @@ impl DisasterConfigSpec {
     }
 }
 
-/// The older way to rewrite images.
+/// Legacy image rewriting.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
@@ -92,23 +92,23 @@ pub struct ImageRewrite {
     pub enabled: bool,
 }
 
-/// Whether syncs can run between the two.
+/// Whether syncs can run between the two clusters.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterConfigStatus {
-    /// NotReady passes when a cluster or the store is back; Error needs a change.
+    /// NotReady clears when the cluster or store recovers. Error requires a configuration change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ConfigPhase>,
-    /// Why it is not Ready, in CamelCase.
+    /// Why the config is not Ready, in CamelCase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Why, and what to do.
+    /// Why the config is not Ready, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// For each of its clusters that was replaced by another of the same name, when.
+    /// For each cluster that was replaced by another of the same name, the time of the replacement.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaced_clusters: BTreeMap<String, Time>,
-    /// Ready.
+    /// `Ready`, and `ClusterReady.<name>` for each of the two Clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

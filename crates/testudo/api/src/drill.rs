@@ -1,4 +1,4 @@
-//! DisasterDrill: a rehearsal of a failover that leaves the application and its standby alone.
+//! DisasterDrill: a test failover that does not affect the application or its standby.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use super::instance::VeleroHooks;
 use super::operation::{GroupProgress, StepName, StepStatus};
 use super::restore_policy::RestorePolicy;
 
-/// Restores the last backups of an instance or a group into namespaces of its own and starts the copy.
+/// Tests a failover: restores the latest backups of an instance or group into separate namespaces and starts the application
+/// there.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -53,16 +54,17 @@ pub struct DisasterDrillSpec {
     #[schemars(length(min = 1, max = 253))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_name: Option<String>,
-    /// The cluster; the instance's secondary when absent. Never its primary.
+    /// The cluster to run on. Defaults to the instance's secondary. It cannot be the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
-    /// Protected namespace to the drill's namespace, which must not exist. On the secondary cluster each needs an entry.
+    /// Maps each protected namespace to a namespace for the drill, which must not exist yet. On the secondary cluster, every
+    /// protected namespace needs an entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub namespace_mapping: BTreeMap<String, String>,
-    /// Lets a drill that is Ready begin.
+    /// Starts the drill once it is Ready.
     #[serde(default)]
     pub confirmed: bool,
-    /// Removes the drill's namespaces. Deleting the drill does so too.
+    /// Deletes the drill's namespaces. Deleting the drill does the same.
     #[serde(default)]
     pub cleanup: bool,
     /// Accepts an instance that is neither Protected nor Active.
@@ -71,10 +73,10 @@ pub struct DisasterDrillSpec {
     /// Waits for ready pods even if the instance has `skipPodReadyCheck`.
     #[serde(default)]
     pub wait_until_ready: bool,
-    /// In place of the instance's policy, except for its rules that name `drill` in `applyTo`.
+    /// Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
-    /// In place of the instance's hooks. Only `dataRestore` may be set.
+    /// Overrides the instance's hooks. Only `dataRestore` may be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_hooks: Option<VeleroHooks>,
 }
@@ -92,14 +94,14 @@ string_enum! {
     pub enum RestoreMode { FullRestore = "FullRestore", ResourceOnly = "ResourceOnly", Mixed = "Mixed" }
 }
 
-/// What was checked before the drill; of a group, what holds for all members.
+/// Results of the checks before the drill. For a group, each holds for all members.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ValidationResults {
-    /// The target cluster answers.
+    /// The target cluster is reachable.
     #[serde(default)]
     pub cluster_reachable: bool,
-    /// The instance may be drilled as asked.
+    /// The instance is valid for this drill.
     #[serde(default)]
     pub instance_valid: bool,
     /// There are backups to restore.
@@ -113,7 +115,7 @@ pub struct ValidationResults {
     pub last_resource_sync_time: Option<Time>,
 }
 
-/// How far a drill has come.
+/// Progress of a drill.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterDrillStatus {
@@ -123,52 +125,52 @@ pub struct DisasterDrillStatus {
     /// What is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_mode: Option<RestoreMode>,
-    /// The same for each instance.
+    /// The restore mode of each instance.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub instance_restore_modes: BTreeMap<String, RestoreMode>,
-    /// What was checked.
+    /// Results of the checks before the drill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validation_results: Option<ValidationResults>,
     /// The cluster; `(Auto)` when each member of a group uses its secondary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
-    /// The DisasterOperation that runs it or cleans it up.
+    /// The DisasterOperation that runs or cleans up the drill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation_name: Option<String>,
     /// The AppRestore of the data, or else of the resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_name: Option<String>,
-    /// The operation's step at work.
+    /// The operation's current step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_step: Option<StepName>,
     /// The operation's steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepStatus>,
-    /// The levels, of a group.
+    /// Progress of each level, for a group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_progress: Option<GroupProgress>,
-    /// The clusters on which it may have made namespaces.
+    /// The clusters on which the drill may have created namespaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<String>,
-    /// The last value of the annotation `restart-timestamp` that was followed.
+    /// The last processed value of the annotation `restart-timestamp`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_restart: Option<String>,
-    /// When this run was first looked at.
+    /// When this run started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// When it became Ready.
+    /// When the drill became Ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_time: Option<Time>,
-    /// When it began to restore.
+    /// When the restore started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub execution_time: Option<Time>,
-    /// When it completed or failed.
+    /// When the drill completed or failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// Why it failed, in CamelCase.
+    /// Why the drill failed, in CamelCase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What it waits for, or how it ended.
+    /// Current progress, problem or result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::operation::RetryPolicy;
 
-/// Orders instances in levels. An operation on the group is done to one level after the other.
+/// Orders DisasterInstances in levels. An operation on the group runs level by level.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -36,39 +36,39 @@ use super::operation::RetryPolicy;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterGroupSpec {
-    /// Names of DisasterInstances, level 0 first. The members of a level go at the same time.
+    /// Names of DisasterInstances, level 0 first. The members of a level run in parallel.
     pub levels: Vec<Vec<String>>,
-    /// How operations go through the levels.
+    /// How operations run through the levels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<GroupPolicy>,
 }
 
-/// How operations go through the levels of a group.
+/// How operations run through the levels of a group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupPolicy {
-    /// Whether further members are begun after one has failed; `Stop` when absent.
+    /// Whether further members start after one has failed. Default `Stop`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail_policy: Option<FailPolicy>,
-    /// Most members at work at a time; no limit when absent or 0.
+    /// Maximum number of members that run in parallel. No limit if absent or 0.
     #[schemars(range(min = 0))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parallelism: Option<i32>,
-    /// Time for each step of a member, in minutes, unless the operation has its own.
+    /// Timeout of each step of a member, in minutes, unless the operation sets one.
     #[schemars(range(min = 0, max = 1440))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_min: Option<i32>,
-    /// Retries of each member, unless the operation has its own.
+    /// Retry policy of each member, unless the operation sets one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_policy: Option<RetryPolicy>,
 }
 
 string_enum! {
-    /// What follows the failure of a member.
+    /// What happens after a member fails.
     pub enum FailPolicy { Stop = "Stop", Continue = "Continue" }
 }
 
-/// What is known of a group.
+/// Status of a group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterGroupStatus {
@@ -81,7 +81,7 @@ pub struct DisasterGroupStatus {
     /// What is wrong, in CamelCase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The same for a person.
+    /// What is wrong, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// `Ready`: all members are Protected.

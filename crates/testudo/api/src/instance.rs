@@ -1,4 +1,4 @@
-//! DisasterInstance: one protected application, and which cluster runs it (S3).
+//! DisasterInstance: one protected application, and which cluster runs it.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::operation::OperationType;
 use super::restore_policy::RestorePolicy;
 
-/// Protects the namespaces of one application: keeps a standby of them on the other cluster of a DisasterConfig.
+/// Protects the namespaces of one application by keeping a standby on the other cluster of a DisasterConfig.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -49,30 +49,30 @@ pub struct DisasterInstanceSpec {
     /// Name of the DisasterConfig.
     #[schemars(length(min = 1, max = 253))]
     pub config: String,
-    /// The protected namespaces, each by its name. An empty list protects nothing.
+    /// Names of the protected namespaces. An empty list protects nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namespaces: Vec<String>,
     /// Limits what is synced, stopped and started to the objects with these labels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
-    /// DisasterPolicy of the data sync, in place of the config's.
+    /// DisasterPolicy of the data sync. Overrides the config's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_policy: Option<String>,
-    /// DisasterPolicy of the resource sync, in place of the config's.
+    /// DisasterPolicy of the resource sync. Overrides the config's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_sync_policy: Option<String>,
-    /// Time for one step of an operation, one backup or one restore, in minutes. 60 unless the OperatorRuntimeConfig says otherwise.
+    /// Timeout of one operation step, backup or restore, in minutes. Default 60, or as set in the OperatorRuntimeConfig.
     #[schemars(range(min = 1, max = 1440))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation_timeout_minutes: Option<i32>,
-    /// How the standby is kept from running. Only `replica` exists.
+    /// How the standby is kept stopped. Only `replica` is supported.
     #[x_kube(validation = ("self == 'replica' || self == ''", "spec.podRestoreMethod must be replica: no other method is implemented"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_restore_method: Option<String>,
     /// Whether a failover completes without waiting for ready pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_pod_ready_check: Option<bool>,
-    /// How objects are changed on their way to the standby.
+    /// How objects are changed when they are restored on the standby.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
     /// Velero hooks of the data sync.
@@ -80,7 +80,7 @@ pub struct DisasterInstanceSpec {
     pub velero_hooks: Option<VeleroHooks>,
 }
 
-/// Hooks that are handed to Velero.
+/// Hooks that are passed to Velero.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VeleroHooks {
@@ -104,19 +104,19 @@ string_enum! {
 }
 
 string_enum! {
-    /// Why no sync may write to the secondary cluster. `Failover` and `Undo`: that operation may have started the
-    /// application there. `FormerPrimary`: it holds the data from before a failover, which an undo returns to.
+    /// Why syncs may not write to the secondary cluster. `Failover` and `Undo`: that operation may have started the application
+    /// there. `FormerPrimary`: the cluster holds the data from before a failover, which an undo returns to.
     pub enum StandbyLock { Failover = "Failover", FormerPrimary = "FormerPrimary", Undo = "Undo" }
 }
 
-/// What is known of a DisasterInstance.
+/// Status of a DisasterInstance.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterInstanceStatus {
     /// The state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fsm_state: Option<FsmState>,
-    /// The operations that make sense now.
+    /// The operations that apply in the current state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub available_operations: Vec<OperationType>,
     /// The cluster that runs the application: the source of syncs.
@@ -128,16 +128,16 @@ pub struct DisasterInstanceStatus {
     /// Set while no sync may write to the secondary cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_lock: Option<StandbyLock>,
-    /// When the last lock ended. Only a sync that began later shows what the standby holds.
+    /// When the last lock ended. Only syncs that started later describe the standby.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_unlock_time: Option<Time>,
     /// Hash of `spec.namespaces` and `spec.labelSelector`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope_hash: Option<String>,
-    /// When they were last changed, or the secondary cluster was replaced. Only a sync that began later counts.
+    /// When the namespaces or selector last changed, or the secondary cluster was replaced. Only syncs that started later count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope_change_time: Option<Time>,
-    /// The one operation that may act on the instance now.
+    /// The only operation that may currently act on the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_operation: Option<CurrentOperation>,
     /// Name of its DataSync.
@@ -152,16 +152,16 @@ pub struct DisasterInstanceStatus {
     /// End of the last resource sync that succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_resource_sync_time: Option<Time>,
-    /// What a loss of the primary cluster would cost. Absent while the standby has no recovery point.
+    /// How much data would be lost with the primary cluster. Absent while the standby has no recovery point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo: Option<Rpo>,
-    /// In `ConfigError`: the state before it.
+    /// In `ConfigError`: the previous state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_stable_fsm_state: Option<FsmState>,
-    /// Why it is not protected, in CamelCase.
+    /// Why the instance is not protected, in CamelCase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The same for a person.
+    /// The current state or problem, and what to do next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// `Protected`, `RoleDrift` and `Overlap`.
@@ -169,37 +169,37 @@ pub struct DisasterInstanceStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// The DisasterOperation whose turn it is.
+/// The DisasterOperation that holds the instance.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CurrentOperation {
-    /// Its name.
+    /// Name of the operation.
     pub name: String,
-    /// Its UID.
+    /// UID of the operation.
     pub uid: String,
-    /// What it does.
+    /// Type of the operation.
     pub operation_type: OperationType,
 }
 
-/// The recovery point, and how old recovery points have become of late.
+/// The current recovery point and the recent RPO.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rpo {
-    /// The standby holds what was written before this moment. Its age is the RPO now.
+    /// The standby holds all data written before this time. Its age is the current RPO.
     pub recovery_point: Time,
-    /// The age that the recovery point before it had reached when it was replaced, in seconds.
+    /// Age of the previous recovery point when it was replaced, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_seconds: Option<i64>,
-    /// The greatest such age in the sync's history, in seconds.
+    /// Maximum of that age in the sync history, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worst_seconds: Option<i64>,
-    /// The newer half of these ages against the older half. Absent with fewer than four.
+    /// Compares the newer half of these ages with the older half. Absent with fewer than four values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trend: Option<Trend>,
 }
 
 string_enum! {
-    /// Where the RPO is heading.
+    /// Trend of the RPO.
     pub enum Trend { Improving = "Improving", Stable = "Stable", Worsening = "Worsening" }
 }
 

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Deprecated, without effect: use a DisasterPolicy of type AutoBackup.
+/// Deprecated and has no effect. Use a DisasterPolicy of type AutoBackup.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -35,7 +35,7 @@ pub struct BackupPolicySpec {
     pub ttl: Option<String>,
 }
 
-/// Deprecated, without effect: use a DisasterInstance.
+/// Deprecated and has no effect. Use a DisasterInstance.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -60,7 +60,7 @@ pub struct DisasterBackupSpec {
     /// Namespace on the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Objects in it.
+    /// Selects objects in that namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub label_selector: Option<Value>,
@@ -72,7 +72,7 @@ pub struct DisasterBackupSpec {
     pub new_storage_name: Option<String>,
 }
 
-/// Deprecated, without effect: use a DisasterOperation.
+/// Deprecated and has no effect. Use a DisasterOperation.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -94,20 +94,20 @@ pub struct DisasterBackupSpec {
 pub struct DisasterJobSpec {
     /// The DisasterBackup.
     pub disaster_backup: String,
-    /// When it ran.
+    /// When the job ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule_type: Option<String>,
-    /// What it copied.
+    /// What the job copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_type: Option<String>,
 }
 
-/// What an earlier operator wrote.
+/// Status written by an earlier operator.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
 pub struct LegacyStatus {
-    /// Its last phase.
+    /// The last phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
 }

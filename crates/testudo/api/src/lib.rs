@@ -1,4 +1,4 @@
-//! The kinds of Testudo: pilot-light disaster recovery over Velero (S3).
+//! The kinds of Testudo: pilot-light disaster recovery over Velero.
 
 #![allow(
     clippy::duplicated_attributes,

@@ -15,11 +15,11 @@ pub mod labels {
     pub const ORIGIN: &str = "testudo.softcdata.com/app-resource-origin";
     /// The value of [`ORIGIN`].
     pub const ORIGIN_INSTANCE: &str = "disaster-instance";
-    /// `datasync` or `resourcesync`, on the same (S3).
+    /// `datasync` or `resourcesync`, on the same.
     pub const OWNER_KIND: &str = "testudo.softcdata.com/app-resource-owner-kind";
-    /// Name of the sync, on the same (S3).
+    /// Name of the sync, on the same.
     pub const OWNER_NAME: &str = "testudo.softcdata.com/app-resource-owner-name";
-    /// On a Velero Backup: name of its AppBackup (S3).
+    /// On a Velero Backup: name of its AppBackup.
     pub const APP_BACKUP_NAME: &str = "testudo.softcdata.com/app-backup-name";
     /// On a Velero Backup: UID of its AppBackup.
     pub const APP_BACKUP_UID: &str = "testudo.softcdata.com/app-backup-uid";
@@ -39,7 +39,7 @@ pub mod labels {
     pub const MANAGED_BY: &str = "managed-by";
     /// On a BackupStorageLocation: name of its StorageRepository.
     pub const STORAGE_REPOSITORY: &str = "testudo.softcdata.com/storage-repository";
-    /// "true" on a pod that only receives data (S3).
+    /// "true" on a pod that only receives data.
     pub const TRAFFICLESS: &str = "trafficless";
     /// On a trafficless pod: the restore that made it.
     pub const TRAFFICLESS_RUN: &str = "testudo.softcdata.com/trafficless-run";

@@ -45,7 +45,7 @@ pub fn resource_sync(instance: &str) -> String {
     label(&format!("dr-rs-{instance}"))
 }
 
-/// AppBackup of a DataSync (S3).
+/// AppBackup of a DataSync.
 pub fn data_backup(data_sync: &str) -> String {
     label(&format!("ds-{data_sync}"))
 }
@@ -77,7 +77,7 @@ pub fn schedule(app_backup: &str) -> String {
     format!("app-schedule-{}", shortened(app_backup, 35))
 }
 
-/// AppRestore of a DataSync for this Velero Backup (S3). Syncs whose names begin alike have only 24 bits to tell their
+/// AppRestore of a DataSync for this Velero Backup. Syncs whose names begin alike have only 24 bits to tell their
 /// restores apart: whoever finds one must check that it is of the backup meant.
 pub fn data_restore(data_sync: &str, backup: &str) -> String {
     format!("rec-ds-{}-{}", head(data_sync, 20), md5(backup))
@@ -108,7 +108,7 @@ pub fn modifiers(app_restore: &str, uid: &str) -> String {
     label(&format!("am-{app_restore}-{}", head(uid, 8)))
 }
 
-/// BackupStorageLocation of the backups taken of `source_cluster`, on whichever cluster (S3).
+/// BackupStorageLocation of the backups taken of `source_cluster`, on whichever cluster.
 pub fn location(repository: &str, source_cluster: &str) -> String {
     label(&format!("{repository}-{source_cluster}"))
 }

@@ -1,4 +1,4 @@
-//! DisasterOperation: one thing that is done to an instance or a group.
+//! DisasterOperation: one operation on an instance or a group.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::instance::{StandbyLock, VeleroHooks};
 use super::restore_policy::RestorePolicy;
 
-/// Does one thing, once, to a DisasterInstance or to each member of a DisasterGroup. Its switches may be changed while it runs.
+/// Runs one operation, once, on a DisasterInstance or on each member of a DisasterGroup. You can change its options while it
+/// runs.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -43,7 +44,7 @@ use super::restore_policy::RestorePolicy;
     "operationType, instanceName and groupName are immutable: create another DisasterOperation"
 ))]
 pub struct DisasterOperationSpec {
-    /// What is done.
+    /// The operation to run.
     pub operation_type: OperationType,
     /// The instance, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
@@ -53,32 +54,32 @@ pub struct DisasterOperationSpec {
     #[schemars(length(min = 1, max = 253))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_name: Option<String>,
-    /// Goes on when the cluster that the application leaves cannot be synced or stopped. Both are still tried.
+    /// Continues if the cluster that the application leaves cannot be synced or stopped. Both are still attempted.
     #[serde(default)]
     pub force: bool,
-    /// Leaves out the step `FinalSync`.
+    /// Skips the step `FinalSync`.
     #[serde(default)]
     pub skip_final_sync: bool,
-    /// A failover leaves the application running on the source.
+    /// Makes a failover leave the application running on the source.
     #[serde(default)]
     pub skip_scale_down_source: bool,
-    /// The last resort: a failover starts the application on volumes that hold no complete backup.
+    /// Last resort: lets a failover start the application on volumes that hold no complete backup.
     #[serde(default)]
     pub allow_incomplete_standby: bool,
-    /// Does not wait for ready pods; in place of the instance's setting.
+    /// Skips waiting for ready pods. Overrides the instance's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_pod_ready_check: Option<bool>,
-    /// The older spelling of `skipPodReadyCheck: false`.
+    /// Legacy form of `skipPodReadyCheck: false`.
     #[serde(default)]
     pub wait_until_ready: bool,
-    /// Time for each step, in minutes; the instance's when absent or 0.
+    /// Timeout of each step, in minutes. Defaults to the instance's if absent or 0.
     #[schemars(range(min = 0, max = 1440))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_minutes: Option<i32>,
-    /// Whether a step that failed is tried again.
+    /// Retries of failed steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_policy: Option<RetryPolicy>,
-    /// Holds a drill back until it is confirmed.
+    /// Holds a drill until it is confirmed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directive: Option<Directive>,
     /// Where and how `drill` restores, and what `drill-cleanup` removes.
@@ -108,7 +109,7 @@ impl DisasterOperationSpec {
 }
 
 string_enum! {
-    /// What an operation does.
+    /// Type of an operation.
     pub enum OperationType {
         Failover = "failover", Reprotect = "reprotect", Undo = "undo", Cancel = "cancel", Reset = "reset",
         Pause = "pause", Resume = "resume", SyncOnce = "synconce", SyncData = "syncdata", SyncResource = "syncresource",
@@ -116,25 +117,25 @@ string_enum! {
     }
 }
 
-/// How often failed steps are tried again.
+/// How failed steps are retried.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RetryPolicy {
-    /// Retries of all steps together; none when absent.
+    /// Maximum number of retries across all steps. Default 0.
     #[schemars(range(min = 0, max = 100))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_retries: Option<i32>,
-    /// Pause before a retry, in seconds; 5 when absent.
+    /// Delay before a retry, in seconds. Default 5.
     #[schemars(range(min = 0, max = 86400))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_interval_seconds: Option<i32>,
 }
 
-/// A person's word to a drill.
+/// Confirmation of a drill.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Directive {
-    /// While false, the drill does not begin.
+    /// The drill does not start while this is false.
     #[serde(default)]
     pub confirmed: bool,
 }
@@ -143,19 +144,19 @@ pub struct Directive {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DrillConfig {
-    /// The cluster; the instance's secondary when absent.
+    /// The cluster to run on. Defaults to the instance's secondary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
-    /// Protected namespace to the drill's namespace.
+    /// Maps each protected namespace to a namespace for the drill.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub namespace_mapping: BTreeMap<String, String>,
     /// Accepts an instance that is neither Protected nor Active.
     #[serde(default)]
     pub skip_validation: bool,
-    /// In place of the instance's policy, except for its rules that name `drill` in `applyTo`.
+    /// Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
-    /// In place of the instance's hooks. Only `dataRestore` may be set.
+    /// Overrides the instance's hooks. Only `dataRestore` may be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_hooks: Option<VeleroHooks>,
 }
@@ -186,26 +187,26 @@ string_enum! {
     pub enum AutoCancelMode { DirectRollback = "DirectRollback", CancelPath = "CancelPath" }
 }
 
-/// One step, and how it went.
+/// Status of one step.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
-    /// Which step.
+    /// Name of the step.
     pub name: StepName,
-    /// Its state.
+    /// State of the step.
     pub state: StepState,
-    /// When its last attempt began.
+    /// When the last attempt started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// When it ended.
+    /// When the step ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// What it waits for, or how it ended.
+    /// Result of the step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
-/// The roles as an operation has left them so far. The instance takes them over.
+/// The roles that the operation has set so far. The instance copies them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleStatus {
@@ -218,15 +219,15 @@ pub struct RoleStatus {
     pub standby_lock: Option<StandbyLock>,
 }
 
-/// How far an operation on a group has come.
+/// Progress of an operation on a group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupProgress {
-    /// The level at work, from 0.
+    /// The current level, from 0.
     pub current_level_index: i32,
     /// Number of levels.
     pub total_levels: i32,
-    /// The levels as the group had them when the operation began.
+    /// The group's levels when the operation started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub level_statuses: Vec<LevelStatus>,
 }
@@ -235,70 +236,70 @@ pub struct GroupProgress {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LevelStatus {
-    /// Its place, from 0.
+    /// Index of the level, from 0.
     pub index: i32,
-    /// Its state.
+    /// State of the level.
     pub state: OperationState,
-    /// Its members.
+    /// Members of the level.
     pub instances: Vec<String>,
     /// The members whose operation failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_instances: Vec<String>,
-    /// When it began.
+    /// When the level started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// When it ended.
+    /// When the level ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
 }
 
-/// How far an operation has come.
+/// Progress of an operation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterOperationStatus {
     /// The state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<OperationState>,
-    /// Why it failed, in CamelCase.
+    /// Why the operation failed, in CamelCase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What it waits for, or how it ended.
+    /// Current progress, problem or result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// The step at work, or the one that failed.
+    /// The current step, or the one that failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_step: Option<StepName>,
     /// All steps, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepStatus>,
-    /// The cluster that the steps call source: the primary when it began; for an undo, the former primary.
+    /// The source cluster: the primary when the operation started. For an undo, the former primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<String>,
-    /// The cluster that the steps call target.
+    /// The target cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
-    /// Whether the schedules were paused when it began. A rollback then leaves them so.
+    /// Whether the schedules were paused when the operation started. A rollback then leaves them paused.
     #[serde(default)]
     pub schedules_were_paused: bool,
-    /// Whether it carries on what an earlier failover left halfway. Such a failover is not rolled back.
+    /// Whether this failover continues an earlier one that stopped halfway. Such a failover is not rolled back.
     #[serde(default)]
     pub resumed: bool,
-    /// The application starts with what was written before this moment.
+    /// The application starts with the data written before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point: Option<Time>,
-    /// For each cluster that the step cannot read, since when.
+    /// For each cluster that the step cannot read, the time since which it has been unreachable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable_since: BTreeMap<String, Time>,
     /// Retries so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_count: Option<i32>,
-    /// When the step that failed is tried again.
+    /// When the failed step is retried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_retry_time: Option<Time>,
-    /// The roles as it has left them so far.
+    /// The roles that the operation has set so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_status: Option<RoleStatus>,
-    /// The levels, of an operation on a group.
+    /// Progress of each level, for an operation on a group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_status: Option<GroupProgress>,
     /// A drill's AppRestore of volume data.
@@ -310,22 +311,22 @@ pub struct DisasterOperationStatus {
     /// Whether a failed failover is or was rolled back.
     #[serde(default)]
     pub auto_cancel_triggered: bool,
-    /// When the rollback began.
+    /// When the rollback started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_triggered_at: Option<Time>,
-    /// The step whose failure began it.
+    /// The step whose failure triggered the rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_trigger_step: Option<StepName>,
-    /// How it rolls back.
+    /// How the failover is rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_mode: Option<AutoCancelMode>,
-    /// What that step failed with.
+    /// The error of that step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_reason: Option<String>,
     /// State of the rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_status: Option<OperationState>,
-    /// The rollback's step at work.
+    /// The rollback's current step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_current_step: Option<StepName>,
     /// The rollback's steps.
@@ -334,13 +335,13 @@ pub struct DisasterOperationStatus {
     /// When the rollback ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_completion_time: Option<Time>,
-    /// It ended halfway: a person must choose where the application shall run.
+    /// The operation stopped halfway. You must choose where the application runs.
     #[serde(default)]
     pub manual_intervention_required: bool,
-    /// When it began.
+    /// When the operation started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// When it ended.
+    /// When the operation ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `VolumesLeftBehind`, `MixedRecoveryPoints` and `StandbyDiffers`.

@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterPolicySpec {
-    /// What it schedules.
+    /// What the policy schedules.
     #[serde(rename = "type")]
     pub type_: PolicyType,
     /// Five-field cron expression.
@@ -42,16 +42,16 @@ pub struct DisasterPolicySpec {
     /// IANA time zone of the schedule, such as Europe/Berlin; UTC when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
-    /// Disabled schedules nothing.
+    /// A Disabled policy schedules nothing.
     pub state: PolicyState,
-    /// Nothing is scheduled before this moment.
+    /// Nothing is scheduled before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// How long backups are kept, such as 72h. For AutoBackup only.
+    /// How long backups are kept, in h, m or s: 720h for 30 days. For AutoBackup only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = super::DURATION))]
     pub ttl: Option<String>,
-    /// For people.
+    /// Free-form description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
@@ -70,7 +70,7 @@ string_enum! {
 }
 
 string_enum! {
-    /// Whether a policy is in force.
+    /// Whether a policy is enabled.
     pub enum PolicyState { Enabled = "Enabled", Disabled = "Disabled" }
 }
 
@@ -79,26 +79,26 @@ string_enum! {
     pub enum PolicyPhase { Active = "Active", Deleting = "Deleting" }
 }
 
-/// Whether the schedule is valid, and its ticks.
+/// Validity of the schedule, and its last and next run.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterPolicyStatus {
     /// Absent while the schedule is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<PolicyPhase>,
-    /// Whether it is in force: Disabled also before startTime.
+    /// The effective state. It is also Disabled before startTime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_state: Option<PolicyState>,
-    /// The last tick.
+    /// The last scheduled time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_execution_time: Option<Time>,
-    /// The next tick.
+    /// The next scheduled time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_execution_time: Option<Time>,
-    /// InvalidSchedule or DeletionBlocked.
+    /// InvalidSchedule, StepOutOfRange or DeletionBlocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What is wrong, and what to do.
+    /// What is wrong, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The generation that was checked.

@@ -28,11 +28,10 @@ pub struct RestorePolicy {
     /// was expanded from them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bulk_modifier_actions: Vec<BulkModifierAction>,
-    /// Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they are used instead of both, except
-    /// for `rewriteImage`.
+    /// Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they replace both, except for `rewriteImage`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modifier_rule_snapshot: Vec<ModifierRule>,
-    /// Identifies the snapshot for the tool that made it. It is not checked.
+    /// Identifies the snapshot for the tool that created it. It is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub modifier_rule_snapshot_hash: Option<String>,
     /// Enables modifier rules. Default false.
@@ -47,13 +46,13 @@ pub struct ResourceSelection {
     /// Only these of the protected namespaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_namespaces: Vec<String>,
-    /// Not these namespaces.
+    /// Namespaces to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_namespaces: Vec<String>,
     /// Only these resources.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_resources: Vec<String>,
-    /// Not these resources.
+    /// Resources to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_resources: Vec<String>,
     /// Added to `includedResources`.
@@ -62,7 +61,7 @@ pub struct ResourceSelection {
     /// Added to `excludedResources`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_namespace_scoped_resources: Vec<String>,
-    /// Not supported: a policy that sets it is refused.
+    /// Not supported. A policy that sets it is rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_cluster_scoped_resources: Vec<String>,
     /// Added to `excludedResources`; `*` turns `includeClusterResources` off.
@@ -97,13 +96,13 @@ pub struct Execution {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClassMapping {
-    /// The pairs.
+    /// The class pairs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mappings: Vec<ClassPair>,
     /// What happens to a class without a pair. Default Keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmatched_policy: Option<UnmatchedPolicy>,
-    /// Fail before the restore if a class that is mapped to does not exist. Default false.
+    /// Fail before the restore if a target class does not exist. Default false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strict_target_validation: Option<bool>,
 }
@@ -112,11 +111,11 @@ pub struct ClassMapping {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClassPair {
-    /// Its name on the source cluster.
+    /// Name of the class on the source cluster.
     pub source_class: String,
-    /// Its name on the target cluster.
+    /// Name of the class on the target cluster.
     pub target_class: String,
-    /// Where the pair holds; every protected namespace if empty.
+    /// Namespaces to which the pair applies. All protected namespaces if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namespaces: Vec<String>,
 }
@@ -133,13 +132,13 @@ pub struct ModifierRule {
     /// Default true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// The restores that it applies to; all if empty.
+    /// The restores to which the rule applies. All if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apply_to: Vec<ApplyTo>,
-    /// The higher one wins. Default 0.
+    /// The rule with the higher priority wins. Default 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
-    /// The objects that it applies to.
+    /// The objects to which the rule applies.
     pub conditions: ModifierConditions,
     /// JSON patches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -147,25 +146,25 @@ pub struct ModifierRule {
     /// A field with one value for each cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pair: Option<ValuePair>,
-    /// The directions that it applies in. Default Auto: both.
+    /// The directions in which the rule applies. Default Auto: both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction_policy: Option<DirectionPolicy>,
-    /// What happens if a rule of equal priority sets the same field otherwise. Default Fail.
+    /// What happens if a rule of equal priority sets the same field to a different value. Default Fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_conflict: Option<OnConflict>,
 }
 
-/// Patches as Velero takes them.
+/// Patches in Velero's format.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VeleroRule {
     /// Applied in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub patches: Vec<JsonPatch>,
-    /// Reserved: a rule that sets it is refused.
+    /// Reserved. A rule that sets it is rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub merge_patches: Vec<PatchData>,
-    /// Reserved: a rule that sets it is refused.
+    /// Reserved. A rule that sets it is rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strategic_patches: Vec<PatchData>,
 }
@@ -194,18 +193,18 @@ pub struct ValuePair {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BulkModifierAction {
-    /// Its name.
+    /// Name of the action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// What is done.
+    /// Type of the action.
     pub action: BulkAction,
     /// Default true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// The restores that it applies to.
+    /// The restores to which the action applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apply_to: Vec<ApplyTo>,
-    /// The directions that it applies in.
+    /// The directions in which the action applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction_policy: Option<DirectionPolicy>,
     /// The key of `removeKey`.
@@ -222,13 +221,13 @@ pub struct BulkModifierAction {
     pub image_rewrite: Option<ImagePrefixes>,
 }
 
-/// The beginning of image names on both clusters.
+/// Image name prefixes on both clusters.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImagePrefixes {
-    /// On the source cluster.
+    /// The prefix on the source cluster.
     pub source_prefix: String,
-    /// On the target cluster.
+    /// The prefix on the target cluster.
     pub target_prefix: String,
     /// What happens to other images.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -238,11 +237,11 @@ pub struct ImagePrefixes {
     pub digest_policy: Option<String>,
 }
 
-/// A Velero resource modifier rule, as an AppRestore shows it (S3).
+/// A Velero resource modifier rule, as an AppRestore shows it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ResourceModifierRule {
-    /// The objects that it applies to.
+    /// The objects to which the rule applies.
     pub conditions: ModifierConditions,
     /// Applied in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -275,7 +274,7 @@ pub struct ModifierConditions {
 pub struct FieldMatch {
     /// JSON pointer.
     pub path: String,
-    /// Read like the value of a patch.
+    /// Parsed like the value of a patch.
     pub value: String,
 }
 
@@ -316,7 +315,7 @@ string_enum! {
 }
 
 string_enum! {
-    /// What happens to a rule that contradicts another.
+    /// What happens to a rule that conflicts with another.
     pub enum OnConflict { Fail = "Fail", Skip = "Skip" }
 }
 

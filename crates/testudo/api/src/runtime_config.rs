@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Limits and intervals of the operator. Durations are written like 90s or 2h and lie between 1s and 24h.
+/// Timeouts and intervals of the operator. Durations have the form 90s or 2h and range from 1s to 24h.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -15,7 +15,7 @@ use serde_json::Value;
     plural = "operatorruntimeconfigs",
     namespaced,
     shortname = "orc",
-    validation = ("self.metadata.name == 'default'", "there is one OperatorRuntimeConfig, named default"),
+    validation = ("self.metadata.name == 'default'", "the OperatorRuntimeConfig must be named default"),
     status = "OperatorRuntimeConfigStatus",
     derive = "PartialEq",
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status"),
@@ -54,15 +54,15 @@ pub struct OperatorRuntimeConfigSpec {
     pub cluster: Option<Value>,
 }
 
-/// Whether the settings are in force.
+/// Whether the settings are in effect.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OperatorRuntimeConfigStatus {
-    /// The last valid spec, which stays in force while the present one is invalid.
+    /// The last valid spec. It stays in effect while the current one is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "super::velero::opaque")]
     pub active: Option<Value>,
-    /// Ready and Invalid; SettingsIgnored names those without effect.
+    /// Ready and Invalid. SettingsIgnored lists settings that have no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

@@ -1,4 +1,4 @@
-//! BackupRestoreStatistics: how many runs ended how.
+//! BackupRestoreStatistics: counts of runs by outcome.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
@@ -43,17 +43,17 @@ use serde::{Deserialize, Serialize};
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("self.scopeRef.kind in ['DataSync', 'ResourceSync', 'AppBackup']", "runs are counted for a DataSync, a ResourceSync or an AppBackup; add these up for a wider scope"))]
+#[x_kube(validation = ("self.scopeRef.kind in ['DataSync', 'ResourceSync', 'AppBackup']", "scopeRef.kind must be DataSync, ResourceSync or AppBackup; for a wider scope, add up their counts"))]
 #[x_kube(validation = ("self.scopeRef.kind == oldSelf.scopeRef.kind && self.scopeRef.name == oldSelf.scopeRef.name", "scopeRef cannot be changed: create another object"))]
 pub struct BackupRestoreStatisticsSpec {
-    /// Breadth of the scope.
+    /// Type of the scope.
     pub scope_type: ScopeType,
-    /// Whose runs are counted.
+    /// The object whose runs are counted.
     pub scope_ref: ScopeRef,
 }
 
 string_enum! {
-    /// Breadth of a scope.
+    /// Type of a scope.
     pub enum ScopeType { App = "app", Namespace = "namespace", Cluster = "cluster", Custom = "custom" }
 }
 
@@ -61,19 +61,19 @@ string_enum! {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScopeRef {
-    /// Its API version.
+    /// API version of the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_version: Option<String>,
-    /// Its kind.
+    /// Kind of the object.
     #[schemars(length(min = 1, max = 253))]
     pub kind: String,
-    /// Its name.
+    /// Name of the object.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its namespace.
+    /// Namespace of the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Its UID.
+    /// UID of the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid: Option<String>,
 }
@@ -82,7 +82,7 @@ pub struct ScopeRef {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupRestoreStatisticsStatus {
-    /// Runs by outcome, also those that have left the history.
+    /// Runs by outcome, including those no longer in the history.
     #[serde(default)]
     pub statistics: Counts,
     /// Runs that were counted and are still in the history.
@@ -97,7 +97,7 @@ pub struct BackupRestoreStatisticsStatus {
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Counts {
-    /// All of them.
+    /// All runs.
     #[serde(default)]
     pub total: i64,
     /// Running now.
@@ -112,7 +112,7 @@ pub struct Counts {
     /// Canceled.
     #[serde(default)]
     pub canceled: i64,
-    /// Ended in another way.
+    /// Ended with another outcome.
     #[serde(default)]
     pub unknown: i64,
 }

@@ -1,4 +1,4 @@
-//! StorageRepository: the bucket through which backups travel.
+//! StorageRepository: the bucket that holds the backups.
 
 use farshore_common::LocalRef;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -6,7 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A bucket of an S3-compatible object store. Each cluster writes below its own name.
+/// A bucket of an S3-compatible object store. Each cluster writes under a prefix with its name.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -27,46 +27,46 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.credentialSecretRef) || (has(self.accessKey) && has(self.secretKey))", "set credentialSecretRef.name to a Secret with the keys accessKey and secretKey"))]
 pub struct StorageRepositorySpec {
-    /// The product, for people: S3, MinIO. The protocol is always S3.
+    /// The product, such as S3 or MinIO. Informational: the protocol is always S3.
     pub storage_type: String,
     /// URL of the object store, with http:// or https://.
     #[schemars(length(min = 1, max = 253))]
     pub endpoint: String,
-    /// Region for signatures; `us-east-1` where the store has none.
+    /// Region for request signatures. Use `us-east-1` if the store has none.
     #[schemars(length(min = 1, max = 253))]
     pub region: String,
-    /// The bucket. It is created if it is missing at first.
+    /// The bucket. It is created if it does not exist initially.
     #[schemars(length(min = 1, max = 253))]
     pub bucket: String,
     /// Secret in the same namespace with the keys `accessKey` and `secretKey`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credential_secret_ref: Option<LocalRef>,
-    /// Readable by whoever may read this object. Prefer credentialSecretRef.
+    /// Anyone who can read this object can read the key. Prefer credentialSecretRef.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_key: Option<String>,
-    /// Readable by whoever may read this object. Prefer credentialSecretRef.
+    /// Anyone who can read this object can read the key. Prefer credentialSecretRef.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
-    /// Where the bucket stands in a URL; PathStyle when absent.
+    /// Whether the bucket is part of the URL's path or host name. Default PathStyle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addressing_style: Option<AddressingStyle>,
-    /// Secret in the same namespace whose key `ca.crt` holds the store's certificate authority.
+    /// Secret in the same namespace with the store's CA in the key `ca.crt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<LocalRef>,
-    /// Checksum that Velero sends with uploads. Set it to "" for a store that refuses Velero's default, CRC32.
+    /// Checksum that Velero sends with uploads. Set it to "" if the store rejects Velero's default, CRC32.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum_algorithm: Option<String>,
-    /// Size above which the condition QuotaExceeded appears. Nothing is refused for it.
+    /// Size above which the condition QuotaExceeded is set. The quota is not enforced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<i64>,
 }
 
 string_enum! {
-    /// Where the bucket stands in a URL.
+    /// Whether the bucket is part of the URL's path or host name.
     pub enum AddressingStyle { PathStyle = "PathStyle", VirtualHostedStyle = "VirtualHostedStyle" }
 }
 
-/// What the operator found when it asked the store.
+/// Result of the last probe of the store.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageRepositoryStatus {
@@ -76,25 +76,25 @@ pub struct StorageRepositoryStatus {
     /// Available or ValidationFailed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What is wrong, and what to do.
+    /// What is wrong, and how to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Size of the bucket, counted every ten minutes; absent above 100,000 objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_space_bytes: Option<i64>,
-    /// Backups in the bucket, counted likewise.
+    /// Number of backups in the bucket, counted together with its size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_backup_count: Option<i64>,
-    /// When a probe last found something new.
+    /// When a probe last changed this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_check_time: Option<Time>,
-    /// When it last became Available.
+    /// When the repository last became Available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_timestamp: Option<Time>,
     /// The generation that was probed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Ready, and QuotaExceeded while it is so.
+    /// Ready, and QuotaExceeded while the quota is exceeded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

@@ -1,4 +1,4 @@
-//! DataSync and ResourceSync: the periodic backup and restore of an instance's volumes and of its other objects (S3).
+//! DataSync and ResourceSync: the periodic backup and restore of an instance's volumes and of its other objects.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -58,7 +58,7 @@ pub mod reason {
     pub const SUPERSEDED: &str = "Superseded";
 }
 
-/// Copies the volumes of a DisasterInstance from its primary to its secondary cluster, by Velero's file-system backup.
+/// Syncs the volumes of a DisasterInstance from its primary to its secondary cluster, using Velero's file-system backup.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -88,11 +88,11 @@ pub struct DataSyncSpec {
     /// What starts a run.
     #[serde(default)]
     pub trigger: Trigger,
-    /// Stops scheduled runs and retries. A run that has begun goes on, and a manual trigger is still followed.
+    /// Stops scheduled runs and retries. A running sync continues, and manual triggers still work.
     #[serde(default)]
     pub paused: bool,
-    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. So does the last success, and
-    /// one backup an hour stays for a day.
+    /// Number of latest runs whose backup and AppRestore are kept. Default 7. The last successful run is always kept, and one
+    /// backup per hour is kept for a day.
     #[schemars(range(min = 1, max = 100))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_backups: Option<i32>,
@@ -101,8 +101,8 @@ pub struct DataSyncSpec {
     pub trafficless_config: Option<TrafficlessConfig>,
 }
 
-/// Copies the objects of a DisasterInstance, other than pods and volumes, to its secondary cluster, with every workload held
-/// still.
+/// Syncs the objects of a DisasterInstance, except pods and volumes, to its secondary cluster. Workloads are restored in a
+/// stopped state.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -132,18 +132,18 @@ pub struct ResourceSyncSpec {
     /// What starts a run.
     #[serde(default)]
     pub trigger: Trigger,
-    /// Stops scheduled runs and retries. A run that has begun goes on, and a manual trigger is still followed.
+    /// Stops scheduled runs and retries. A running sync continues, and manual triggers still work.
     #[serde(default)]
     pub paused: bool,
-    /// How many of the latest runs keep their backup and AppRestore; 7 when absent. So does the last success, and
-    /// one backup an hour stays for a day.
+    /// Number of latest runs whose backup and AppRestore are kept. Default 7. The last successful run is always kept, and one
+    /// backup per hour is kept for a day.
     #[schemars(range(min = 1, max = 100))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_backups: Option<i32>,
-    /// Further resources to leave out, such as `ingresses.networking.k8s.io`.
+    /// Additional resources to exclude, such as `ingresses.networking.k8s.io`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exclude_resources: Vec<String>,
-    /// Accepted with its defaults only.
+    /// Only its defaults are accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_modifier: Option<StandbyModifier>,
 }
@@ -170,18 +170,18 @@ pub struct Trigger {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficlessConfig {
-    /// An image with BusyBox's tools that the target can pull; `busybox:1.36` when absent.
+    /// An image with the BusyBox tools that the target can pull. Default `busybox:1.36`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// What the pod runs; `sleep 3600` when empty.
+    /// The pod's command. Default `sleep 3600`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
-    /// Not needed: all labels of the application are removed.
+    /// Has no effect: all labels of the application are removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove_labels: Vec<String>,
 }
 
-/// How workloads stand by.
+/// How workloads are kept stopped on the standby.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StandbyModifier {
@@ -196,7 +196,7 @@ pub struct StandbyModifier {
 }
 
 string_enum! {
-    /// Ready: the last run is shown to have arrived.
+    /// State of a sync. Ready means that the last run was verified.
     pub enum SyncState { Ready = "Ready", InProgress = "InProgress", Failed = "Failed" }
 }
 
@@ -210,49 +210,49 @@ pub struct SyncStatus {
     /// Why the last run failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// What the run waits for, or why it failed.
+    /// Current progress, or why the run failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// When the last successful run ended. A failure does not move it.
+    /// When the last successful run ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync_time: Option<Time>,
-    /// The latest Velero Backup, whatever became of it.
+    /// The latest Velero Backup, regardless of its outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_backup_name: Option<String>,
-    /// The latest AppRestore, whatever became of it.
+    /// The latest AppRestore, regardless of its outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_restore_name: Option<String>,
     /// The run in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,
-    /// The last run that is shown to have arrived: the restore point.
+    /// The last verified run: the recovery point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_success: Option<Run>,
-    /// The run that left the volumes on its target half written. Absent again when a restore there succeeds.
+    /// The run that left the volumes on its target partly written. Cleared when a restore there succeeds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub torn: Option<Run>,
     /// The runs that have ended, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<Run>,
-    /// Every PVC, as the last restore left it.
+    /// State of every PVC after the last restore.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<Volume>,
     /// Failed runs since the last success.
     #[serde(default)]
     pub consecutive_failures: i32,
-    /// When a failed run is repeated, unless the sync is paused.
+    /// When a failed run is retried, unless the sync is paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_retry_time: Option<Time>,
-    /// How many runs outlasted a tick of the schedule, which was then skipped.
+    /// Number of runs that lasted past the next scheduled time, which was then skipped.
     #[serde(default)]
     pub overruns: i64,
     /// The last value of trigger.manual for which a run was started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_manual: Option<String>,
-    /// The last value of trigger.repair that was followed.
+    /// The last processed value of trigger.repair.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_repair: Option<String>,
-    /// What a person should know.
+    /// Failures and warnings. Each is present only while it applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -280,25 +280,25 @@ string_enum! {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
-    /// What started it.
+    /// What started the run.
     pub trigger: Cause,
-    /// The value of trigger.manual when it began.
+    /// The value of trigger.manual when the run started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manual: Option<String>,
     /// The Cluster that is backed up.
     pub source_cluster: String,
-    /// The Cluster that is restored on.
+    /// The Cluster that is restored to.
     pub target_cluster: String,
-    /// The StorageRepository between them.
+    /// The StorageRepository that holds the backup.
     pub storage_repository: String,
-    /// When it began.
+    /// When the run started.
     pub start_time: Time,
-    /// When its backup was requested: what was written before is in it.
+    /// When the backup was requested. It contains all data written before this time.
     pub backup_time: Time,
-    /// When it ended.
+    /// When the run ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// How long it took, such as `95s`.
+    /// Duration of the run, such as `95s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration: Option<String>,
     /// The Velero Backup.
@@ -322,10 +322,10 @@ pub struct Run {
     /// Bytes in the volumes that were verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,
-    /// How it ended.
+    /// Result of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<RunResult>,
-    /// Why it failed.
+    /// Why the run failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }

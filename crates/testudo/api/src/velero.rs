@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// `apiVersion` of Velero's kinds.
 pub const API_VERSION: &str = "velero.io/v1";
-/// Where Velero and its objects are on every cluster (S3).
+/// Where Velero and its objects are on every cluster.
 pub const NAMESPACE: &str = "velero";
 /// Label on PodVolumeBackups and on restored objects.
 pub const BACKUP_NAME: &str = "velero.io/backup-name";
@@ -47,34 +47,34 @@ pub struct BackupSpec {
     /// Namespaces to back up; all when empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_namespaces: Vec<String>,
-    /// Namespaces to leave out.
+    /// Namespaces to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_namespaces: Vec<String>,
     /// Resources to back up; all when empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_resources: Vec<String>,
-    /// Resources to leave out.
+    /// Resources to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_resources: Vec<String>,
-    /// Cluster-scoped resources to back up. The scoped filters exclude the unscoped ones.
+    /// Cluster-scoped resources to back up. Scoped and unscoped filters cannot be combined.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_cluster_scoped_resources: Vec<String>,
-    /// Cluster-scoped resources to leave out.
+    /// Cluster-scoped resources to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_cluster_scoped_resources: Vec<String>,
     /// Namespaced resources to back up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_namespace_scoped_resources: Vec<String>,
-    /// Namespaced resources to leave out.
+    /// Namespaced resources to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_namespace_scoped_resources: Vec<String>,
-    /// Whether cluster-scoped objects are backed up; when absent, those that the others need.
+    /// Whether cluster-scoped objects are backed up. By default, only those that other objects need.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub include_cluster_resources: Option<bool>,
     /// Selects objects by their labels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
-    /// Selects objects that match any of these; excludes labelSelector.
+    /// Selects objects that match any of these. Cannot be combined with labelSelector.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub or_label_selectors: Vec<LabelSelector>,
     /// Whether volume snapshots are taken.
@@ -101,10 +101,10 @@ pub struct BackupSpec {
     /// How long Velero keeps the backup, such as `720h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<String>,
-    /// How long a CSI snapshot may take, such as `10m`.
+    /// Timeout of a CSI snapshot, such as `10m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub csi_snapshot_timeout: Option<String>,
-    /// How long operations of plugins may take, such as `4h`.
+    /// Timeout of plugin operations, such as `4h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub item_operation_timeout: Option<String>,
     /// For a resource, the order of its objects.
@@ -128,31 +128,31 @@ pub struct BackupSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreSpec {
-    /// The Velero Backup. An AppRestore puts its backupSource here.
+    /// The Velero Backup. An AppRestore sets it to its backupSource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_name: Option<String>,
     /// Namespaces of the backup to restore; all when empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_namespaces: Vec<String>,
-    /// Namespaces to leave out.
+    /// Namespaces to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_namespaces: Vec<String>,
     /// Resources to restore; all when empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub included_resources: Vec<String>,
-    /// Resources to leave out.
+    /// Resources to exclude.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_resources: Vec<String>,
-    /// Whether cluster-scoped objects are restored; when absent, those that the others need.
+    /// Whether cluster-scoped objects are restored. By default, only those that other objects need.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub include_cluster_resources: Option<bool>,
-    /// For a namespace of the backup, the one to restore it into.
+    /// Maps namespaces of the backup to the namespaces to restore into.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub namespace_mapping: BTreeMap<String, String>,
     /// Selects objects by their labels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
-    /// Selects objects that match any of these; excludes labelSelector.
+    /// Selects objects that match any of these. Cannot be combined with labelSelector.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub or_label_selectors: Vec<LabelSelector>,
     /// Whether PersistentVolumes are restored from snapshots.
@@ -162,10 +162,10 @@ pub struct RestoreSpec {
     /// Whether Services keep their node ports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preserve_node_ports: Option<bool>,
-    /// What is done to an object that exists: `none` or `update`, in either case of letters.
+    /// What happens to an object that already exists: `none` or `update`, case-insensitive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub existing_resource_policy: Option<String>,
-    /// How long operations of plugins may take, such as `4h`.
+    /// Timeout of plugin operations, such as `4h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub item_operation_timeout: Option<String>,
     /// Resources whose status is restored too.
@@ -186,7 +186,7 @@ pub struct RestoreSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// Velero's phase; absent until Velero has taken the object up.
+    /// Velero's phase. Absent until Velero has processed the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// Why the phase is FailedValidation.
@@ -201,10 +201,10 @@ pub struct Status {
     /// Number of errors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub errors: Option<i64>,
-    /// When Velero began, by its cluster's clock.
+    /// When Velero started, by its cluster's clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_timestamp: Option<Time>,
-    /// When Velero ended.
+    /// When Velero finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_timestamp: Option<Time>,
     /// When Velero deletes a Backup.
@@ -229,7 +229,7 @@ impl Status {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
-    /// Objects in all.
+    /// Total number of objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_items: Option<i64>,
     /// Objects backed up so far.
@@ -240,14 +240,14 @@ pub struct Progress {
     pub items_restored: Option<i64>,
 }
 
-/// How the hooks of a Backup or Restore went.
+/// Results of the hooks of a Backup or Restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HookStatus {
     /// Hooks that were run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks_attempted: Option<i64>,
-    /// Those of them that failed.
+    /// Hooks that failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks_failed: Option<i64>,
 }

@@ -1,4 +1,4 @@
-//! An application on one cluster: its workloads and pods, and how workloads are held still and released.
+//! An application on one cluster: its workloads and pods, and how workloads are stopped and released.
 //!
 //! A Deployment or StatefulSet is held at zero replicas, where its HorizontalPodAutoscaler rests too. A CronJob or Job is
 //! suspended. A DaemonSet asks for a label that no node has. A standby's skeleton arrives in the same state.
@@ -18,7 +18,7 @@ const STANDBY: &str = "testudo.softcdata.com/standby";
 
 const CLAIM_RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
 
-/// The kinds that are held still.
+/// The kinds that are stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkloadKind {
     Deployment,

@@ -1,6 +1,9 @@
 //! Whether a registered cluster and its Velero can take backups and restore them.
 
-use farshore_common::{Note, words};
+use farshore_common::conditions::CERTIFICATE_INVALID;
+use farshore_common::meta;
+use farshore_common::text::shell;
+use farshore_common::{Cause, CauseKind, Note, Problem, words};
 use farshore_testudo_api::cluster::{Cluster, ClusterPhase, ClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -15,6 +18,8 @@ const KNOWN: std::ops::Range<[u32; 3]> = [1, 17, 0]..[1, 19, 0];
 const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);
 /// Reason while Velero has not said its version.
 const VERSION_PENDING: &str = "VeleroStatusSyncPending";
+const NOT_RUNNING: &str = "VeleroRuntimeNotReady";
+const CLIENT_ERROR: &str = "ClientError";
 
 /// What is known of a cluster.
 #[derive(Clone, Debug)]
@@ -24,12 +29,12 @@ pub struct Observed {
     /// When the token in its kubeconfig expires.
     pub token_expires: Option<Timestamp>,
     /// Its answers, or why there are none.
-    pub answers: Result<Answers, Fault>,
+    pub probed: Result<Probe, Fault>,
 }
 
-/// What a cluster says of itself.
+/// The result of a probe.
 #[derive(Clone, Debug, Default)]
-pub struct Answers {
+pub struct Probe {
     /// Version of Kubernetes.
     pub version: Option<String>,
     /// UID of kube-system.
@@ -52,7 +57,7 @@ fn count(workload: &Value, field: &str) -> i64 {
     workload["status"][field].as_i64().unwrap_or_default()
 }
 
-impl Answers {
+impl Probe {
     fn image(&self) -> Option<&str> {
         self.server["spec"]["template"]["spec"]["containers"][0]["image"].as_str()
     }
@@ -87,44 +92,67 @@ impl Answers {
     }
 
     fn fault(&self, name: &str, version: Option<&str>) -> Option<Fault> {
-        let look = format!("Look with: kubectl --context {name} -n velero get pods");
-        let install =
-            "Install Velero 1.17 or 1.18 with its node agent, as docs/testudo/velero.md says";
+        let unusable = |why: &str| Problem::new(format!("Velero is not usable on {name}"), why);
+        let pods = format!("kubectl --context {} -n velero get pods", shell(name));
+        let down = |why: &str| unusable(why).run(&pods).to_string();
+        let install = "Install Velero 1.17 or 1.18 with its node agent (docs/install/testudo.md)";
+        let install = |why: &str| unusable(why).advise(install).to_string();
         let missing = self.missing_kinds();
-        let (reason, what) = if !missing.is_empty() {
-            (
-                "VeleroCRDVersionIncompatible",
-                format!("velero.io/v1 lacks {}. {install}", words::list(&missing)),
-            )
+        let (reason, message) = if !missing.is_empty() {
+            let why = format!("velero.io/v1 lacks {}", words::list(&missing));
+            ("VeleroCRDVersionIncompatible", install(&why))
         } else if count(&self.server, "readyReplicas") == 0 {
             (
-                "VeleroRuntimeNotReady",
-                format!("Deployment velero/velero has no ready pod. {look}"),
+                NOT_RUNNING,
+                down("Deployment velero/velero has no ready pod"),
             )
         } else if self.agents.is_null() {
             (
-                "VeleroRuntimeNotReady",
-                format!("DaemonSet velero/node-agent does not exist. {install}"),
+                NOT_RUNNING,
+                install("DaemonSet velero/node-agent does not exist"),
             )
         } else if count(&self.agents, "numberReady") == 0 {
             (
-                "VeleroRuntimeNotReady",
-                format!("DaemonSet velero/node-agent has no ready pod. {look}"),
+                NOT_RUNNING,
+                down("DaemonSet velero/node-agent has no ready pod"),
             )
         } else if let Some(version) = version {
             location::version(version).filter(|v| *v < KNOWN.start)?;
-            (
-                "VeleroVersionIncompatible",
-                format!("Velero is {version}. {install}"),
-            )
+            let why = format!("version {version} is too old");
+            ("VeleroVersionIncompatible", install(&why))
         } else {
-            (
-                VERSION_PENDING,
-                format!("Velero has not reported its version. {look}"),
-            )
+            (VERSION_PENDING, down("it has not reported its version yet"))
         };
-        Some(Fault::new(reason, format!("On cluster {name}, {what}")))
+        Some(Fault::new(reason, message))
     }
+}
+
+/// The fault of a cluster whose probe failed.
+pub fn probe_failed(name: &str, cause: Cause) -> Fault {
+    let (reason, state, advice) = match cause.kind {
+        CauseKind::InvalidCertificate => (
+            CERTIFICATE_INVALID,
+            "responds, but the TLS certificate check failed",
+            "Store a kubeconfig with its current CA",
+        ),
+        CauseKind::Unauthorized => (
+            CLIENT_ERROR,
+            "rejects the credential",
+            "Store a valid kubeconfig",
+        ),
+        CauseKind::Forbidden => (
+            CLIENT_ERROR,
+            "denies a request",
+            "Apply charts/testudo-access.yaml on it",
+        ),
+        _ => (
+            CLIENT_ERROR,
+            "is unreachable",
+            "Check that it is up, its kubeconfig is valid and charts/testudo-access.yaml is applied on it",
+        ),
+    };
+    let problem = Problem::new(format!("Cluster {name} {state}"), cause);
+    Fault::new(reason, problem.advise(advice).run("").to_string())
 }
 
 /// The status of a cluster. `users` keep it from being deleted.
@@ -134,44 +162,44 @@ pub fn decide(
     users: &[String],
     now: Timestamp,
 ) -> (ClusterStatus, Vec<Note>) {
-    let name = cluster.metadata.name.as_deref().unwrap_or_default();
+    let name = meta::name(&cluster.metadata);
     let before = cluster.status.clone().unwrap_or_default();
     let mut status = before.clone();
     let mut report = Report::new(&mut status.conditions, &cluster.metadata, now);
     let expiry = |at| {
         format!(
-            "The token of cluster {name} is valid until {}. Store a kubeconfig with a new one.",
+            "The token of cluster {name} is valid until {}. Store a kubeconfig with a new token.",
             words::moment(at)
         )
     };
-    let fault = match (&seen.answers, seen.token_expires) {
+    let fault = match (&seen.probed, seen.token_expires) {
         (Err(_), Some(at)) if at <= now => Some(Fault::new("TokenExpired", expiry(at))),
         (Err(fault), _) => Some(fault.clone()),
-        (Ok(answers), _) => {
-            if before.cluster_uid.is_some() && before.cluster_uid != answers.uid {
-                let message = "The kubeconfig opens another cluster than before. It holds no standby until each instance has synced again.";
+        (Ok(probed), _) => {
+            if before.cluster_uid.is_some() && before.cluster_uid != probed.uid {
+                let message = "The kubeconfig now points to a different cluster. It has no standby until each instance has synced again.";
                 report.notes.push(Note::warning("ClusterReplaced", message));
-                status.replaced_time = Some(super::operation::time(now));
+                status.replaced_time = Some(meta::time(now));
             }
-            status.cluster_uid = answers.uid.clone();
-            status.k8s_version = answers.version.clone();
-            status.node_count = Some(answers.nodes);
-            status.namespace_count = Some(answers.namespaces);
-            if answers.velero_version.is_some() {
-                status.velero_version = answers.velero_version.clone();
-                status.velero_image = answers.image().map(Into::into);
+            status.cluster_uid = probed.uid.clone();
+            status.k8s_version = probed.version.clone();
+            status.node_count = Some(probed.nodes);
+            status.namespace_count = Some(probed.namespaces);
+            if probed.velero_version.is_some() {
+                status.velero_version = probed.velero_version.clone();
+                status.velero_image = probed.image().map(Into::into);
             }
             // One node that is away must not stop the protection of what runs on the others.
-            let [ready, all] = ["numberReady", "desiredNumberScheduled"]
-                .map(|field| count(&answers.agents, field));
+            let [ready, all] =
+                ["numberReady", "desiredNumberScheduled"].map(|field| count(&probed.agents, field));
             let degraded = format!(
-                "{ready} of {all} node agents are ready. Volumes on the other nodes cannot be copied."
+                "{ready} of {all} node agents are ready. Volumes on the other nodes cannot be backed up or restored."
             );
             report.warn(
                 "NodeAgentDegraded",
                 (1..all).contains(&ready).then_some(degraded),
             );
-            answers.fault(name, status.velero_version.as_deref())
+            probed.fault(name, status.velero_version.as_deref())
         }
     };
     let phase = match &fault {
@@ -179,15 +207,21 @@ pub fn decide(
         Some(fault) if fault.reason == VERSION_PENDING => ClusterPhase::Pending,
         Some(_) => ClusterPhase::NotReady,
     };
-    report.ready(fault.as_ref(), "The cluster answers and Velero runs.");
+    report.ready(
+        fault.as_ref(),
+        "The cluster is reachable and Velero is running.",
+    );
     let untested = status
         .velero_version
         .as_ref()
         .filter(|v| location::version(v).is_none_or(|v| v >= KNOWN.end));
     report.warn(
         "VeleroVersionUntested",
-        untested
-            .map(|v| format!("Velero {v} is not 1.17 or 1.18. Run a drill before you rely on it.")),
+        untested.map(|v| {
+            format!(
+                "Velero {v} is untested (1.17 and 1.18 are). Run a drill before you rely on it."
+            )
+        }),
     );
     report.warn(
         "TokenExpiring",
@@ -205,7 +239,7 @@ pub fn decide(
     status.ready_timestamp = fault
         .is_none()
         .then(|| before.ready_timestamp.clone().unwrap_or(Time(now)));
-    (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.message)).unzip();
+    (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.cause.into())).unzip();
     status.observed_generation = cluster.metadata.generation;
     if status != before {
         status.last_check_time = Some(Time(now));
@@ -219,24 +253,24 @@ mod tests {
 
     use super::*;
 
-    fn status_with(change: impl FnOnce(&mut Answers)) -> ClusterStatus {
-        let served: Vec<_> = Answers::default()
+    fn status_with(change: impl FnOnce(&mut Probe)) -> ClusterStatus {
+        let served: Vec<_> = Probe::default()
             .missing_kinds()
             .iter()
             .map(|name| json!({"name": name}))
             .collect();
-        let mut answers = Answers {
+        let mut probed = Probe {
             discovery: json!({"resources": served}),
             server: json!({"status": {"readyReplicas": 1}}),
             agents: json!({"status": {"numberReady": 3, "desiredNumberScheduled": 3}}),
             velero_version: Some("v1.17.0".into()),
-            ..Answers::default()
+            ..Probe::default()
         };
-        change(&mut answers);
+        change(&mut probed);
         let seen = Observed {
             endpoint: None,
             token_expires: None,
-            answers: Ok(answers),
+            probed: Ok(probed),
         };
         decide(
             &Cluster::new("east", Default::default()),
@@ -250,7 +284,7 @@ mod tests {
     #[test]
     fn what_velero_lacks_is_named() {
         assert_eq!(status_with(|_| {}).reason, None);
-        let reason = |change: fn(&mut Answers)| status_with(change).reason.unwrap();
+        let reason = |change: fn(&mut Probe)| status_with(change).reason.unwrap();
         assert_eq!(
             reason(|a| a.discovery = Value::Null),
             "VeleroCRDVersionIncompatible"

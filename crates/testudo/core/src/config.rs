@@ -1,7 +1,7 @@
 //! Whether syncs can run between the two clusters of a DisasterConfig.
 
-use farshore_common::Note;
 use farshore_common::text::shell;
+use farshore_common::{Cause, Note, Problem};
 use farshore_testudo_api::config::{ConfigPhase, DisasterConfig, DisasterConfigStatus};
 use farshore_testudo_api::{Cluster, StorageRepository};
 use jiff::Timestamp;
@@ -39,7 +39,7 @@ pub fn check(
     let uid = |cluster: &Cluster| cluster.status.as_ref().and_then(|s| s.cluster_uid.clone());
     if uid(source).is_some() && uid(source) == uid(target) {
         let message = format!(
-            "The kubeconfigs of {} and {} open the same cluster. Correct one of them.",
+            "The kubeconfigs of {} and {} point to the same cluster. Correct one of them.",
             spec.source_cluster, spec.target_cluster
         );
         return Err((ConfigPhase::Error, Fault::new("SameCluster", message)));
@@ -47,7 +47,7 @@ pub fn check(
     let unready = |reason, what: String, why: Option<&String>| match why {
         Some(why) => (
             ConfigPhase::NotReady,
-            Fault::new(reason, format!("{what} cannot be used. {why}")),
+            Fault::new(reason, format!("{what} is not ready. {why}")),
         ),
         None => (
             ConfigPhase::Pending,
@@ -75,11 +75,13 @@ pub fn check(
 }
 
 /// A cluster's Velero cannot use the repository, for this reason.
-pub fn without_location(cluster: &str, why: &str) -> Unready {
-    let message = format!(
-        "{why}. Look with: kubectl --context {} -n velero describe backupstoragelocations",
+pub fn without_location(cluster: &str, why: Cause) -> Unready {
+    let command = format!(
+        "kubectl --context {} -n velero describe backupstoragelocations",
         shell(cluster)
     );
+    let fact = format!("Velero on {cluster} cannot use the bucket");
+    let message = Problem::new(fact, why).run(command).to_string();
     (
         ConfigPhase::NotReady,
         Fault::new("ApplyStorageRepositoryFailed", message),
@@ -116,8 +118,21 @@ pub fn decide(
         report.notes.clear();
     }
     report.warn("DeletionBlocked", deletion_blocked(users));
+    // For users who may not read Clusters, which can hold credentials.
+    let names = [&config.spec.source_cluster, &config.spec.target_cluster];
+    for (name, cluster) in names.into_iter().zip(clusters) {
+        let type_ = format!("ClusterReady.{name}");
+        match cluster.and_then(|c| Some((c.is_ready(), c.status.as_ref()?))) {
+            Some((ready, probed)) => {
+                let reason = probed.reason.as_deref().unwrap_or("Ready");
+                let message = probed.message.as_deref().unwrap_or_default();
+                report.set(&type_, ready, reason, message);
+            }
+            None => report.warn(&type_, None),
+        }
+    }
     let notes = report.notes;
     status.status = phase.or(Some(ConfigPhase::Ready));
-    (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.message)).unzip();
+    (status.reason, status.message) = fault.map(|f| (f.reason.into(), f.cause.into())).unzip();
     (status, notes)
 }

@@ -1,4 +1,4 @@
-//! The life of a DisasterDrill. The work is done by two operations: see [`super::operation::rehearsal`].
+//! The life of a DisasterDrill. The work is done by two operations: see [`super::operation::drill_steps`].
 //!
 //! ```text
 //! Pending ► Ready ─confirmed─► Executing ► Completed or Failed ─cleanup─► CleaningUp ► CleanedUp
@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::text::shell;
-use farshore_common::{Note, Seen};
+use farshore_common::meta::{name, namespace, time};
+use farshore_common::{Note, Problem, Seen};
 use farshore_testudo_api::drill::{
     DisasterDrill, DisasterDrillStatus, DrillState, RestoreMode, ValidationResults, reason,
 };
@@ -22,10 +22,11 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::instance::Syncs;
-use super::operation::{name, namespace, rehearsal, time};
+use super::operation::drill_steps;
+use super::readiness::unavailable;
 
 /// How long a new drill asks a cluster again before it fails.
-const SILENCE: Duration = Duration::from_secs(30);
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(30);
 
 /// What a drill goes by.
 #[derive(Clone, Debug)]
@@ -170,17 +171,18 @@ impl Decision {
             Ok(members) => members,
             Err(why) => return self.fail(reason::VALIDATION_FAILED, why.clone(), now),
         };
-        let silent = seen.namespaces.iter().find_map(|(cluster, seen)| {
-            Some(format!("Cluster {cluster} cannot be read ({}). Look with: kubectl describe clusters.testudo.softcdata.com {}", seen.unknown()?, shell(cluster)))
+        let unreachable = seen.namespaces.iter().find_map(|(cluster, seen)| {
+            let cause = unavailable(cluster, seen.unknown()?);
+            Some(Problem::new("Cannot validate the drill", cause).to_string())
         });
-        let objection = members.iter().find_map(|(instance, _)| {
+        let validation_error = members.iter().find_map(|(instance, _)| {
             let cluster = target(drill, instance)?;
             let namespaces = seen
                 .namespaces
                 .get(cluster)
                 .and_then(Seen::present)
                 .map_or(&[][..], Vec::as_slice);
-            rehearsal::objection(
+            drill_steps::validation_error(
                 instance,
                 &config(drill),
                 &names::label(name(&drill.metadata)),
@@ -193,14 +195,14 @@ impl Decision {
             .map(|(instance, syncs)| {
                 Ok((
                     name(&instance.metadata).into(),
-                    rehearsal::restore_mode(syncs)?,
+                    drill_steps::restore_mode(syncs)?,
                 ))
             })
             .collect();
         let syncs = || members.iter().map(|(_, syncs)| syncs);
         self.status.validation_results = Some(ValidationResults {
-            cluster_reachable: silent.is_none(),
-            instance_valid: objection.is_none(),
+            cluster_reachable: unreachable.is_none(),
+            instance_valid: validation_error.is_none(),
             backup_available: modes.is_ok(),
             last_data_sync_time: syncs()
                 .map(|s| s.data.status.last_sync_time.clone())
@@ -220,14 +222,14 @@ impl Decision {
             && named_target(drill).is_none()
             && self.status.target_cluster.as_deref() != Some(cluster)
         {
-            return self.fail(reason::TOPOLOGY_CHANGED, format!("Cluster {cluster} has become the secondary since the drill was Ready. Run it again."), now);
+            return self.fail(reason::TOPOLOGY_CHANGED, format!("The secondary cluster changed to {cluster} after the drill became Ready. Run the drill again."), now);
         }
         self.status.target_cluster = Some(cluster.into());
-        match (modes, objection, silent) {
+        match (modes, validation_error, unreachable) {
             (Err(why), ..) => self.fail(reason::BACKUP_UNAVAILABLE, why, now),
             (_, Some(why), _) => self.fail(reason::VALIDATION_FAILED, why, now),
             // Once it is confirmed, its operation does the waiting.
-            (_, _, Some(why)) if !was_ready && now < since + SILENCE => {
+            (_, _, Some(why)) if !was_ready && now < since + UNREACHABLE_AFTER => {
                 self.status.message = Some(why)
             }
             (_, _, Some(why)) if !was_ready => self.fail(reason::VALIDATION_FAILED, why, now),
@@ -250,11 +252,11 @@ impl Decision {
             self.status.operation_name = Some(names::drill_operation(name, now));
             self.enter(
                 DrillState::Executing,
-                "The last backups are being restored.".into(),
+                "Restoring the latest backups.".into(),
             );
         } else {
             self.status.ready_time = Some(time(now));
-            self.enter(DrillState::Ready, format!(r#"Begin it with: kubectl -n {namespace} patch disasterdrill {name} --type merge -p '{{"spec":{{"confirmed":true}}}}'"#));
+            self.enter(DrillState::Ready, format!(r#"The drill starts when you confirm it. Run: kubectl -n {namespace} patch disasterdrill {name} --type merge -p '{{"spec":{{"confirmed":true}}}}'"#));
         }
     }
 
@@ -276,7 +278,8 @@ impl Decision {
             self.status.operation_name.as_deref().unwrap_or_default(),
             spec,
         );
-        operation.metadata.labels = Some(rehearsal::labelled(&names::label(name(&drill.metadata))));
+        operation.metadata.labels =
+            Some(drill_steps::labelled(&names::label(name(&drill.metadata))));
         self.action = Some(Action::Create(Box::new(operation)));
     }
 
@@ -287,7 +290,7 @@ impl Decision {
             }
             return self.fail(
                 reason::OPERATION_NOT_FOUND,
-                "Its DisasterOperation was deleted. Set spec.cleanup to remove what it has made."
+                "The drill's DisasterOperation was deleted. Set spec.cleanup to remove what the drill created."
                     .into(),
                 now,
             );
@@ -308,7 +311,7 @@ impl Decision {
                 self.enter(
                     DrillState::Completed,
                     format!(
-                        "{message} The copy runs until spec.cleanup is set or the drill is deleted."
+                        "{message} The test application runs until you set spec.cleanup or delete the drill."
                     ),
                 );
             }
@@ -337,7 +340,7 @@ impl Decision {
                 Some(names::drill_cleanup(name(&seen.drill.metadata), now));
             self.enter(
                 DrillState::CleaningUp,
-                "Its namespaces are being deleted.".into(),
+                "Deleting the drill's namespaces.".into(),
             );
         }
     }
@@ -356,14 +359,11 @@ impl Decision {
         match operation.state() {
             OperationState::Completed => {
                 self.status.clusters.clear();
-                self.enter(
-                    DrillState::CleanedUp,
-                    "Nothing of the drill is left.".into(),
-                );
+                self.enter(DrillState::CleanedUp, "The drill is cleaned up.".into());
             }
             OperationState::Failed => {
                 let again = format!(
-                    "Delete DisasterOperation {} to try again; with the annotation {FORCE_DELETE}=true the drill can be deleted as it is.",
+                    "To retry, delete DisasterOperation {}. To delete the drill without cleanup, annotate it with {FORCE_DELETE}=true.",
                     name(&operation.metadata)
                 );
                 self.fail(reason::CLEANUP_FAILED, format!("{again} {message}"), now);

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::{conditions, words};
+use farshore_common::meta::{name, namespace};
+use farshore_common::{Problem, conditions, words};
 use farshore_testudo_api::group::{DisasterGroup, DisasterGroupStatus, condition, reason};
 use farshore_testudo_api::instance::{DisasterInstance, FsmState};
 use jiff::Timestamp;
 
-use super::operation::{name, namespace};
-
 /// Why its levels cannot be gone through.
-pub fn flaw(group: &DisasterGroup) -> Option<String> {
+pub fn spec_error(group: &DisasterGroup) -> Option<String> {
     let name = name(&group.metadata);
     let mut members = BTreeSet::new();
     match group
@@ -21,11 +20,11 @@ pub fn flaw(group: &DisasterGroup) -> Option<String> {
         .find(|member| member.is_empty() || !members.insert(*member))
     {
         Some(member) => Some(format!(
-            "DisasterGroup {name} has an empty or repeated member \"{member}\". Name each instance once in spec.levels."
+            "DisasterGroup {name} has an empty or duplicate member \"{member}\". List each instance once in spec.levels."
         )),
-        None => members
-            .is_empty()
-            .then(|| format!("DisasterGroup {name} has no member. Name instances in spec.levels.")),
+        None => members.is_empty().then(|| {
+            format!("DisasterGroup {name} has no members. List instances in spec.levels.")
+        }),
     }
 }
 
@@ -53,27 +52,23 @@ pub fn status(
     let failed = those(|state| matches!(state, Some(FsmState::Failed | FsmState::ConfigError)));
     let unprotected = those(|state| state != Some(FsmState::Protected));
     let named = |reason, what: &str, members: &[&String]| {
-        let message = format!(
-            "{what}: {}. Look with: kubectl -n {} get disasterinstances",
-            words::list(members),
+        let list = format!(
+            "kubectl -n {} get disasterinstances",
             namespace(&group.metadata)
         );
+        let message = Problem::new(what, words::list(members))
+            .run(list)
+            .to_string();
         (!members.is_empty()).then_some((reason, message))
     };
-    let wrong = flaw(group)
+    let wrong = spec_error(group)
         .map(|why| (reason::INVALID_SPEC, why))
-        .or_else(|| {
-            named(
-                reason::INSTANCE_NOT_FOUND,
-                "Members that do not exist",
-                &missing,
-            )
-        })
-        .or_else(|| named(reason::INSTANCE_FAILED, "Members that have failed", &failed));
+        .or_else(|| named(reason::INSTANCE_NOT_FOUND, "Missing members", &missing))
+        .or_else(|| named(reason::INSTANCE_FAILED, "Failed members", &failed));
     let unready = wrong.clone().or_else(|| {
         named(
             reason::INSTANCE_NOT_PROTECTED,
-            "Members that are not Protected",
+            "Unprotected members",
             &unprotected,
         )
     });

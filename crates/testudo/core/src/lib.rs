@@ -1,4 +1,4 @@
-//! The decisions of Testudo (S3).
+//! The decisions of Testudo.
 
 pub mod app_backup;
 pub mod app_restore;
@@ -13,6 +13,7 @@ pub mod location;
 pub mod modifiers;
 pub mod operation;
 pub mod policy;
+pub mod queue;
 pub mod readiness;
 pub mod schedule;
 pub mod settings;

@@ -1,5 +1,6 @@
-//! The BackupStorageLocation through which one cluster's Velero sees the backups of one cluster (S3).
+//! The BackupStorageLocation through which one cluster's Velero sees the backups of one cluster.
 
+use farshore_common::meta;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::storage::AddressingStyle;
 use farshore_testudo_api::{Cluster, StorageRepository, names, velero};
@@ -22,10 +23,7 @@ pub fn manifest(
     on: &Cluster,
     source: &str,
 ) -> Value {
-    let (name, spec) = (
-        repository.metadata.name.as_deref().unwrap_or_default(),
-        &repository.spec,
-    );
+    let (name, spec) = (meta::name(&repository.metadata), &repository.spec);
     let own_endpoint = on
         .spec
         .velero_install
@@ -69,8 +67,9 @@ pub fn manifest(
 /// cluster `b-c` has the same as `a-b` with `c`.
 pub fn taken(live: &Value, wanted: &Value) -> Option<String> {
     let repository = |of: &Value| of["metadata"]["labels"][labels::STORAGE_REPOSITORY].clone();
-    (repository(live) != repository(wanted))
-        .then(|| "it exists and was not made for this StorageRepository; give the repository another name".into())
+    (repository(live) != repository(wanted)).then(|| {
+        "it belongs to another StorageRepository or tool. Rename this StorageRepository".into()
+    })
 }
 
 /// Why Velero does not use a location, if it does not.
@@ -79,7 +78,7 @@ pub fn unavailable(live: &Value) -> Option<String> {
         "Available" => None,
         "" => Some("Velero has not validated it yet".into()),
         // Velero's message holds a request ID that is new each time; quoting it would rewrite every status as often.
-        phase => Some(format!("Velero finds it {phase}")),
+        phase => Some(format!("Velero reports it {phase}")),
     }
 }
 

@@ -1,15 +1,14 @@
-//! One operation at a time: which may begin, and which gives way.
+//! The queue of an instance's operations: one runs at a time, and some supersede others.
 //!
 //! The instance gives the turn, and takes it back only from an operation that has ended or is gone. An operation that is
 //! superseded ends itself, so it has made its last write before the next one makes its first.
 
+use farshore_common::meta::name;
 use farshore_testudo_api::instance::{
     CurrentOperation, DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock,
 };
 use farshore_testudo_api::operation::OperationType::{self, *};
 use farshore_testudo_api::operation::{DisasterOperation, DisasterOperationSpec};
-
-use super::name;
 
 /// The operation whose turn it is, if it still exists.
 pub fn holder<'a>(
@@ -53,7 +52,7 @@ pub fn next(operations: &[DisasterOperation]) -> Option<CurrentOperation> {
     })
 }
 
-/// Whether `running` gives way to `new`. Nothing keeps a forced failover waiting but another one that still goes forward.
+/// Whether `running` is superseded by `new`. Nothing keeps a forced failover waiting but another one that still goes forward.
 pub(super) fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -> bool {
     let rolls_back = running
         .status

@@ -1,6 +1,6 @@
-//! How Clusters, StorageRepositories and DisasterConfigs say whether they can be used.
+//! Faults and conditions that several kinds report alike.
 
-use farshore_common::{Note, conditions};
+use farshore_common::{Cause, Note, ObjectRef, conditions, words};
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
@@ -10,24 +10,32 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 pub struct Fault {
     /// In CamelCase.
     pub reason: &'static str,
-    /// What is wrong, and what to do.
-    pub message: String,
+    /// What is wrong.
+    pub cause: Cause,
 }
 
 impl Fault {
     /// A fault of this reason.
-    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            reason,
-            message: message.into(),
-        }
+    pub fn new(reason: &'static str, cause: impl Into<Cause>) -> Self {
+        let cause = cause.into();
+        Self { reason, cause }
     }
+}
+
+/// A Cluster, by its full resource name: other operators have a kind `Cluster` too.
+pub fn cluster_ref(name: &str) -> ObjectRef {
+    ObjectRef::new("clusters.testudo.softcdata.com", "", name)
+}
+
+/// The cause of a failed read, with the Cluster as the object at fault.
+pub fn unavailable(cluster: &str, cause: &Cause) -> Cause {
+    Cause::new(cause.kind, words::unavailable(cluster, cause)).about(cluster_ref(cluster))
 }
 
 /// Why an object that is being deleted stays, given who uses it as `Kind name`. It works as before meanwhile.
 pub(super) fn deletion_blocked(users: &[String]) -> Option<String> {
-    let named = farshore_common::words::list(users);
-    (!users.is_empty()).then(|| format!("It is deleted once it is no longer used by {named}. To delete it at once, annotate it with {FORCE_DELETE}=true."))
+    let named = words::list(users);
+    (!users.is_empty()).then(|| format!("Deletion is blocked: still used by {named}. To force it, add the annotation {FORCE_DELETE}=true."))
 }
 
 /// Sets the conditions of one object and notes what changes.
@@ -69,7 +77,7 @@ impl<'a> Report<'a> {
     /// The condition Ready; `fine` is its message without a fault.
     pub fn ready(&mut self, fault: Option<&Fault>, fine: &str) {
         let note = match fault {
-            Some(fault) => Note::warning(fault.reason, &fault.message),
+            Some(fault) => Note::warning(fault.reason, fault.cause.clone()),
             None => Note::normal("Ready", fine),
         };
         if self.set("Ready", fault.is_none(), &note.reason, &note.message) {
@@ -77,7 +85,7 @@ impl<'a> Report<'a> {
         }
     }
 
-    /// A condition that is there only while it has something to say.
+    /// A condition that is present only while it has a message.
     pub fn warn(&mut self, type_: &str, message: Option<String>) {
         let Some(message) = message else {
             return self.conditions.retain(|c| c.type_ != type_);

@@ -126,7 +126,7 @@ pub fn decide(
     let (reason, message) = match &invalid {
         Some(why) => (
             "InvalidSpec",
-            format!("{why}. Until then the last valid settings hold."),
+            format!("{why}. The last valid settings stay in effect."),
         ),
         None => ("Applied", String::new()),
     };
@@ -134,7 +134,7 @@ pub fn decide(
     report.set("Invalid", invalid.is_some(), reason, &message);
     let ignored = (!ignored.is_empty()).then(|| {
         format!(
-            "Without effect: {}. The settings are listed by: kubectl explain orc.spec",
+            "Ignored settings: {}. Run: kubectl explain orc.spec",
             ignored.join(", ")
         )
     });

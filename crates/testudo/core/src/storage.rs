@@ -1,6 +1,6 @@
 //! Whether a StorageRepository can be read.
 
-use farshore_common::{Note, words};
+use farshore_common::{Cause, Note, Problem, words};
 use farshore_testudo_api::storage::{StoragePhase, StorageRepository, StorageRepositoryStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -20,7 +20,7 @@ pub struct Usage {
 #[derive(Clone, Debug)]
 pub enum Observed {
     /// The bucket cannot be read, for this reason.
-    Unreadable(String),
+    Unreadable(Cause),
     /// It can be read.
     Readable,
     /// It can be read and holds this; None if that is too much to count.
@@ -50,11 +50,10 @@ pub fn decide(
     let mut fault = None;
     match seen {
         Observed::Unreadable(why) => {
-            let message = format!(
-                "Bucket {} at {} cannot be read: {why}. No sync runs until it can; a failover without a final sync does not need it.",
-                spec.bucket, spec.endpoint
-            );
-            fault = Some(Fault::new("ValidationFailed", message));
+            let fact = format!("Bucket {} at {} cannot be read", spec.bucket, spec.endpoint);
+            let effect = "Syncs are stopped. A failover without a final sync still works";
+            let problem = Problem::new(fact, why).advise(effect);
+            fault = Some(Fault::new("ValidationFailed", problem.to_string()));
         }
         Observed::Readable => {}
         Observed::Counted(usage) => {
@@ -86,7 +85,7 @@ pub fn decide(
         StoragePhase::Unavailable
     });
     status.reason = Some(fault.as_ref().map_or("Available", |f| f.reason).into());
-    status.message = fault.map(|f| f.message);
+    status.message = fault.map(|f| f.cause.into());
     status.observed_generation = repository.metadata.generation;
     if status != before {
         status.last_check_time = Some(Time(now));

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-use farshore_common::text::shell;
-use farshore_common::{Note, Seen, words};
+use farshore_common::object::name as name_of;
+use farshore_common::{Note, Problem, Seen, words};
 use farshore_testudo_api::app_backup::AppBackupPhase;
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
 use farshore_testudo_core::app_backup::{self, Backup, Observed, Step, manifests};
 use farshore_testudo_core::kinds;
+use farshore_testudo_core::readiness::cluster_ref;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::{Context, ReconcileError, Remote, Requeue, Result, Velero, in_use};
+use crate::{Context, ReconcileError, ClusterClient, Requeue, Result, Velero, in_use};
 
 /// How long a deleted AppBackup waits for its backups to go. A lost cluster must not hold it for ever.
 const DELETION_LIMIT: SignedDuration = SignedDuration::from_mins(10);
@@ -59,7 +60,7 @@ fn may_have_schedule(app: &AppBackup) -> bool {
             .is_some_and(|s| s.schedule_status.is_some())
 }
 
-async fn observe(cx: &Context, remote: &Remote, app: AppBackup) -> Result<Observed> {
+async fn observe(cx: &Context, remote: &ClusterClient, app: AppBackup) -> Result<Observed> {
     let backups = remote
         .velero(kinds::BACKUP)
         .look_all(&manifests::selector(&app, &remote.name))
@@ -78,13 +79,17 @@ async fn observe(cx: &Context, remote: &Remote, app: AppBackup) -> Result<Observ
     };
     let cluster = cx.hub::<Cluster>().get(&remote.name).await?;
     let obstacle = if !cluster.is_some_and(|cluster| cluster.is_ready()) {
-        Some(format!(
-            "Cluster {0} is not Ready. Look with: kubectl describe clusters.testudo.softcdata.com {1}",
-            remote.name,
-            shell(&remote.name)).into())
+        let problem = Problem::new(
+            "Cannot back up",
+            format!("Cluster {} is not Ready", remote.name),
+        );
+        let command = cluster_ref(&remote.name).describe_command();
+        Some(problem.run(command).to_string().into())
     } else if backups.present().is_some() && app_backup::needs_location(&app) {
         cx.ensure_location(remote, app_backup::repository_of(&app), &remote.name)
-            .await.err().map(Into::into) } else {
+            .await
+            .err()
+    } else {
         None
     };
     Ok(Observed {
@@ -97,11 +102,7 @@ async fn observe(cx: &Context, remote: &Remote, app: AppBackup) -> Result<Observ
     })
 }
 
-fn name_of(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or_default()
-}
-
-async fn act(remote: &Remote, step: &Step) -> Result<()> {
+async fn act(remote: &ClusterClient, step: &Step) -> Result<()> {
     let objects = |kind| remote.velero::<Value>(kind);
     match step {
         Step::Create(backup) => objects(kinds::BACKUP).create(backup).await.map(drop),
@@ -135,7 +136,7 @@ async fn act(remote: &Remote, step: &Step) -> Result<()> {
             };
             requests.delete(name_of(request)).await?;
             Err(ReconcileError::new(format!(
-                "Velero did not delete Backup {}: {why}; it is asked again",
+                "Velero did not delete Backup {}: {why}. Retrying",
                 name_of(request)
             )))
         }
@@ -160,15 +161,15 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
     if !left.is_empty() && cx.now() < deadline {
         status.status = Some(AppBackupPhase::Deleting);
         status.message = Some(format!(
-            "Velero on cluster {clusters} has until {} to delete the backups. To leave them, annotate this AppBackup with {FORCE_DELETE}=true.",
-            words::moment(deadline)
+            "Deleting the backups on {clusters} (timeout {} min). To keep them, annotate this AppBackup with {FORCE_DELETE}=true.",
+            DELETION_LIMIT.as_mins()
         ));
         cx.write_status(&mut app, &status).await?;
         return Ok(Requeue::After(DELETION_POLL));
     }
     if !left.is_empty() {
         let message = format!(
-            "Backups remain on cluster {clusters} until their ttl ends. If there is a Schedule, delete it by hand."
+            "Backups remain on cluster {clusters} until their ttl expires. Delete any Velero Schedule of this AppBackup manually."
         );
         cx.publish(&app, &[Note::warning("CleanupIncomplete", message)])
             .await;
@@ -178,7 +179,7 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
 }
 
 /// Removes what an AppBackup has on a cluster. Returns whether all is gone.
-async fn clear(remote: &Remote, app: &AppBackup) -> Result<bool> {
+async fn clear(remote: &ClusterClient, app: &AppBackup) -> Result<bool> {
     let backups = remote
         .velero::<Backup>(kinds::BACKUP)
         .list(&manifests::selector(app, &remote.name))

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
-use farshore_common::conditions::CERTIFICATE_INVALID;
-use farshore_common::CauseKind;
+
+use farshore_common::Cause;
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
 use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{Cluster, StorageRepository, velero};
-use farshore_testudo_core::cluster::{Answers, Observed, decide};
+use farshore_testudo_core::cluster::{Observed, Probe, decide, probe_failed};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::Fault;
 use jiff::Timestamp;
@@ -18,7 +18,7 @@ use kube::ResourceExt;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use crate::{Context, ReconcileError, Remote, Requeue, Result, Velero, in_use, probe, storage};
+use crate::{Context, ReconcileError, ClusterClient, Requeue, Result, Velero, in_use, probe, storage};
 
 /// Longest time between probes while somebody waits for a change.
 const SOON: Duration = Duration::from_secs(10);
@@ -80,26 +80,19 @@ async fn observe(cx: &Context, cluster: &Cluster) -> Observed {
         .ok()
         .and_then(credential)
         .unwrap_or_default();
-    let answers = async {
-        let unusable = |why| Fault::new("ConfigError", why);
+    let probed = async {
+        let unusable = |why: Cause| Fault::new("ConfigError", why);
         let remote = cx
             .cluster_with(&name, kubeconfig.map_err(unusable)?)
             .await
-            .map_err(unusable)?;
-        let answers = probe::confirmed(cluster.is_ready(), || ask(&remote, cluster)).await;
-        answers.map_err(|why| {
-            if why.0.kind == CauseKind::InvalidCertificate {
-                let advice = "Store a kubeconfig with the cluster's current CA";
-                return Fault::new(CERTIFICATE_INVALID, format!("The API server responds, but the TLS certificate check failed: {why}. {advice}."));
-            }
-            let advice = "Check that the cluster is up, that its kubeconfig is valid, and that charts/testudo-access.yaml is applied there";
-            Fault::new("ClientError", format!("The probe failed: {why}. {advice}."))
-        })
+            .map_err(|why| Fault::new("ConfigError", why))?;
+        let probed = probe::confirmed(cluster.is_ready(), || ask(&remote, cluster)).await;
+        probed.map_err(|why| probe_failed(&name, why.into()))
     };
     Observed {
         endpoint,
         token_expires,
-        answers: answers.await,
+        probed: probed.await,
     }
 }
 
@@ -120,12 +113,12 @@ fn expiry(token: &str) -> Option<Timestamp> {
     Timestamp::from_second(serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_i64()?).ok()
 }
 
-async fn ask(remote: &Remote, cluster: &Cluster) -> Result<Answers> {
+async fn ask(remote: &ClusterClient, cluster: &Cluster) -> Result<Probe> {
     let system = remote
         .json(kinds::NAMESPACE, "")
         .require("kube-system")
         .await?;
-    let mut answers = Answers {
+    let mut probed = Probe {
         version: text(&remote.at("/version").await?.unwrap_or_default()["gitVersion"]),
         uid: text(&system["metadata"]["uid"]),
         nodes: remote
@@ -151,14 +144,14 @@ async fn ask(remote: &Remote, cluster: &Cluster) -> Result<Answers> {
             .unwrap_or_default(),
         velero_version: None,
     };
-    if answers.version_wanted(cluster) {
-        answers.velero_version = velero_version(remote).await?;
+    if probed.version_wanted(cluster) {
+        probed.velero_version = velero_version(remote).await?;
     }
-    Ok(answers)
+    Ok(probed)
 }
 
 /// The resources of Velero's API. The groups are asked first: one that is not served answers like a broken proxy.
-async fn discovery(remote: &Remote) -> Result<Value> {
+async fn discovery(remote: &ClusterClient) -> Result<Value> {
     let groups = remote.at("/apis").await?.unwrap_or_default();
     if !groups["groups"]
         .as_array()
@@ -172,7 +165,7 @@ async fn discovery(remote: &Remote) -> Result<Value> {
 }
 
 /// Asks Velero for its version, or collects the answer.
-async fn velero_version(remote: &Remote) -> Result<Option<String>> {
+async fn velero_version(remote: &ClusterClient) -> Result<Option<String>> {
     let requests = remote.velero::<Value>(kinds::SERVER_STATUS_REQUEST);
     match requests.get(VERSION_REQUEST).await? {
         Some(request) if request["status"]["phase"] == "Processed" => {
@@ -206,12 +199,12 @@ async fn ensure_storage(cx: &Context, cluster: &Cluster) -> Result<()> {
     cx.hub::<Cluster>().merge(&name, &done).await
 }
 
-pub(crate) fn figures(clusters: &[Cluster], figures: &mut Figures) {
+pub(crate) fn export_metrics(clusters: &[Cluster], figures: &mut Figures) {
     let of = |cluster: &Cluster| labels([("cluster", &cluster.name_any())]);
     let ready = clusters.iter().map(|c| (of(c), c.is_ready().into()));
     figures.gauge(
         "testudo_cluster_ready",
-        "Whether the cluster answers and its Velero runs",
+        "1 if the cluster is reachable and Velero is running",
         ready,
     );
     let expiry = |c: &Cluster| {
@@ -222,7 +215,7 @@ pub(crate) fn figures(clusters: &[Cluster], figures: &mut Figures) {
     };
     figures.gauge(
         "testudo_cluster_token_expiry_timestamp_seconds",
-        "When the cluster's token expires",
+        "Expiry time of the cluster's token",
         clusters.iter().filter_map(expiry),
     );
 }

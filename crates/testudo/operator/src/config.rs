@@ -57,7 +57,7 @@ async fn locations(cx: &Context, config: &DisasterConfig) -> Result<(), Unready>
                 &spec.source_cluster,
             )
             .await;
-        both = both.and(usable.map_err(|why| without_location(name, &why)));
+        both = both.and(usable.map_err(|why| without_location(name, why)));
     }
     both
 }

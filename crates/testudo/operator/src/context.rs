@@ -4,18 +4,21 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
 use farshore_common::kind::Kind;
+use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::Process;
-use farshore_runtime::frame::{Engine, Frame, Objects, Own, Remote, Watches, kubeconfig, lock};
+use farshore_runtime::frame::{Engine, Frame, Objects, Own, ClusterClient, Watch, kubeconfig, lock};
 use farshore_testudo_api::meta::MANAGER;
-use farshore_testudo_api::{API_VERSION, Cluster, GROUP, velero};
+use farshore_testudo_api::{API_VERSION, Cluster, GROUP, StorageRepository, velero};
 use farshore_testudo_core::settings::Settings;
+use futures::future::BoxFuture;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::store::Stores;
+use crate::store::{Store, Stores};
 
-/// The world, for one reconcile. Objects of Testudo and Velero wake who has read them; other kinds must be polled.
+/// The context of one reconcile. Objects of Testudo and Velero wake who has read them; other kinds must be polled.
 #[derive(Clone)]
 pub(crate) struct Context {
     frame: Frame,
@@ -38,32 +41,24 @@ impl AsMut<Frame> for Context {
 }
 
 impl Context {
-    pub fn new(process: &Process) -> (Self, Watches) {
+    pub fn new(process: &Process) -> Self {
         let engine = Engine {
             manager: MANAGER,
             group: GROUP,
             all_namespaces: false,
-            watch: |read| {
-                [API_VERSION, velero::API_VERSION]
-                    .contains(&&*read.api_version)
-                    .then(|| read.clone())
-            },
-            kubeconfig: |frame, name| {
-                Box::pin(async move {
-                    let cluster = frame.own::<Cluster>("").require(&name).await;
-                    kubeconfig_of(&frame, &cluster.map_err(|e| e.to_string())?).await
-                })
-            },
+            // The kinds of Kubernetes itself are polled: a workload cluster has many that concern no instance.
+            watch: Box::new(|_, read| {
+                let watched = [API_VERSION, velero::API_VERSION].contains(&&*read.api_version);
+                watched.then(|| Watch::cache(read.clone()))
+            }),
+            kubeconfig: Some(|frame, name| {
+                Box::pin(async move { kubeconfig_of(&frame, &frame.own::<Cluster>("").require(&name).await?).await })
+            }),
+            remote_read_timeout: std::time::Duration::from_secs(10),
+            // Else a misspelled hook would be dropped, and the backup taken without it.
+            strict: true,
         };
-        let (frame, watches) = Frame::new(process, engine);
-        (
-            Self {
-                frame,
-                settings: Arc::default(),
-                stores: Arc::default(),
-            },
-            watches,
-        )
+        Self { frame: Frame::new(process, engine), settings: Arc::default(), stores: Arc::default() }
     }
 
     /// See [`Frame::unwatched`].
@@ -86,6 +81,31 @@ impl Context {
         lock(&self.stores)
     }
 
+    /// The bucket of a repository, with its current credential.
+    pub async fn store(&self, repository: &StorageRepository) -> Result<Arc<Store>, Cause> {
+        Store::open(self, &self.stores, repository).await
+    }
+
+    /// An object as it is stored, such as `<cluster>/backups/<backup>/velero-backup.json`.
+    pub fn stored<'a>(&'a self, repository: &'a str, key: &'a str) -> BoxFuture<'a, Seen<Bytes>> {
+        Box::pin(async move {
+            let read = async {
+                let repository = self.hub::<StorageRepository>().require(repository).await?;
+                // Else hundreds of restores would each wait for an unreachable store, with a failover queued behind them.
+                if !repository.is_available() {
+                    return Err(Cause::from("it is not Available"));
+                }
+                Ok(self.store(&repository).await?.bucket.get(key).await?)
+            };
+            match read.await {
+                Ok(found) => found.map_or(Seen::Absent, Seen::Present),
+                Err(why) => Seen::Unknown(
+                    why.during(format!("reading {key} from StorageRepository {repository}")),
+                ),
+            }
+        })
+    }
+
     /// Objects of one of our kinds.
     pub fn hub<K: Own>(&self) -> Objects<K> {
         self.own(&self.process().namespace)
@@ -97,8 +117,8 @@ impl Context {
     }
 }
 
-/// The kubeconfig of a cluster, from wherever its spec has it. An error is a sentence.
-pub(crate) async fn kubeconfig_of(frame: &Frame, cluster: &Cluster) -> Result<Vec<u8>, String> {
+/// The kubeconfig of a cluster, from wherever its spec has it.
+pub(crate) async fn kubeconfig_of(frame: &Frame, cluster: &Cluster) -> Result<Vec<u8>, Cause> {
     let spec = &cluster.spec;
     if let Some(secret) = &spec.kube_config_secret_ref {
         let key = secret.key.as_deref().unwrap_or("kubeconfig");
@@ -111,10 +131,11 @@ pub(crate) async fn kubeconfig_of(frame: &Frame, cluster: &Cluster) -> Result<Ve
             &json!({"token": spec.token}),
         )),
         Some(text) => BASE64_STANDARD.decode(text.replace('\n', "")).map_err(|_| {
-            format!(
+            let why = format!(
                 "spec.kubeConfig of Cluster {} is not base64; use kubeConfigSecretRef",
                 cluster.name_any()
-            )
+            );
+            Cause::new(CauseKind::Kubeconfig, why)
         }),
     }
 }
@@ -125,7 +146,7 @@ pub(crate) trait Velero {
     fn velero<T>(&self, kind: Kind) -> Objects<T>;
 }
 
-impl Velero for Remote {
+impl Velero for ClusterClient {
     fn velero<T>(&self, kind: Kind) -> Objects<T> {
         self.view(kind, velero::NAMESPACE)
     }

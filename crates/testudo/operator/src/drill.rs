@@ -8,7 +8,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_core::drill::{Action, Observed, decide, target, validates};
-use farshore_testudo_core::group::flaw;
+use farshore_testudo_core::group::spec_error;
 use farshore_testudo_core::instance::Syncs;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
@@ -76,14 +76,14 @@ async fn observe(cx: &Context, drill: DisasterDrill) -> Result<Observed> {
     })
 }
 
-/// The inner error says what the drill names in vain.
+/// The inner error names the missing or invalid member.
 async fn members(
     cx: &Context,
     drill: &DisasterDrill,
 ) -> Result<Result<Vec<(DisasterInstance, Syncs)>, String>> {
     let missing = |kind: &str, name: &str| {
         Ok(Err(format!(
-            "{kind} {name} does not exist. Create it, or name another."
+            "{kind} {name} does not exist. Create it, or correct the name."
         )))
     };
     let mut names = Vec::from_iter(drill.spec.instance_name.clone());
@@ -91,7 +91,7 @@ async fn members(
         let Some(group) = cx.hub::<DisasterGroup>().get(name).await? else {
             return missing("DisasterGroup", name);
         };
-        if let Some(why) = flaw(&group) {
+        if let Some(why) = spec_error(&group) {
             return Ok(Err(why));
         }
         names = group.spec.levels.concat();

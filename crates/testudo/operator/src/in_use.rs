@@ -1,6 +1,7 @@
 //! Keeps a Cluster, StorageRepository, DisasterConfig or DisasterPolicy until nothing names it. Without it no failover
 //! could run, and nothing could clean up after itself.
 
+use farshore_common::meta;
 use farshore_runtime::frame::Own;
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::{AppBackup, AppRestore, DisasterConfig, DisasterInstance};
@@ -10,13 +11,9 @@ use serde_json::Value;
 
 use crate::{Context, Result};
 
-/// Whether a person has said that its deletion waits for nothing.
+/// Whether it has the force-delete annotation.
 pub(crate) fn is_forced(object: &ObjectMeta) -> bool {
-    object
-        .annotations
-        .as_ref()
-        .and_then(|all| all.get(FORCE_DELETE))
-        .is_some_and(|value| value == "true")
+    meta::annotation(object, FORCE_DELETE) == "true"
 }
 
 /// Gives an object its finalizer. Returns who keeps it from being deleted; None when the finalizer may go.

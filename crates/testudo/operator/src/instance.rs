@@ -5,20 +5,20 @@ use farshore_runtime::metrics::{self, Figures};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
-use farshore_testudo_api::meta::{annotations, finalizers, labels};
+use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
 use farshore_testudo_api::{API_VERSION, names};
-use farshore_testudo_core::instance::overlap::{self, Rivals};
+use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, policy_name};
-use farshore_testudo_core::operation::turn;
+use farshore_testudo_core::queue;
 use jiff::Timestamp;
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::application::{self, Depth};
-use crate::{Context, Requeue, Result};
+use crate::{Context, Requeue, Result, in_use};
 
 pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> Result<Requeue> {
     cx.add_finalizer(&mut instance, finalizers::INSTANCE)
@@ -26,12 +26,9 @@ pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> R
     let operations = operations(cx, &instance).await?;
     if instance.metadata.deletion_timestamp.is_some() {
         // A failover is not left halfway. The syncs go with their owner; the application and its standby stay.
-        let busy = turn::holder(&instance, &operations)
+        let busy = queue::holder(&instance, &operations)
             .is_some_and(|op| op.state() == OperationState::Running);
-        let forced = instance
-            .annotations()
-            .get(annotations::FORCE_DELETE)
-            .is_some_and(|value| value == "true");
+        let forced = in_use::is_forced(&instance.metadata);
         if !busy || forced {
             cx.remove_finalizer(&mut instance, finalizers::INSTANCE)
                 .await?;
@@ -62,7 +59,7 @@ async fn observe(
     // Not while an operation moves the application, or waits for its turn while a lost cluster is asked in vain.
     let mut applications: Option<[_; 2]> = None;
     if let Some((primary, secondary)) = instance.roles()
-        && turn::next(&operations).is_none()
+        && queue::next(&operations).is_none()
         && drift_is_due(cx, &instance)
     {
         let look = |cluster, depth| {
@@ -92,9 +89,9 @@ async fn observe(
     }
     let mut rivals = None;
     if overlap::is_due(&instance, applications.is_some(), cx.now()) {
-        let silent = matches!(&applications, Some([Seen::Unknown(_), _]));
-        let may_ask = !silent && turn::next(&operations).is_none();
-        rivals = Box::pin(find_rivals(cx, &instance, config.as_ref(), may_ask)).await?;
+        let unreachable = matches!(&applications, Some([Seen::Unknown(_), _]));
+        let may_ask = !unreachable && queue::next(&operations).is_none();
+        rivals = Box::pin(earlier_instances(cx, &instance, config.as_ref(), may_ask)).await?;
     }
     let syncs = syncs(cx, &instance).await?;
     Ok(Observed {
@@ -109,12 +106,12 @@ async fn observe(
 }
 
 /// None while its clusters are not known. `may_ask`: whether there is time to wait for a cluster that may be lost.
-async fn find_rivals(
+async fn earlier_instances(
     cx: &Context,
     instance: &DisasterInstance,
     config: Option<&DisasterConfig>,
     may_ask: bool,
-) -> Result<Option<Rivals>> {
+) -> Result<Option<EarlierInstances>> {
     let Some(own) = overlap::clusters(instance, config) else {
         return Ok(None);
     };
@@ -138,7 +135,7 @@ async fn find_rivals(
     } else {
         Seen::Unknown(format!("cluster {} has not been read yet", own[0]).into())
     };
-    Ok(Some(Rivals {
+    Ok(Some(EarlierInstances {
         instances,
         contents,
     }))
@@ -168,7 +165,7 @@ pub(crate) async fn operations(
         .await?;
     // One whose label was taken off is not gone.
     if let Some(current) = instance.current_operation()
-        && turn::holder(instance, &all).is_none()
+        && queue::holder(instance, &all).is_none()
     {
         all.extend(api.get(&current.name).await?);
     }
@@ -254,7 +251,11 @@ pub(crate) async fn patch_sync(
 }
 
 /// The metrics of instances. The label is `name`, since Prometheus has its own `instance`.
-pub(crate) fn figures(instances: &[DisasterInstance], now: Timestamp, figures: &mut Figures) {
+pub(crate) fn export_metrics(
+    instances: &[DisasterInstance],
+    now: Timestamp,
+    figures: &mut Figures,
+) {
     fn rpo(instance: &DisasterInstance) -> Option<&Rpo> {
         instance.status.as_ref()?.rpo.as_ref()
     }
@@ -266,7 +267,7 @@ pub(crate) fn figures(instances: &[DisasterInstance], now: Timestamp, figures: &
     });
     figures.gauge(
         "testudo_instance_state",
-        "1 for the state that a DisasterInstance is in",
+        "1 for the current state of a DisasterInstance",
         states,
     );
     let mut gauge = |name, help, value: &dyn Fn(&DisasterInstance) -> Option<i64>| {
@@ -277,12 +278,12 @@ pub(crate) fn figures(instances: &[DisasterInstance], now: Timestamp, figures: &
     };
     gauge(
         "testudo_instance_protected",
-        "1 while it is Protected",
+        "1 if the DisasterInstance is Protected",
         &|i| Some((i.state() == FsmState::Protected).into()),
     );
     gauge(
         "testudo_instance_role_drift",
-        "1 while the application does not run on the primary alone",
+        "1 if the application is not running on the primary cluster only",
         &|i| {
             Some(conditions::is_true(&i.status.as_ref()?.conditions, condition::ROLE_DRIFT).into())
         },
@@ -294,12 +295,12 @@ pub(crate) fn figures(instances: &[DisasterInstance], now: Timestamp, figures: &
     );
     gauge(
         "testudo_instance_rpo_worst_seconds",
-        "Greatest age that a recovery point reached in the sync's history",
+        "Maximum age of the recovery point in the sync history",
         &|i| rpo(i)?.worst_seconds,
     );
     gauge(
         "testudo_instance_rpo_trend",
-        "1 worsening, 0 stable, -1 improving",
+        "RPO trend: 1 worsening, 0 stable, -1 improving",
         &|i| {
             Some(match rpo(i)?.trend? {
                 Trend::Improving => -1,

@@ -1,4 +1,4 @@
-//! Process `testudo-operator`: pilot-light disaster recovery over Velero (S3). It runs on the hub, serves the objects of
+//! Process `testudo-operator`: pilot-light disaster recovery over Velero. It runs on the hub, serves the objects of
 //! its own namespace, and calls the workload clusters and the object store.
 //!
 //! Each kind has a module with a function `reconcile`; `context` is what they share.
@@ -24,8 +24,8 @@ mod store;
 mod sync;
 
 use context::{Context, Velero};
-use farshore_runtime::controller::{ReconcileError, Requeue};
-use farshore_runtime::frame::{self, Controller, Remote};
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_runtime::frame::{self, Controller, ClusterClient};
 use farshore_runtime::metrics::{self, Figures, Metrics};
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use farshore_testudo_api::{DataSync, ResourceSync};
@@ -71,23 +71,24 @@ fn controllers(cx: &Context) -> Vec<Controller> {
 /// The future is boxed so that the process is compiled here, once, and not in whatever starts it.
 pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(async move {
-        let (cx, watches) = Context::new(&process);
-        let asked = cx.clone();
-        let told = metrics::serve(&process, Metrics::new(move || figures(asked.clone())));
+        let cx = Context::new(&process);
+        let mut asked = cx.clone();
+ *asked.as_mut() = cx.cached();
+        let told = metrics::serve(&process, Metrics::new(move || read_metrics(asked.clone())));
         let led = Box::pin(leader::lead(&process, LEASE, async {
             runtime_config::load(&cx).await;
-            frame::run(&cx, watches, controllers(&cx)).await;
+            frame::run(&cx, controllers(&cx)).await;
             Ok(())
         }));
-        beside(told, led).await
+        frame::with_watches(&cx, beside(told, led)).await
     })
 }
 
-async fn figures(cx: Context) -> Result<Figures> {
+async fn read_metrics(cx: Context) -> Result<Figures> {
     let mut figures = Figures::default();
-    cluster::figures(&cx.hub().list("").await?, &mut figures);
-    storage::figures(&cx.hub().list("").await?, &mut figures);
-    statistics::figures(&cx.hub().list("").await?, &mut figures);
-    instance::figures(&cx.hub().list("").await?, cx.now(), &mut figures);
+    cluster::export_metrics(&cx.hub().list("").await?, &mut figures);
+    storage::export_metrics(&cx.hub().list("").await?, &mut figures);
+    statistics::export_metrics(&cx.hub().list("").await?, &mut figures);
+    instance::export_metrics(&cx.hub().list("").await?, cx.now(), &mut figures);
     Ok(figures)
 }

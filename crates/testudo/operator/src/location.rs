@@ -1,44 +1,41 @@
 //! Gives a cluster's Velero access to a StorageRepository.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::{Cause, ObjectRef};
 use farshore_testudo_api::{Cluster, StorageRepository, names};
 use farshore_testudo_core::{kinds, location};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::store::Access;
-use crate::{Context, ReconcileError, Remote, Result, Velero};
+use crate::{Context, ClusterClient, Result, Velero};
 
 impl Context {
-    /// Makes the BackupStorageLocation on cluster `on` for the backups of `source`, with the credential of the day.
-    /// Ok once Velero finds it Available; an error is a sentence, and the reconcile is woken when it may have passed.
+    /// Makes the BackupStorageLocation on cluster `on` for the backups of `source`, with the current credential.
+    /// Ok once Velero finds it Available; after an error the reconcile is woken when the location changes.
     pub fn ensure_location<'a>(
         &'a self,
-        on: &'a Remote,
+        on: &'a ClusterClient,
         repository: &'a str,
         source: &'a str,
-    ) -> BoxFuture<'a, Result<(), String>> {
+    ) -> BoxFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
             let name = names::location(repository, source);
+            let location = ObjectRef::new("BackupStorageLocation", "velero", &name).on(&on.name);
             match ensure(self, on, repository, source).await {
                 Ok(None) => Ok(()),
-                Ok(Some(why)) => Err(format!(
-                    "BackupStorageLocation velero/{name} (cluster {}) cannot be used: {why}",
-                    on.name
-                )),
-                Err(error) => Err(error.to_string()),
+                Ok(Some(why)) => Err(Cause::of(location, format!("is not usable: {why}"))),
+                Err(error) => Err(error.into()),
             }
         })
     }
 }
 
 /// Returns why the location cannot be used yet.
-async fn ensure(cx: &Context, on: &Remote, name: &str, source: &str) -> Result<Option<String>> {
+async fn ensure(cx: &Context, on: &ClusterClient, name: &str, source: &str) -> Result<Option<String>> {
     let repository = cx.hub::<StorageRepository>().require(name).await?;
     let cluster = cx.hub::<Cluster>().require(&on.name).await?;
-    let access = Access::read(cx, &repository)
-        .await
-        .map_err(ReconcileError::new)?;
+    let access = Access::read(cx, &repository).await?;
     let wanted = location::manifest(&repository, access.ca.as_deref(), &cluster, source);
     // Velero writes to a location every few seconds: only who waits for it is woken by that.
     let locations = on
@@ -63,7 +60,7 @@ async fn ensure(cx: &Context, on: &Remote, name: &str, source: &str) -> Result<O
 }
 
 /// Keeps one repository's key in the Secret that all share.
-async fn credential(on: &Remote, repository: &str, access: &Access) -> Result<()> {
+async fn credential(on: &ClusterClient, repository: &str, access: &Access) -> Result<()> {
     let file = BASE64_STANDARD.encode(access.credentials_file());
     let (secrets, name) = (on.velero::<Value>(kinds::SECRET), names::CREDENTIALS_SECRET);
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": {repository: file}});

@@ -18,7 +18,7 @@ pub(crate) async fn load(cx: &Context) {
             Ok(Some(config)) => return cx.set_settings(decide(&config, cx.now()).0),
             Ok(None) => return,
             Err(error) => {
-                tracing::warn!(%error, "nothing is reconciled until the settings can be read; are the CRDs installed?")
+                tracing::warn!(%error, "cannot read the OperatorRuntimeConfig, so reconciliation has not started; check that the CRDs are installed")
             }
         }
         tokio::time::sleep(PAUSE).await;

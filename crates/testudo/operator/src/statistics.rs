@@ -40,7 +40,7 @@ pub(crate) async fn reconcile(
     Ok(Requeue::Change)
 }
 
-pub(crate) fn figures(all: &[BackupRestoreStatistics], figures: &mut Figures) {
+pub(crate) fn export_metrics(all: &[BackupRestoreStatistics], figures: &mut Figures) {
     let mut samples = Vec::new();
     // One that a person made may count the same runs again.
     for statistics in all.iter().filter(|s| !s.owner_references().is_empty()) {
@@ -59,5 +59,9 @@ pub(crate) fn figures(all: &[BackupRestoreStatistics], figures: &mut Figures) {
             ));
         }
     }
-    figures.add("testudo_runs", "Syncs and backups that have ended", samples);
+    figures.add(
+        "testudo_runs",
+        "Finished syncs and backups, by result",
+        samples,
+    );
 }

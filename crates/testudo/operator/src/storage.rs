@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::Note;
+use farshore_common::{Cause, Note};
 use farshore_runtime::metrics::{Figures, labels};
 use farshore_testudo_api::meta::{self, finalizers};
 use farshore_testudo_api::{Cluster, StorageRepository, names};
@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
-use crate::{Context, ReconcileError, Remote, Requeue, Result, Velero, in_use, probe};
+use crate::{Context, ReconcileError, ClusterClient, Requeue, Result, Velero, in_use, probe};
 
 /// Time between two counts of what a bucket holds.
 const COUNT_EVERY: Duration = Duration::from_mins(10);
@@ -38,14 +38,14 @@ pub(crate) async fn reconcile(cx: &Context, mut repository: StorageRepository) -
     Ok(Requeue::After(cx.settings().storage_interval))
 }
 
-async fn observe(cx: &Context, repository: &StorageRepository) -> Result<Observed, String> {
+async fn observe(cx: &Context, repository: &StorageRepository) -> Result<Observed, Cause> {
     let store = cx.store(repository).await?;
     if !store.bucket.exists().await? {
         if !may_create(repository) {
-            return Err("it no longer exists, and its backups are lost; create it again".into());
+            return Err("it no longer exists, and its backups are lost. Recreate it".into());
         }
         store.bucket.create().await.map_err(|why| {
-            format!("it does not exist, and when asked to create it, {why}; create it yourself")
+            format!("it does not exist and could not be created ({why}). Create it manually")
         })?;
     }
     let name = repository.name_any();
@@ -78,7 +78,7 @@ async fn withdraw(cx: &Context, repository: &StorageRepository) -> Result<()> {
 }
 
 /// Takes a repository's locations and keys from one cluster.
-pub(crate) async fn withdraw_from(cluster: &Remote, repository: &str) -> Result<()> {
+pub(crate) async fn withdraw_from(cluster: &ClusterClient, repository: &str) -> Result<()> {
     let locations = cluster.velero::<Value>(kinds::BACKUP_STORAGE_LOCATION);
     let selector = format!(
         "{}={}",
@@ -107,19 +107,19 @@ pub(crate) fn left_behind(why: &ReconcileError) -> Note {
     Note::warning(
         "CleanupIncomplete",
         format!(
-            "BackupStorageLocations and keys in Secret velero/{secret} may remain: {why}. Remove them by hand."
+            "BackupStorageLocations and keys in Secret velero/{secret} may remain: {why}. Remove them manually."
         ),
     )
 }
 
-pub(crate) fn figures(repositories: &[StorageRepository], figures: &mut Figures) {
+pub(crate) fn export_metrics(repositories: &[StorageRepository], figures: &mut Figures) {
     let of = |repository: &StorageRepository| labels([("repository", &repository.name_any())]);
     let available = repositories
         .iter()
         .map(|r| (of(r), r.is_available().into()));
     figures.gauge(
         "testudo_storage_available",
-        "Whether the bucket can be read",
+        "1 if the bucket can be read",
         available,
     );
     let used = repositories

@@ -1,20 +1,19 @@
 //! The buckets of StorageRepositories.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use bytes::Bytes;
-use farshore_common::Seen;
+
+use farshore_common::Cause;
+use farshore_runtime::frame::{Frame, lock};
 use farshore_runtime::s3::{Bucket, Location};
 use farshore_testudo_api::StorageRepository;
 use farshore_testudo_api::storage::{AddressingStyle, StorageRepositorySpec};
 use farshore_testudo_core::storage::Usage;
-use futures::future::BoxFuture;
+
 use kube::ResourceExt;
 use tokio::time::Instant;
-
-use crate::Context;
 
 /// Pages of 1,000 objects beyond which a bucket is not counted.
 const MOST_PAGES: usize = 100;
@@ -36,7 +35,7 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    pub async fn read(cx: &Context, repository: &StorageRepository) -> Result<Self, String> {
+    pub async fn read(cx: &Frame, repository: &StorageRepository) -> Result<Self, Cause> {
         let spec = &repository.spec;
         let keys = match &spec.credential_secret_ref {
             Some(secret) => cx.secret(&secret.name, ["accessKey", "secretKey"]).await?,
@@ -50,9 +49,10 @@ impl Access {
             .any(|key| key.is_empty() || key.contains(char::is_control))
         {
             return Err(format!(
-                "a key of StorageRepository {} is empty or has several lines; correct it",
+                "a key of StorageRepository {} is empty or contains a line break",
                 repository.name_any()
-            ));
+            )
+            .into());
         }
         let ca = match &spec.ca_secret_ref {
             Some(secret) => {
@@ -70,20 +70,24 @@ impl Access {
     }
 }
 
-/// One bucket. Errors are clauses for a person.
+/// One bucket.
 pub(crate) struct Store {
     made_from: (StorageRepositorySpec, Access),
     pub bucket: Bucket,
 }
 
-impl Context {
-    /// The bucket of a repository, with the credential of the day.
-    pub async fn store(&self, repository: &StorageRepository) -> Result<Arc<Store>, String> {
+impl Store {
+    /// The bucket of a repository. It is reused while the spec and the secrets stay the same.
+    pub async fn open(
+        frame: &Frame,
+        stores: &Mutex<Stores>,
+        repository: &StorageRepository,
+    ) -> Result<Arc<Self>, Cause> {
         let made_from = (
             repository.spec.clone(),
-            Access::read(self, repository).await?,
+            Access::read(frame, repository).await?,
         );
-        let known = self.stores().open.get(&repository.name_any()).cloned();
+        let known = lock(stores).open.get(&repository.name_any()).cloned();
         if let Some(store) = known.filter(|store| store.made_from == made_from) {
             return Ok(store);
         }
@@ -96,38 +100,16 @@ impl Context {
             keys: access.keys.clone(),
             authority: access.ca.clone(),
         };
-        let bucket = Bucket::open(self, &location, "the StorageRepository").await?;
+        let bucket = Bucket::open(frame, &location, "the StorageRepository").await?;
         let store = Arc::new(Store { bucket, made_from });
-        self.stores()
+        lock(stores)
             .open
             .insert(repository.name_any(), store.clone());
         Ok(store)
     }
 
-    /// An object as it is stored, such as `<cluster>/backups/<backup>/velero-backup.json`.
-    pub fn stored<'a>(&'a self, repository: &'a str, key: &'a str) -> BoxFuture<'a, Seen<Bytes>> {
-        Box::pin(async move {
-            let read = async {
-                let repository = self.hub::<StorageRepository>().require(repository).await;
-                let repository = repository.map_err(|e| e.to_string())?;
-                // Else hundreds of restores would each wait out a silent store, with a failover queued behind them.
-                if !repository.is_available() {
-                    return Err("it is not Available".to_owned());
-                }
-                self.store(&repository).await?.bucket.get(key).await
-            };
-            match read.await {
-                Ok(found) => found.map_or(Seen::Absent, Seen::Present),
-                Err(why) => Seen::Unknown(format!(
-                    "reading {key} from StorageRepository {repository}: {why}").into()),
-            }
-        })
-    }
-}
-
-impl Store {
     /// What the bucket holds; None if that is too much to count.
-    pub async fn usage(&self) -> Result<Option<Usage>, String> {
+    pub async fn usage(&self) -> Result<Option<Usage>, Cause> {
         let (mut usage, mut token) = (Usage::default(), None::<String>);
         for _ in 0..MOST_PAGES {
             let page = self.bucket.page("", token).await?;

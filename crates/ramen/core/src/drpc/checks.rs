@@ -1,11 +1,13 @@
-//! What must be right before anything is decided, and the marks on the DRPC and its placement.
+//! Validation of a DRPC, and the labels, annotations and finalizers on the DRPC and its placement.
 
+use farshore_common::Problem;
+use farshore_common::meta::{self, annotation, label, path};
 use farshore_common::object::{self, has_finalizer, is_deleted};
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
-use super::{Observed, Outcome, Pass, Placement, Site, Step, placement, refused, wait};
-use crate::{Write, annotation, label, path, place, write};
+use super::{Observed, Outcome, Pass, Placement, Site, Step, placement, refused, routine};
+use crate::{Write, write};
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
@@ -14,39 +16,20 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         .is_some_and(|(_, placement)| is_deleted(placement) && !is_taken(o, placement))
     {
         pass.steps.push(Step::Delete);
-        return refused(
-            "Deleting",
-            wait(
-                "The DRPC is deleted",
-                "its placement is being deleted",
-                "The PVCs stay",
-                "",
-            ),
-        );
+        let problem = Problem::new("Deleting the DRPC", "its placement is being deleted");
+        return refused("Deleting", problem.advise("The PVCs are kept"));
     }
     if let Some(why) = fault(o) {
         return refused(
             "Error",
-            wait(
-                "Nothing is changed",
-                why,
-                "It goes on when that is corrected",
-                o.kubectl("get", "-o yaml"),
-            ),
+            o.invalid("The DRPC is invalid and has no effect", why),
         );
     }
-    pass.steps.push(Step::Hold);
+    pass.steps.push(Step::AddFinalizer);
     mark(pass);
     if o.sites.is_empty() {
-        return refused(
-            "Initiating",
-            wait(
-                "Initialization",
-                "the clusters have not been asked yet",
-                "That is next",
-                "",
-            ),
-        );
+        let wait = Problem::new("Initialization", "the clusters have not been read yet");
+        return routine(true, refused("Initiating", wait));
     }
     Ok(())
 }
@@ -54,31 +37,31 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
 /// Whether another DRPC schedules this placement.
 pub(super) fn is_taken(o: &Observed, placement: &Value) -> bool {
     has_finalizer(placement, finalizers::DRPC)
-        && !["", place(&o.drpc.metadata).1]
+        && !["", meta::name(&o.drpc.metadata)]
             .contains(&object::annotation(placement, annotations::DRPC_NAME))
 }
 
 /// The namespace of another DRPC of the same name whose VRG this is.
-pub(super) fn rival<'a>(o: &Observed, site: &'a Site) -> Option<&'a str> {
+pub(super) fn other_owner<'a>(o: &Observed, site: &'a Site) -> Option<&'a str> {
     let of = annotation(&site.vrg()?.metadata, annotations::DRPC_NAMESPACE);
-    (!["", place(&o.drpc.metadata).0].contains(&of)).then_some(of)
+    (!["", meta::namespace(&o.drpc.metadata)].contains(&of)).then_some(of)
 }
 
 fn fault(o: &Observed) -> Option<String> {
-    let (spec, (namespace, name)) = (&o.drpc.spec, place(&o.drpc.metadata));
+    let (spec, (namespace, name)) = (&o.drpc.spec, meta::namespace_and_name(&o.drpc.metadata));
     let (reference, ops) = (&spec.placement_ref, &o.config.ramen_ops_namespace);
     let placement_name = reference.name.as_deref().unwrap_or_default();
     Some(if name.len() > 63 {
-        "metadata.name has more than 63 characters and fits no label".into()
+        "metadata.name exceeds the label limit of 63 characters".into()
     } else if reference
         .namespace
         .as_ref()
         .is_some_and(|other| !other.is_empty() && other != namespace)
     {
-        format!("spec.placementRef.namespace is not {namespace}, the DRPC's own")
+        format!("spec.placementRef.namespace must be the DRPC's namespace, {namespace}")
     } else if matches!(o.placement, Placement::Missing) {
         format!(
-            "spec.placementRef names {placement_name:?}, and there is no such Placement or PlacementRule in {namespace}"
+            "spec.placementRef names {placement_name:?}, but namespace {namespace} has no such Placement or PlacementRule"
         )
     } else if let Some(why) = o.placement.fault() {
         why
@@ -97,14 +80,14 @@ fn fault(o: &Observed) -> Option<String> {
         )
     } else if o.policy.is_none() {
         format!(
-            "DRPolicy {:?} of spec.drPolicyRef does not exist",
+            "DRPolicy {:?} in spec.drPolicyRef does not exist",
             spec.dr_policy_ref.name.as_deref().unwrap_or_default()
         )
     } else {
         let (site, other) = o
             .sites
             .iter()
-            .find_map(|site| Some((site, rival(o, site)?)))?;
+            .find_map(|site| Some((site, other_owner(o, site)?)))?;
         format!(
             "VRG {} on {} belongs to DRPC {other}/{name}",
             path(&site.vrg()?.metadata),
@@ -115,7 +98,7 @@ fn fault(o: &Observed) -> Option<String> {
 
 fn mark(pass: &mut Pass) {
     let (o, meta) = (pass.o, &pass.o.drpc.metadata);
-    let (namespace, name) = place(meta);
+    let (namespace, name) = meta::namespace_and_name(meta);
     let mut marks = json!({});
     // No owner reference: after a restore it would name a UID that is gone, and the DRPC would be collected.
     if let Some((kind, placement)) = o.placement.object()
@@ -141,6 +124,6 @@ fn mark(pass: &mut Pass) {
         marks["labels"][labels::BACKUP] = json!("ramen");
     }
     if marks != json!({}) {
-        pass.steps.push(Step::Mark(marks));
+        pass.steps.push(Step::PatchMetadata(marks));
     }
 }

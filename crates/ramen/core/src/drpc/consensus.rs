@@ -1,15 +1,16 @@
-//! The applications of a global group move together or not at all (S4 5.1).
+//! Consensus of a global group: its applications fail over or relocate together, or not at all.
 //!
 //! All must ask for the same, and then all must be able to: one that went ahead alone would be stopped until the last one
 //! follows. A DRPC that is being deleted has no vote, since it stays until the whole group is deleted.
 
+use farshore_common::Problem;
+use farshore_common::meta::path;
 use farshore_common::words::list_by;
 use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
 use farshore_ramen_api::drpc::{Phase, Progression, Stage};
 use farshore_ramen_api::{Action, DRPlacementControl};
 
-use super::{Blocked, Outcome, Pass, wait, wish_in_words};
-use crate::path;
+use super::{Blocked, Outcome, Pass, describe_action};
 use crate::report::{current, holds};
 
 /// What one DRPC of a group needs to know of another.
@@ -54,7 +55,7 @@ impl From<&DRPlacementControl> for Peer {
 pub(super) fn forget_old(pass: &mut Pass) {
     for type_ in [GLOBAL_ACTION, READY_TO_MOVE] {
         if current(&pass.report.conditions, type_, pass.report.generation).is_none() {
-            pass.report.drop(type_);
+            pass.report.remove(type_);
         }
     }
 }
@@ -62,17 +63,17 @@ pub(super) fn forget_old(pass: &mut Pass) {
 /// A DRPC that is where it wants to be holds up nobody.
 pub(super) fn arrived(pass: &mut Pass) {
     if pass.o.group().is_some() && pass.o.drpc.spec.action.is_some() {
-        pass.report.say(
+        pass.report.set(
             READY_TO_MOVE,
             true,
             "Ready",
-            "Nothing of this application holds up its group",
+            "This application does not block its group",
         );
     }
 }
 
 /// Lets an action through that `own`, this application's checks, allow.
-pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
+pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
     let o = pass.o;
     let Some(group) = o.group() else { return own };
     let (me, target) = (path(&o.drpc.metadata), o.drpc.spec.target());
@@ -85,13 +86,13 @@ pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
         .filter(|peer| peer.action != Some(action) || peer.target != target)
         .collect();
     match list_by(&pending, |peer| peer.path.clone()) {
-        _ if pending.is_empty() => pass.report.say(
+        _ if pending.is_empty() => pass.report.set(
             GLOBAL_ACTION,
             true,
             "ConsensusReached",
             format!("Consensus reached for action {action}"),
         ),
-        names => pass.report.say(
+        names => pass.report.set(
             GLOBAL_ACTION,
             false,
             "ConsensusNotReached",
@@ -100,7 +101,7 @@ pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
     }
     match &own {
         Ok(()) => arrived(pass),
-        Err(_) => pass.report.say(
+        Err(_) => pass.report.set(
             READY_TO_MOVE,
             false,
             "NotReady",
@@ -113,17 +114,13 @@ pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
         .as_ref()
         .is_some_and(|primary| primary.stage == Stage::Vacating);
     let next = if begun {
-        "This application is stopped or stopping, and stays so until then"
+        "This application is stopped or stopping, and stays down until then"
     } else {
-        "Until then this application is left as it is"
+        "This application is unchanged until then"
     };
     let held = |what: &str, by: String| {
-        let wait = wait(
-            what,
-            by,
-            next,
-            format!("kubectl describe drglobalgroup {group}"),
-        );
+        let command = format!("kubectl describe drglobalgroup {group}");
+        let problem = Problem::new(what, by).advise(next).run(command);
         let phase = if begun {
             Phase::Relocating
         } else {
@@ -133,7 +130,8 @@ pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
             phase,
             progression: Some(Progression::WaitOnGlobalAction),
             reason: "Waiting",
-            wait,
+            problem,
+            routine: false,
         }))
     };
     if !pending.is_empty() {
@@ -141,7 +139,7 @@ pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
             format!(
                 "DRPC {} wants {}",
                 peer.path,
-                wish_in_words(peer.action, &peer.target)
+                describe_action(peer.action, &peer.target)
             )
         };
         return held(
@@ -161,7 +159,7 @@ pub(super) fn pass(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
     held(
         "Waiting for the group",
         format!(
-            "DRPC {} cannot move yet",
+            "DRPC {} is not ready for the action",
             list_by(&unready, |peer| peer.path.clone())
         ),
     )

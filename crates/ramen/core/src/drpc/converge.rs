@@ -1,7 +1,9 @@
 //! Makes both VRGs and the placement follow `status.primary`, in the one safe order: the primary's volumes, then the
 //! application, then the other cluster's demotion, and last the application's removal from there.
 
+use farshore_common::Problem;
 use farshore_common::conditions::Truth;
+use farshore_common::meta::annotation;
 use farshore_common::words::list;
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{AVAILABLE, CLUSTER_DATA_READY, DATA_PROTECTED, PEER_READY};
@@ -11,9 +13,8 @@ use farshore_ramen_api::vrg::{Role, State};
 use serde_json::json;
 
 use super::placement::Entry;
-use super::wish::{self, Want};
-use super::{Observed, Outcome, Pass, Placement, Site, Step, at, refused, wait};
-use crate::annotation;
+use super::site::DesiredState;
+use super::{Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, refused, routine};
 use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
@@ -23,21 +24,15 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     };
     let Some((home, peer)) = o.pair(&primary.cluster) else {
         let by = format!(
-            "its primary cluster {} is not one of its DRPolicy",
+            "its primary cluster {} is not in its DRPolicy",
             primary.cluster
         );
-        return refused(
-            "Error",
-            wait(
-                "Nothing is changed",
-                by,
-                "It goes on when the policy has its clusters again",
-                "kubectl get drpolicy -o yaml",
-            ),
-        );
+        let problem =
+            Problem::new("The DRPC is paused", by).advise("Restore the clusters of the DRPolicy");
+        return refused("Error", problem.run("kubectl get drpolicy -o yaml"));
     };
     if primary.stage == Stage::Vacating {
-        pass.report.say(
+        pass.report.set(
             PEER_READY,
             false,
             "NotStarted",
@@ -54,8 +49,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     {
         primary.action = Some(action);
     }
-    let want = Want::new(&primary, Role::Primary, primary.action);
-    wish::send(pass, home, &want);
+    let want = DesiredState::new(&primary, Role::Primary, primary.action);
+    desired_vrg::send(pass, home, &want);
     let promoted = if primary.stage == Stage::Promoting {
         loses_nothing(pass, &primary, peer).and_then(|()| place(pass, &mut primary, home, &want))
     } else {
@@ -72,20 +67,20 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
             .extend(o.placement.towards(&entries).map(Step::Write));
     }
     pass.status.primary = Some(primary.clone());
-    let cleaned = tell_peer(pass, &primary, peer);
+    let cleaned = report_peer(pass, &primary, peer);
     promoted?;
     record(pass, &primary);
     if !matches!(o.placement, Placement::Manual) && o.placement.active() != [home.name.clone()] {
-        let wait = wait(
-            "The application is not started",
-            format!("the placement does not name {} yet", home.name),
-            "It is written as soon as the clusters have shown their VRGs",
-            "",
+        let fact = format!("Placing the application on {}", home.name);
+        let wait = Problem::new(
+            fact,
+            "the placement is updated once both clusters have reported their VRGs",
         );
-        return at(phases(primary.action).0, Progression::UpdatingPlRule, wait);
+        let wait = at(phases(primary.action).0, Progression::UpdatingPlRule, wait);
+        return routine(home.is_healthy(), wait);
     }
     if !o.moves_from(&primary) {
-        tell_running(pass, &primary, home, cleaned);
+        report_running(pass, &primary, home, cleaned);
     }
     Ok(())
 }
@@ -117,51 +112,34 @@ fn loses_nothing(pass: &Pass, primary: &Primary, peer: &Site) -> Outcome {
         return Ok(());
     }
     let by = format!(
-        "a failover has promoted {} while {name} is still primary, and finishing that would lose writes",
+        "a failover promoted {} while {name} is still primary, and completing it would lose writes",
         primary.cluster
     );
-    let next =
-        "Set the action to Failover again to accept that, or go back first and relocate then";
-    refused(
-        "Waiting",
-        wait(
-            "The relocation has not begun",
-            by,
-            next,
-            format!("Go back with: {}", o.set_action(Action::Failover, name)),
-        ),
-    )
+    let problem = Problem::new("The relocation cannot start", by)
+        .advise("Set the action to Failover again to accept the loss")
+        .advise(format!(
+            "To keep the writes, return to {name} first and then relocate"
+        ))
+        .run(o.set_action(Action::Failover, name));
+    refused("Waiting", problem)
 }
 
 /// Gives the application to the cluster once its volumes are primary, and all there.
-fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &Want) -> Outcome {
+fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredState) -> Outcome {
     let (o, phase, name) = (pass.o, phases(primary.action).0, &home.name);
-    // Mostly it runs there already when it is first protected.
-    let (what, next) = match o.placement.active().contains(name) {
-        true => (
-            format!("The volumes on {name} are not primary yet"),
-            "It goes on when they are",
-        ),
-        false => (
-            format!("The application is not started on {name}"),
-            "It is started when its volumes are primary there",
-        ),
-    };
+
     let Some(status) = home
         .answer(want)
         .filter(|status| status.state == Some(State::Primary))
     else {
         let progression = match (home.answer(want), primary.action) {
-            (Some(_), _) if home.says(CLUSTER_DATA_READY) => Progression::WaitForReadiness,
+            (Some(_), _) if home.is_true(CLUSTER_DATA_READY) => Progression::WaitForReadiness,
             (_, None) => Progression::CreatingMw,
             (None, Some(Action::Failover)) => Progression::FailingOverToCluster,
             _ => Progression::WaitingForResourceRestore,
         };
-        return at(
-            phase,
-            progression,
-            wait(what, home.unready(), next, home.look()),
-        );
+        let wait = Problem::new(format!("Promoting the volumes on {name}"), home.unready());
+        return routine(home.is_healthy(), at(phase, progression, wait));
     };
     let known = pass
         .status
@@ -173,20 +151,14 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &Want) -> Ou
         .collect();
     if !missing.is_empty() && primary.action.is_some() && !o.accepts_loss_on(name) {
         let by = format!(
-            "PVC {} was protected and is in no store, so it would be made anew and empty",
+            "PVC {} was protected but is in no S3 store, so it would be recreated empty",
             list(&missing)
         );
-        let next = "It is started when you have made that PVC there by hand, bound to its volume; a failover to the other cluster calls this off";
-        let consent = format!("{}={name}", annotations::ACCEPT_DATA_LOSS);
-        let command = format!(
-            "Start it without that data with: {}",
-            o.kubectl("annotate", &consent)
-        );
-        return at(
-            phase,
-            Progression::WaitingForResourceRestore,
-            wait(what, by, next, command),
-        );
+        let problem = Problem::new(format!("The application cannot start on {name}"), by)
+.advise("Create the PVC there, bound to its volume, or fail over to the other cluster to cancel")
+.advise("To start without that data, accept the data loss")
+.run(o.accept_loss_on(name));
+        return at(phase, Progression::WaitingForResourceRestore, problem);
     }
     primary.stage = Stage::Placed;
     pass.status.preferred_decision = Some(PreferredDecision {
@@ -202,7 +174,7 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &Want) -> Ou
 }
 
 /// What the other cluster is asked for. A primary there is a former one, and what it has written since is given up.
-fn secondary(primary: &Primary, peer: &Site) -> Want {
+fn secondary(primary: &Primary, peer: &Site) -> DesiredState {
     let given_up = peer.role() == Some(Role::Primary)
         || (primary.stage == Stage::Placed && primary.action == Some(Action::Failover));
     let action = if given_up {
@@ -210,14 +182,14 @@ fn secondary(primary: &Primary, peer: &Site) -> Want {
     } else {
         peer.vrg().and_then(|vrg| vrg.spec.action)
     };
-    Want::new(primary, Role::Secondary, action)
+    DesiredState::new(primary, Role::Secondary, action)
 }
 
 /// Whether the other cluster has become the secondary of this primary, and is not in the middle of a resync.
 pub(super) fn is_secondary(primary: &Primary, peer: &Site) -> bool {
     peer.answer(&secondary(primary, peer))
         .is_some_and(|status| status.state == Some(State::Secondary))
-        && peer.says(DATA_PROTECTED)
+        && peer.is_true(DATA_PROTECTED)
 }
 
 /// Makes the other cluster the secondary. Returns whether its VRG has taken that in.
@@ -227,7 +199,7 @@ fn follow(pass: &mut Pass, primary: &Primary, home: &Site, peer: &Site) -> bool 
     // left waiting for the day of its return.
     let both_answer = home.view.present().is_some() && peer.view.unknown().is_none();
     if peer.role() != Some(Role::Primary) || (primary.stage == Stage::Placed && both_answer) {
-        wish::send(pass, peer, &want);
+        desired_vrg::send(pass, peer, &want);
     }
     peer.is_retired() || peer.answer(&want).is_some()
 }
@@ -256,62 +228,55 @@ fn entries(o: &Observed, primary: &Primary, peer_told: bool) -> Vec<Entry> {
 }
 
 /// Sets PeerReady, and returns it.
-fn tell_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
+fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
     let ready = primary.stage == Stage::Placed && is_secondary(primary, peer);
     match (primary.stage, primary.action) {
-        _ if ready => pass.report.say(PEER_READY, true, "Success", "Ready"),
-        (Stage::Promoting, Some(Action::Failover)) => pass.report.say(
+        _ if ready => pass.report.set(PEER_READY, true, "Success", "Ready"),
+        (Stage::Promoting, Some(Action::Failover)) => pass.report.set(
             PEER_READY,
             false,
             "NotStarted",
             format!("Started failover to cluster {:?}", primary.cluster),
         ),
-        (Stage::Promoting, Some(Action::Relocate)) => pass.report.say(
+        (Stage::Promoting, Some(Action::Relocate)) => pass.report.set(
             PEER_READY,
             false,
             "NotStarted",
             format!("Relocation in progress to cluster {:?}", primary.cluster),
         ),
-        _ if is_secondary(primary, peer) => pass.report.say(
+        _ if is_secondary(primary, peer) => pass.report.set(
             PEER_READY,
             false,
             "NotStarted",
             "The first deployment is not complete; see the condition Available",
         ),
         _ => {
-            let (what, next) = match peer.role() {
+            let (state, advice) = match peer.role() {
                 _ if peer.is_retired() => (
-                    format!("Cluster {} was given up", peer.name),
-                    "To be protected again the application needs a new DRPC, with another policy",
+                    "was removed",
+                    "To protect the application again, create a new DRPC with another policy",
                 ),
                 Some(Role::Secondary) if peer.view.present().is_some() && is_by_hand(pass.o) => (
-                    format!("Cluster {} is not a secondary", peer.name),
-                    "It becomes one when you have removed the application there",
+                    "is not a secondary",
+                    "Remove the application from that cluster",
                 ),
                 _ if primary.action == Some(Action::Failover) => (
-                    format!(
-                        "Cluster {} is not a secondary, and may still run the application",
-                        peer.name
-                    ),
-                    "It is cleaned up as soon as it can be",
+                    "is not a secondary and may still run the application",
+                    "Cleanup is automatic",
                 ),
-                _ => (
-                    format!("Cluster {} is not a secondary", peer.name),
-                    "It is set up as soon as it can be",
-                ),
+                _ => ("is not a secondary yet", ""),
             };
+            let problem = Problem::new(format!("Cluster {} {state}", peer.name), peer.unready());
+            let message = pass.message(
+                problem.advise(advice),
+                advice.is_empty() && peer.is_healthy(),
+            );
             let truth = if peer.view.unknown().is_some() && !peer.pending {
                 Truth::Unknown
             } else {
                 Truth::False
             };
-            pass.report.wait(
-                PEER_READY,
-                truth,
-                "Progressing",
-                wait(what, peer.unready(), next, peer.look()),
-                pass.o.trouble.as_deref(),
-            );
+            pass.report.set(PEER_READY, truth, "Progressing", message);
         }
     }
     ready
@@ -331,11 +296,12 @@ fn record(pass: &mut Pass, primary: &Primary) {
         marks[annotations::ACCEPT_DATA_LOSS] = json!(null);
     }
     if used || noted != [&primary.cluster, action] {
-        pass.steps.push(Step::Mark(json!({"annotations": marks})));
+        pass.steps
+            .push(Step::PatchMetadata(json!({"annotations": marks})));
     }
 }
 
-fn tell_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool) {
+fn report_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool) {
     let (o, phase) = (pass.o, phases(primary.action).1);
     pass.status.phase = Some(phase);
     pass.status.progression = Some(match cleaned || !pass.status.action_duration.is_empty() {
@@ -350,23 +316,20 @@ fn tell_running(pass: &mut Pass, primary: &Primary, home: &Site, cleaned: bool) 
         } else {
             "Completed"
         };
-        return pass.report.say(AVAILABLE, true, phase.as_str(), message);
+        return pass.report.set(AVAILABLE, true, phase.as_str(), message);
     }
     let other = o.pair(&home.name).map_or("", |(_, other)| &other.name);
     let peer_ready = holds(&pass.report.conditions, PEER_READY, pass.report.generation);
-    let command = match peer_ready && home.certificate_fault().is_none() {
-        true => format!(
-            "If it is lost, fail over with: {}",
-            o.set_action(Action::Failover, other)
-        ),
-        false => home.look(),
-    };
-    let wait = wait(
-        "Whether the application runs is not known",
+    let mut problem = Problem::new(
+        "Cannot confirm that the application is running",
         home.unready(),
-        "Nothing is moved unless you ask",
-        command,
-    );
+    )
+    .advise("Failover is never automatic");
+    if peer_ready && home.certificate_fault().is_none() {
+        problem = problem
+            .advise(format!("If the cluster is lost, fail over to {other}"))
+            .run(o.set_action(Action::Failover, other));
+    }
     pass.report
-        .wait(AVAILABLE, Truth::Unknown, "Unknown", wait, None);
+        .set(AVAILABLE, Truth::Unknown, "Unknown", problem);
 }

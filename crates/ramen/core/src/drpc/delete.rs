@@ -1,33 +1,30 @@
 //! Ends an application's protection. The application and its PVCs stay where they are.
 
+use farshore_common::meta::annotation;
 use farshore_common::object::has_finalizer;
-use farshore_common::words::Wait;
-use farshore_common::{Seen, conditions};
+
+use farshore_common::{Problem, Seen, conditions};
 use farshore_ramen_api::conditions::{DATA_READY, GLOBAL_ACTION, GLOBAL_DELETION, PEER_READY};
 use farshore_ramen_api::drpc::{Phase, Progression};
 use farshore_ramen_api::meta::{annotations, finalizers};
 use serde_json::json;
 
 use super::placement::Entry;
-use super::{Observed, Outcome, Pass, Site, Step, at, checks, wait, wish};
-use crate::{Write, annotation, write};
+use super::{Observed, Outcome, Pass, Site, Step, at, checks, desired_vrg, routine};
+use crate::{Write, write};
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
-    pass.report.drop(GLOBAL_ACTION);
+    pass.report.remove(GLOBAL_ACTION);
     pass.report
-        .say(PEER_READY, false, "Deleting", "The DRPC is being deleted");
+        .set(PEER_READY, false, "Deleting", "The DRPC is being deleted");
     if o.policy.is_none() && o.primary().is_some() {
-        return deleting(wait(
-            "The VRGs are not deleted",
-            "the DRPolicy that names their clusters is gone",
-            "They are when it is created again",
-            o.kubectl("get", "-o yaml"),
-        ));
+        let problem = o.invalid("Cannot delete the VRGs", "their DRPolicy does not exist");
+        return deleting(problem.advise("Recreate the DRPolicy"));
     }
     withdraw(pass)?;
     pass.steps
-        .extend(o.sites.iter().map(|site| Step::Forget(site.name.clone())));
+        .extend(o.sites.iter().map(|site| Step::CleanUp(site.name.clone())));
     if let Some((kind, placement)) = o.placement.object().filter(|(_, placement)| {
         has_finalizer(placement, finalizers::DRPC) && !checks::is_taken(o, placement)
     }) {
@@ -49,16 +46,12 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         pass.steps
             .push(Step::Write(Write::patch(kind, placement, patch)));
     }
-    pass.steps.push(Step::LetGo);
-    deleting(wait(
-        "The DRPC is about to go",
-        "its VRGs are gone",
-        "The application and its PVCs stay",
-        "",
-    ))
+    pass.steps.push(Step::RemoveFinalizer);
+    let wait = Problem::new("Deleting the DRPC", "its VRGs are deleted");
+    deleting(wait.advise("The application and its PVCs are kept"))
 }
 
-fn deleting(wait: Wait<'static>) -> Outcome {
+fn deleting(wait: Problem) -> Outcome {
     at(Phase::Deleting, Progression::Deleting, wait)
 }
 
@@ -69,60 +62,45 @@ pub(super) fn withdraw(pass: &mut Pass) -> Outcome {
     let mut sites: Vec<&Site> = o
         .sites
         .iter()
-        .filter(|site| checks::rival(o, site).is_none())
+        .filter(|site| checks::other_owner(o, site).is_none())
         .collect();
     sites.sort_by_key(|site| site.name == pass.last_placed());
     let mut staying = Ok(());
     for site in sites {
         pass.steps.extend(step(o, site));
         let name = &site.name;
-        let never_sent = pass.status.primary.is_none() && site.wish.present().is_none();
+        let never_sent = pass.status.primary.is_none() && site.sent.present().is_none();
         let kept = site
             .view
             .present()
             .and_then(|vrg| conditions::get(&vrg.status.as_ref()?.conditions, GLOBAL_DELETION));
         match (&site.view, kept) {
             _ if site.is_retired() => {}
-            (Seen::Absent, _) if site.wish.is_absent() => {}
+            (Seen::Absent, _) if site.sent.is_absent() => {}
             (Seen::Unknown(_), _) if never_sent && !site.pending => {}
             (Seen::Unknown(_), _) => {
-                let command = format!(
-                    "If it is lost for good, give it up with: kubectl delete drcluster {name} --wait=false"
+                return deleting(
+                    Problem::new(format!("Cannot delete the VRG on {name}"), site.unready())
+                        .advise("If the cluster is permanently lost, delete its DRCluster")
+                        .run(format!("kubectl delete drcluster {name} --wait=false")),
                 );
-                return deleting(wait(
-                    format!("The VRG on {name} is not deleted"),
-                    site.unready(),
-                    "It is when that cluster answers",
-                    command,
-                ));
             }
-            // It has released its PVCs, and waits for its group [S4 6.4].
+            // It has released its PVCs, and waits for its group.
             (_, Some(kept)) if kept.status == "False" => {
-                let command = format!(
-                    "Let it go now with: {}",
-                    o.kubectl(
-                        "annotate",
-                        &format!("{}=true", annotations::LEAVE_GLOBAL_GROUP)
-                    )
+                let group = o.group().unwrap_or_default();
+                let fact = "The application is no longer protected, but its VRGs remain";
+                let cause = format!("other applications of group {group} still exist");
+                let leave = format!("{}=true", annotations::LEAVE_GLOBAL_GROUP);
+                staying = deleting(
+                    Problem::new(fact, cause)
+                        .advise("Delete all DRPCs of the group, or remove this one from it")
+                        .run(o.kubectl("annotate", &leave)),
                 );
-                let by = format!(
-                    "other applications of the group {} are not being deleted",
-                    o.group().unwrap_or_default()
-                );
-                staying = deleting(wait(
-                    "The application is no longer protected, and its VRGs stay",
-                    by,
-                    "They go when all DRPCs of the group are deleted",
-                    command,
-                ));
             }
             _ => {
-                return deleting(wait(
-                    format!("The VRG on {name} is being deleted"),
-                    site.lacks(&[GLOBAL_DELETION, DATA_READY]),
-                    "It goes on by itself",
-                    site.look(),
-                ));
+                let cause = site.unmet(&[GLOBAL_DELETION, DATA_READY]);
+                let wait = Problem::new(format!("Deleting the VRG on {name}"), cause);
+                return routine(site.is_healthy(), deleting(wait));
             }
         }
     }
@@ -135,8 +113,8 @@ fn step(o: &Observed, site: &Site) -> Option<Step> {
         annotation(&vrg.metadata, annotations::DRPC_UID) != uid
             && vrg.metadata.deletion_timestamp.is_none()
     });
-    match (&site.wish, foreign) {
-        (Seen::Absent, Some(_)) => wish::adopt(o, site),
+    match (&site.sent, foreign) {
+        (Seen::Absent, Some(_)) => desired_vrg::adopt(o, site),
         // The view must show the adoption first, or it would be adopted again after its deletion.
         (Seen::Present(sent), Some(_))
             if annotation(&sent.metadata, annotations::DRPC_UID) == uid =>

@@ -1,7 +1,8 @@
 //! The first deployment, and joining a global group.
 
-use farshore_common::conditions;
-use farshore_common::text::shell;
+use farshore_common::meta::{self, annotation, label, path};
+use farshore_common::{Cause, ObjectRef, Problem, conditions};
+
 use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::VALIDATED;
 use farshore_ramen_api::meta::{annotations, global_vgr, labels};
@@ -9,8 +10,7 @@ use farshore_ramen_api::vrg::State;
 use farshore_ramen_api::{Action, DRPlacementControl};
 use serde_json::json;
 
-use super::{Observed, Outcome, Pass, Site, Step, delete, refused, wait};
-use crate::{annotation, label, path, place};
+use super::{Observed, Outcome, Pass, Site, Step, delete, refused, routine};
 
 /// The group that a VRG has found its PVCs to be in.
 fn reported(o: &Observed) -> Option<(&Site, &str)> {
@@ -24,7 +24,7 @@ fn reported(o: &Observed) -> Option<(&Site, &str)> {
 }
 
 /// The group that a DRPC without the label is about to join, as far as anybody can tell.
-pub(super) fn prospect(o: &Observed) -> Option<String> {
+pub(super) fn expected_group(o: &Observed) -> Option<String> {
     let refused = o
         .status()
         .map(|status| status.refused_by_group.as_str())
@@ -48,19 +48,11 @@ pub(super) fn prospect(o: &Observed) -> Option<String> {
 /// the group's next move.
 fn is_with_group(o: &Observed, cluster: &str) -> Outcome {
     if let Some(peer) = o.peers.iter().find(|peer| !peer.deleted && peer.vacating) {
-        let by = format!(
-            "DRPC {} of the group that its storage belongs to is being relocated",
-            peer.path
-        );
-        return refused(
-            "Waiting",
-            wait(
-                "The application is not protected yet",
-                by,
-                "It can join on the cluster where the group ends up",
-                "kubectl describe drglobalgroup",
-            ),
-        );
+        let cause = format!("DRPC {} of its storage group is being relocated", peer.path);
+        let problem = Problem::new("The application is not protected yet", cause)
+            .advise("It can join on the cluster that the group relocates to")
+            .run("kubectl describe drglobalgroup");
+        return refused("Waiting", problem);
     }
     let elsewhere: Vec<_> = o
         .peers
@@ -73,27 +65,21 @@ fn is_with_group(o: &Observed, cluster: &str) -> Outcome {
                     .is_some_and(|primary| primary != cluster)
         })
         .collect();
-    let (Some(first), Some(group)) = (elsewhere.first(), prospect(o)) else {
+    let (Some(first), Some(group)) = (elsewhere.first(), expected_group(o)) else {
         return Ok(());
     };
     let by = format!(
-        "its storage belongs to the group {group}, which is primary on {} (DRPC {})",
+        "its storage belongs to group {group}, which is primary on {} (DRPC {})",
         first.primary.as_deref().unwrap_or_default(),
         list_by(&elsewhere, |peer| peer.path.clone())
     );
-    let next = "It joins when the group is moved here; or deploy it there, and set spec.preferredCluster to that cluster";
-    refused(
-        "WrongCluster",
-        wait(
-            format!("The application cannot be protected on {cluster}"),
-            by,
-            next,
-            format!("kubectl describe drglobalgroup {group}"),
-        ),
-    )
+    let problem = Problem::new(format!("The application cannot be protected on {cluster}"), by)
+.advise("Relocate the group here, or deploy the application there and set spec.preferredCluster to that cluster")
+.run(format!("kubectl describe drglobalgroup {group}"));
+    refused("WrongCluster", problem)
 }
 
-/// Copies the group's label from the VRG (S4 3).
+/// Copies the group's label from the VRG.
 pub(super) fn join(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     let (None, Some((site, group)), Some(primary)) = (o.group(), reported(o), &pass.status.primary)
@@ -110,21 +96,15 @@ pub(super) fn join(pass: &mut Pass) -> Outcome {
         pass.status.primary = None;
         return Err(refusal);
     }
-    pass.steps
-        .push(Step::Mark(json!({"labels": {labels::GLOBAL_VGR: group}})));
-    // Without the label an action would pass the gate unasked.
-    match o.moves_from(primary) {
-        true => refused(
-            "Initiating",
-            wait(
-                "The action has not begun",
-                format!("the DRPC is joining the group {group}"),
-                "That takes a moment",
-                "",
-            ),
-        ),
-        false => Ok(()),
+    pass.steps.push(Step::PatchMetadata(
+        json!({"labels": {labels::GLOBAL_VGR: group}}),
+    ));
+    // Without the label an action would skip the consensus.
+    if !o.moves_from(primary) {
+        return Ok(());
     }
+    let wait = Problem::new(format!("Joining group {group}"), "its label is not set yet");
+    routine(true, refused("Initiating", wait))
 }
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
@@ -136,16 +116,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     } else {
         Ok(())
     };
-    if let Some((by, command)) = obstacle(o, target) {
-        return refused(
-            "Error",
-            wait(
-                "The application is not protected",
-                by,
-                "It is deployed when that is corrected",
-                command,
-            ),
-        );
+    if let Some(problem) = obstacle(o, target) {
+        return refused("Error", problem);
     }
     is_with_group(o, target)?;
     withdrawn?;
@@ -154,18 +126,22 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     Ok(())
 }
 
-/// What is in the way, and a command.
-fn obstacle(o: &Observed, target: &str) -> Option<(String, String)> {
+/// What prevents the first deployment.
+fn obstacle(o: &Observed, target: &str) -> Option<Problem> {
     let (spec, policy) = (&o.drpc.spec, o.policy.as_ref()?);
-    let name = place(&policy.metadata).1;
+    let name = meta::name(&policy.metadata);
     let validated = policy
         .status
         .as_ref()
         .and_then(|status| conditions::get(&status.conditions, VALIDATED));
-    let (own, of_policy) = (
-        o.kubectl("get", "-o yaml"),
-        format!("kubectl describe drpolicy {}", shell(name)),
-    );
+    let fact = "The application is not protected";
+    let of_policy = |why: String| {
+        Problem::new(
+            fact,
+            Cause::from(why).about(ObjectRef::new("DRPolicy", "", name)),
+        )
+    };
+    let first = "For a first deployment, remove spec.action";
     let elsewhere: Vec<String> = o
         .placement
         .active()
@@ -175,49 +151,40 @@ fn obstacle(o: &Observed, target: &str) -> Option<(String, String)> {
     let from_store =
         spec.action == Some(Action::Failover) && o.accepts_loss_on(target) && !spec.dry_run;
     Some(if spec.action == Some(Action::Failover) && !from_store {
-        (
-            "no cluster has a VRG to fail over; for a first deployment remove spec.action".into(),
-            o.accept_loss_on(target),
-        )
+        Problem::new(fact, "no cluster has a VRG to fail over")
+            .advise(first)
+            .advise(format!(
+                "To start on whatever data {target} has, accept the data loss"
+            ))
+            .run(o.accept_loss_on(target))
     } else if spec.action == Some(Action::Relocate) {
-        (
-            "no VRGs exists. Can't relocate; for a first deployment remove spec.action".into(),
-            own,
-        )
+        o.invalid(fact, "no VRG exists to relocate").advise(first)
     } else if target.is_empty() {
-        ("PreferredCluster not set".into(), own)
+        o.invalid(fact, "PreferredCluster not set")
     } else if o.site(target).is_none_or(Site::is_retired) {
-        (
-            format!("spec.preferredCluster is {target}, which is not in use by DRPolicy {name}"),
-            of_policy,
-        )
+        of_policy(format!(
+            "spec.preferredCluster {target} is not an active cluster of DRPolicy {name}"
+        ))
     } else if policy.metadata.deletion_timestamp.is_some() {
-        (
-            format!("drPolicy '{name}' referred by the DRPC is deleted"),
-            of_policy,
-        )
+        of_policy(format!("drPolicy '{name}' referred by the DRPC is deleted"))
     } else if validated.is_none_or(|validated| validated.status != "True") {
-        (format!("DRPolicy {name} is not Validated"), of_policy)
+        of_policy(format!("DRPolicy {name} is not Validated"))
     } else if !elsewhere.is_empty() && !from_store {
-        (
-            format!(
-                "the application is placed on {}, and would leave its data behind on the way to spec.preferredCluster {target}",
-                list(&elsewhere)
-            ),
-            own,
-        )
+        let cause = format!(
+            "it is placed on {}, and deploying it on spec.preferredCluster {target} would leave its data behind",
+            list(&elsewhere)
+        );
+        o.invalid(fact, cause)
     } else {
         let (other, _) = o.neighbours.iter().find(|(other, clusters)| {
             competes(o, other) && clusters.iter().any(|cluster| o.site(cluster).is_some())
         })?;
-        (
-            format!(
-                "drpc: {} and drpc: {} protect common resources from the same namespace",
-                path(&o.drpc.metadata),
-                path(&other.metadata)
-            ),
-            "kubectl get drpc -A".into(),
-        )
+        let cause = format!(
+            "drpc: {} and drpc: {} protect common resources from the same namespace",
+            path(&o.drpc.metadata),
+            path(&other.metadata)
+        );
+        Problem::new(fact, cause).run("kubectl get drpc -A")
     })
 }
 

@@ -3,65 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::Seen;
-use farshore_ramen_api::drpc::{Primary, Stage};
+use farshore_common::meta::{self, annotation, label};
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::policy::{DrType, PeerClass, PeerClasses};
-use farshore_ramen_api::vrg::{AsyncSpec, Role, VolumeReplicationGroupSpec};
-use farshore_ramen_api::{Action, Opaque, VolumeReplicationGroup};
+use farshore_ramen_api::vrg::{AsyncSpec, VolumeReplicationGroupSpec};
+use farshore_ramen_api::{Opaque, VolumeReplicationGroup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use super::site::DesiredState;
 use super::{Observed, Pass, Site, Step};
-use crate::{annotation, label, place};
-
-/// What differs from one wish to the next.
-#[derive(Clone, Debug)]
-pub(super) struct Want {
-    pub role: Role,
-    pub action: Option<Action>,
-    pub prepare_for_final_sync: bool,
-    pub run_final_sync: bool,
-    pub awaits_application: bool,
-    pub epoch: i64,
-    /// The cluster that was promoted in that epoch.
-    pub primary: String,
-}
-
-impl Want {
-    pub fn new(primary: &Primary, role: Role, action: Option<Action>) -> Self {
-        Self {
-            role,
-            action,
-            prepare_for_final_sync: false,
-            run_final_sync: false,
-            awaits_application: role == Role::Primary
-                && primary.stage == Stage::Promoting
-                && action.is_some(),
-            epoch: primary.epoch,
-            primary: primary.cluster.clone(),
-        }
-    }
-
-    pub fn is_spec_of(&self, vrg: &VolumeReplicationGroup) -> bool {
-        let spec = &vrg.spec;
-        (
-            spec.role(),
-            spec.action,
-            spec.prepare_for_final_sync,
-            spec.run_final_sync,
-        ) == (
-            Some(self.role),
-            self.action,
-            self.prepare_for_final_sync,
-            self.run_final_sync,
-        )
-    }
-}
 
 /// Asks a cluster for this, unless it has been asked. Nothing is sent over a VRG that nobody has seen.
-pub(super) fn send(pass: &mut Pass, site: &Site, want: &Want) {
+pub(super) fn send(pass: &mut Pass, site: &Site, want: &DesiredState) {
     let o = pass.o;
     let vrg = manifest(o, site, want);
-    match &site.wish {
+    match &site.sent {
         _ if site.is_retired() => return,
         Seen::Unknown(_) => return,
         Seen::Present(sent) if sent.metadata.deletion_timestamp.is_some() || covers(sent, &vrg) => {
@@ -87,7 +43,7 @@ pub(super) fn adopt(o: &Observed, site: &Site) -> Option<Step> {
     let shown = site
         .view
         .present()
-        .filter(|vrg| site.wish.is_absent() && vrg.metadata.deletion_timestamp.is_none())?;
+        .filter(|vrg| site.sent.is_absent() && vrg.metadata.deletion_timestamp.is_none())?;
     let ObjectMeta {
         name,
         namespace,
@@ -132,8 +88,8 @@ fn covers(sent: &VolumeReplicationGroup, wanted: &VolumeReplicationGroup) -> boo
             .all(|(key, value)| annotation(&sent.metadata, key) == value)
 }
 
-fn manifest(o: &Observed, site: &Site, want: &Want) -> VolumeReplicationGroup {
-    let (namespace, name) = place(&o.drpc.metadata);
+fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplicationGroup {
+    let (namespace, name) = meta::namespace_and_name(&o.drpc.metadata);
     let marks = [
         (annotations::DRPC_NAME, name),
         (annotations::DRPC_NAMESPACE, namespace),
@@ -149,7 +105,7 @@ fn manifest(o: &Observed, site: &Site, want: &Want) -> VolumeReplicationGroup {
             &want.awaits_application.to_string(),
         ),
     ];
-    // The secondary has no PVC to learn its group from [S4 3].
+    // The secondary has no PVC to learn its group from.
     let own = [(labels::CREATED_BY_RAMEN, "true")]
         .into_iter()
         .chain(o.group().map(|group| (labels::GLOBAL_VGR, group)));

@@ -1,8 +1,8 @@
-//! Where an application runs, and how it gets to the other cluster.
+//! The DRPC: deployment, failover and relocation of one application.
 //!
-//! One record decides everything else: `status.primary`, the cluster that was promoted last and how far it is. `settle` makes
+//! One record decides everything else: `status.primary`, the cluster that was promoted last and how far it is. `converge` makes
 //! both VRGs and the placement follow it. `deploy`, `failover` and `relocate` only decide when it may change, the last two
-//! behind the `gate` of a global group; `recover` finds it again after the loss of the hub.
+//! after the `consensus` of a global group; `recover` finds it again after the loss of the hub.
 //!
 //! ```text
 //!              ready: place it               relocate: stop it
@@ -14,46 +14,49 @@
 //! The status is written before the steps, so whatever dies, the next decision goes on from the record.
 
 mod checks;
+mod consensus;
+mod converge;
 mod delete;
 mod deploy;
+mod desired_vrg;
 mod failover;
-mod gate;
 mod placement;
 mod protected;
 mod recover;
 mod relocate;
-mod settle;
 mod site;
 #[cfg(test)]
 mod tests;
-mod wish;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use consensus::Peer;
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::words::Wait;
-use farshore_common::{Note, status_differs};
+use farshore_common::meta::{self, annotation, label};
+use farshore_common::text::shell;
+use farshore_common::{Cause, Note, Problem, status_differs};
 use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, STALLED};
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Phase, Primary, Progression, Stage};
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
-pub use gate::Peer;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use placement::Placement;
 use serde_json::Value;
 pub use site::Site;
 
-use super::report::Report;
+use super::Write;
+use super::report::{Report, with_last_error};
 use super::stored::Stores;
-use super::{Write, annotation, label, place};
 
-/// After so long an action is called stalled. It is not given up: half a move is worse than a slow one.
+/// After so long an action is called stalled. It continues: half an action is worse than a slow one.
 const DEADLINE: SignedDuration = SignedDuration::from_mins(10);
+/// After this time, the message of a routine step adds its cause and a command.
+const SLOW: Duration = Duration::from_secs(10);
 /// Time between two looks while nothing is under way; watches tell of changes.
-const AT_REST: Duration = Duration::from_mins(10);
+const IDLE_INTERVAL: Duration = Duration::from_mins(10);
 /// The same during an action.
 const POLL: Duration = Duration::from_secs(30);
 
@@ -79,18 +82,18 @@ pub struct Observed {
     /// The DRPCs of [`Self::asks_group`].
     pub peers: Arc<Vec<Peer>>,
     /// Why the steps of the last decision failed.
-    pub trouble: Option<String>,
+    pub last_error: Option<Cause>,
 }
 
 /// One thing to do.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     /// Adds the DRPC's finalizer.
-    Hold,
+    AddFinalizer,
     /// Removes it.
-    LetGo,
+    RemoveFinalizer,
     /// Merges this into the DRPC's metadata.
-    Mark(Value),
+    PatchMetadata(Value),
     /// Deletes the DRPC.
     Delete,
     /// Writes the placement.
@@ -107,7 +110,7 @@ pub enum Step {
     /// Deletes a cluster's VRG.
     Withdraw(String),
     /// Removes what the hub kept for talking to a cluster about this application.
-    Forget(String),
+    CleanUp(String),
 }
 
 /// What follows.
@@ -120,7 +123,7 @@ pub struct Decision {
     /// Events.
     pub notes: Vec<Note>,
     /// When to look again at the latest.
-    pub again: Duration,
+    pub requeue: Duration,
 }
 
 impl Observed {
@@ -167,7 +170,7 @@ impl Observed {
     /// The global group whose members the decision needs, once the sites are read.
     pub fn asks_group(&self) -> Option<String> {
         match self.group() {
-            None => deploy::prospect(self),
+            None => deploy::expected_group(self),
             Some(group) => (recover::is_needed(self)
                 || self
                     .primary()
@@ -204,7 +207,7 @@ impl Observed {
 
     /// A kubectl command about the DRPC.
     fn kubectl(&self, verb: &str, rest: &str) -> String {
-        let (namespace, name) = place(&self.drpc.metadata);
+        let (namespace, name) = meta::namespace_and_name(&self.drpc.metadata);
         format!("kubectl -n {namespace} {verb} drpc {name} {rest}")
             .trim_end()
             .into()
@@ -225,33 +228,25 @@ impl Observed {
         )
     }
 
-    /// Whether a person takes this cluster's copy as it is.
+    /// Whether the user accepts this cluster's replica as it is.
     fn accepts_loss_on(&self, cluster: &str) -> bool {
         annotation(&self.drpc.metadata, annotations::ACCEPT_DATA_LOSS) == cluster
     }
 
+    /// The command that gives this consent.
     fn accept_loss_on(&self, cluster: &str) -> String {
-        format!(
-            "Take that copy as it is with: {}",
-            self.kubectl(
-                "annotate",
-                &format!("{}={cluster}", annotations::ACCEPT_DATA_LOSS)
-            )
-        )
+        let consent = format!("{}={}", annotations::ACCEPT_DATA_LOSS, shell(cluster));
+        self.kubectl("annotate", &consent)
+    }
+
+    /// A problem with the DRPC's own spec.
+    fn invalid(&self, fact: &str, cause: impl Into<Cause>) -> Problem {
+        Problem::new(fact, cause).run(self.kubectl("get", "-o yaml"))
     }
 }
 
-/// Whether a DRPC's VRGs, when deleted, go without waiting for their global group.
-pub fn leaves_group(drpc: &DRPlacementControl) -> bool {
-    annotation(&drpc.metadata, annotations::LEAVE_GLOBAL_GROUP) == "true"
-        || drpc
-            .status
-            .as_ref()
-            .is_some_and(|status| !status.refused_by_group.is_empty())
-}
-
 /// `Failover to west`, or `no action`.
-pub fn wish_in_words(action: Option<Action>, target: &str) -> String {
+pub fn describe_action(action: Option<Action>, target: &str) -> String {
     action.map_or("no action".into(), |action| format!("{action} to {target}"))
 }
 
@@ -261,48 +256,44 @@ struct Blocked {
     progression: Option<Progression>,
     /// Reason of the condition Available.
     reason: &'static str,
-    wait: Wait<'static>,
+    problem: Problem,
+    /// Whether every healthy action waits here. The message is then only the fact, until the action is slow.
+    routine: bool,
 }
 
 type Outcome<T = ()> = Result<T, Box<Blocked>>;
 
-/// A wait that has lasted as long as the action.
-fn wait(
-    what: impl Into<String>,
-    by: impl Into<String>,
-    next: &'static str,
-    command: impl Into<String>,
-) -> Wait<'static> {
-    Wait {
-        what: what.into(),
-        by: by.into(),
-        since: None,
-        next,
-        command: command.into(),
-    }
-}
-
-/// The action is at this step, and goes on by itself.
-fn at<T>(phase: Phase, progression: Progression, wait: Wait<'static>) -> Outcome<T> {
+/// The action waits at this step.
+fn at<T>(phase: Phase, progression: Progression, problem: Problem) -> Outcome<T> {
     Err(Box::new(Blocked {
         phase,
         progression: Some(progression),
         reason: phase.as_str(),
-        wait,
+        problem,
+        routine: false,
     }))
 }
 
-/// The action has not begun, for this reason.
-fn refused<T>(reason: &'static str, wait: Wait<'static>) -> Outcome<T> {
+/// The action has not started, for this reason.
+fn refused<T>(reason: &'static str, problem: Problem) -> Outcome<T> {
     Err(Box::new(Blocked {
         phase: Phase::Initiating,
         progression: None,
         reason,
-        wait,
+        problem,
+        routine: false,
     }))
 }
 
-/// A decision in the making.
+/// Marks a wait as normal progress, if `healthy`.
+fn routine(healthy: bool, mut wait: Outcome) -> Outcome {
+    if let Err(blocked) = &mut wait {
+        blocked.routine = healthy;
+    }
+    wait
+}
+
+/// One reconcile of a DRPC.
 struct Pass<'a> {
     o: &'a Observed,
     status: DRPlacementControlStatus,
@@ -337,6 +328,20 @@ impl Pass<'_> {
         }
     }
 
+    /// Whether the action started less than [`SLOW`] ago.
+    fn is_recent(&self) -> bool {
+        let start = self.status.action_start_time.as_ref();
+        start.is_some_and(|start| self.report.now < start.0 + SLOW)
+    }
+
+    /// The message of a wait: one short line for routine progress, else the whole problem.
+    fn message(&self, problem: Problem, routine: bool) -> String {
+        match self.o.last_error.as_ref() {
+            None if routine && self.is_recent() => format!("{}.", problem.fact),
+            error => with_last_error(problem, error),
+        }
+    }
+
     /// The cluster that has the application's newest data.
     fn last_placed(&self) -> &str {
         self.status
@@ -358,7 +363,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         notes: Vec::new(),
     };
     for type_ in [AVAILABLE, PEER_READY, PROTECTED] {
-        pass.report.begin(
+        pass.report.init(
             type_,
             Truth::False,
             if type_ == PROTECTED {
@@ -381,34 +386,23 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         ),
     ]);
     start_clock(&mut pass);
-    gate::forget_old(&mut pass);
+    consensus::forget_old(&mut pass);
     let outcome = if o.drpc.metadata.deletion_timestamp.is_some() {
         delete::run(&mut pass)
     } else {
         run(&mut pass)
     };
     if let Err(blocked) = outcome {
-        // What goes wrong after an action has nothing to do with its start.
-        let since = pass
-            .status
-            .action_start_time
-            .as_ref()
-            .map(|at| at.0)
-            .filter(|_| pass.status.action_duration.is_empty());
         (pass.status.phase, pass.status.progression) = (Some(blocked.phase), blocked.progression);
-        pass.report.wait(
-            AVAILABLE,
-            false,
-            blocked.reason,
-            Wait {
-                since,
-                ..blocked.wait
-            },
-            o.trouble.as_deref(),
-        );
+        let message = pass.message(blocked.problem, blocked.routine);
+        pass.report.set(AVAILABLE, false, blocked.reason, message);
     }
-    protected::tell(&mut pass);
-    let completed = watch_clock(&mut pass);
+    protected::report(&mut pass);
+    let requeue = match watch_clock(&mut pass) {
+        true => IDLE_INTERVAL,
+        false if pass.is_recent() => SLOW,
+        false => POLL,
+    };
     let Pass {
         mut status,
         report,
@@ -435,7 +429,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         status,
         steps,
         notes,
-        again: if completed { AT_REST } else { POLL },
+        requeue,
     }
 }
 
@@ -447,7 +441,7 @@ fn run(pass: &mut Pass) -> Outcome {
     let moved = match (pass.status.primary.clone(), o.drpc.spec.action) {
         (None, _) => deploy::run(pass),
         (Some(primary), _) if !o.moves_from(&primary) => {
-            gate::arrived(pass);
+            consensus::arrived(pass);
             Ok(())
         }
         (Some(primary), None) => relocate::interrupted(pass, &primary),
@@ -455,7 +449,7 @@ fn run(pass: &mut Pass) -> Outcome {
         (Some(primary), Some(Action::Relocate)) => relocate::run(pass, &primary),
     };
     // While an action waits, the one before it is carried to its end, and the application stays protected where it is.
-    let settled = settle::run(pass);
+    let settled = converge::run(pass);
     moved.and(settled)
 }
 
@@ -463,7 +457,7 @@ fn start_clock(pass: &mut Pass) {
     let o = pass.o;
     let asked = match o.drpc.metadata.deletion_timestamp {
         Some(_) => "deletion".into(),
-        None => wish_in_words(o.drpc.spec.action, o.drpc.spec.target()),
+        None => describe_action(o.drpc.spec.action, o.drpc.spec.target()),
     };
     let idle = asked != "deletion" && o.primary().is_some_and(|primary| !o.moves_from(primary));
     if asked != pass.status.observed_action && !idle {
@@ -486,16 +480,16 @@ fn watch_clock(pass: &mut Pass) -> bool {
         pass.status.action_duration = format!("{took:#}").replace(' ', "");
     }
     if !pass.status.action_duration.is_empty() || took < DEADLINE {
-        pass.report.drop(STALLED);
+        pass.report.remove(STALLED);
         return completed;
     }
     let message = format!(
-        "Not completed within {} minutes. It goes on; Available and PeerReady say what it waits for",
+        "The action has taken over {} minutes and continues. See the conditions Available and PeerReady.",
         DEADLINE.as_mins()
     );
     if !conditions::is_true(&pass.report.conditions, STALLED) {
         pass.notes.push(Note::warning("DeadlineExceeded", &message));
     }
-    pass.report.say(STALLED, true, "DeadlineExceeded", message);
+    pass.report.set(STALLED, true, "DeadlineExceeded", message);
     false
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::Problem;
 use farshore_common::conditions::Truth;
+use farshore_common::meta::{self, path};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
@@ -13,9 +15,8 @@ use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::vrg::{Role, State};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Pass, Site, settle};
+use super::{Pass, Site, converge};
 use crate::report::current;
-use crate::{path, place};
 
 /// The conditions of a primary that must hold, and what each is about.
 const NEEDED: [(&str, &str); 5] = [
@@ -26,7 +27,7 @@ const NEEDED: [(&str, &str); 5] = [
     (CLUSTER_DATA_PROTECTED, "protecting workload resources"),
 ];
 
-pub(super) fn tell(pass: &mut Pass) {
+pub(super) fn report(pass: &mut Pass) {
     let o = pass.o;
     let primary = pass.status.primary.clone().filter(|_| {
         !matches!(
@@ -37,14 +38,17 @@ pub(super) fn tell(pass: &mut Pass) {
     let Some((primary, (home, peer))) =
         primary.and_then(|primary| o.pair(&primary.cluster).map(|pair| (primary, pair)))
     else {
-        return pass.report.say(
+        return pass.report.set(
             PROTECTED,
             false,
             "Unknown",
             "The application is not protected; see the condition Available",
         );
     };
-    let (namespace, name) = (o.namespace().unwrap_or_default(), place(&o.drpc.metadata).1);
+    let (namespace, name) = (
+        o.namespace().unwrap_or_default(),
+        meta::name(&o.drpc.metadata),
+    );
     let repeated = pass.status.resource_conditions.get_or_insert_default();
     let meta = &mut repeated.resource_meta;
     (meta.kind, meta.namespace, meta.name) = (
@@ -74,7 +78,7 @@ pub(super) fn tell(pass: &mut Pass) {
         ),
         verdict => verdict,
     };
-    pass.report.say(PROTECTED, truth, reason, message);
+    pass.report.set(PROTECTED, truth, reason, message);
 }
 
 /// Keeps what a failover needs to know of a running primary, which may be gone by then.
@@ -91,7 +95,7 @@ pub(super) fn remember(pass: &mut Pass, vrg: &VolumeReplicationGroup) {
         .resource_conditions
         .get_or_insert_with(ResourceConditions::default)
         .resource_meta;
-    meta.namespace = place(&vrg.metadata).0.into();
+    meta.namespace = meta::namespace(&vrg.metadata).into();
     meta.protectedpvcs = status
         .protected_pvcs
         .iter()
@@ -125,11 +129,14 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
         return (
             Truth::Unknown,
             "Unknown",
-            format!(
-                "Missing VolumeReplicationGroup status from cluster {}: {}",
-                home.name,
-                home.unready()
-            ),
+            Problem::new(
+                format!(
+                    "Missing VolumeReplicationGroup status from cluster {}",
+                    home.name
+                ),
+                home.unready(),
+            )
+            .into(),
         );
     };
     let subject = |site: &Site| {
@@ -145,7 +152,7 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
             Some(said)
                 if said.status == "True"
                     || (type_ == DATA_PROTECTED && said.reason == "Replicating") => {}
-            Some(said) if said.status == "False" => return unmet(&own, said, about),
+            Some(said) if said.status == "False" => return unmet(&own, home, said, about),
             _ => {
                 return (
                     Truth::Unknown,
@@ -165,11 +172,11 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
             Truth::False,
             "NoPVCs",
             format!(
-                "{own} protects nothing: no PVC matches spec.pvcSelector. If that is mistyped, create the DRPC anew"
+                "{own} protects nothing: no PVC matches spec.pvcSelector. If the selector is wrong, recreate the DRPC"
             ),
         );
     }
-    // Storage that keeps its own time tells none [S4 4.7].
+    // Storage that keeps its own time tells none.
     let scheduled = vrg
         .spec
         .async_
@@ -192,20 +199,17 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
         )
     });
     match conflict.filter(|said| said.reason == "ClusterDataConflictSecondary") {
-        Some(said) => unmet(&subject(peer), said, "checking for conflicts"),
-        None if !settle::is_secondary(primary, peer) => match peer.view.unknown() {
+        Some(said) => unmet(&subject(peer), peer, said, "checking for conflicts"),
+        None if !converge::is_secondary(primary, peer) => match peer.view.unknown() {
             Some(_) => (
                 Truth::Unknown,
                 "Unknown",
-                format!(
-                    "Whether there is a second copy is not known: {}",
-                    peer.unready()
-                ),
+                Problem::new("The state of the replica is unknown", peer.unready()).into(),
             ),
             None => (
                 Truth::False,
                 "Progressing",
-                format!("There is no second copy yet: {}", peer.unready()),
+                format!("There is no replica yet: {}", peer.unready()),
             ),
         },
         None => (
@@ -216,18 +220,24 @@ fn verdict(primary: &Primary, home: &Site, peer: &Site) -> Verdict {
     }
 }
 
-/// The VRG's own message comes last: it names the PVC, and ends in a command.
-fn unmet(subject: &str, said: &Condition, about: &str) -> Verdict {
+/// Repeats the VRG's message, which names the PVC.
+fn unmet(subject: &str, site: &Site, said: &Condition, about: &str) -> Verdict {
     match said.reason.as_str() {
         "Progressing" | "Uploading" => (
             Truth::False,
             "Progressing",
             format!("{subject} is progressing on {about}. {}", said.message),
         ),
-        _ => (
-            Truth::False,
-            "Error",
-            format!("{subject} is reporting errors {about}. {}", said.message),
-        ),
+        _ => {
+            let fact = format!("{subject} is reporting errors {about}");
+            let message = match &*said.type_ {
+                // Its message ends in the command that resolves the conflict.
+                NO_CLUSTER_DATA_CONFLICT => format!("{fact}. {}", said.message),
+                _ => Problem::new(fact, &*said.message)
+                    .run(site.object().describe_command())
+                    .into(),
+            };
+            (Truth::False, "Error", message)
+        }
     }
 }

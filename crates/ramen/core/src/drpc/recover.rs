@@ -3,7 +3,8 @@
 //! The spec may be as old as the backup. So the hub goes on by itself only where spec and clusters tell the same story, and
 //! otherwise changes nothing until a person has set the action anew.
 
-use farshore_common::{Seen, conditions};
+use farshore_common::meta::annotation;
+use farshore_common::{Problem, Seen, conditions};
 use farshore_ramen_api::conditions::{AVAILABLE, CLUSTER_DATA_READY, PEER_READY, READY_TO_MOVE};
 use farshore_ramen_api::drpc::{Phase, PreferredDecision, Primary, Progression, Stage};
 use farshore_ramen_api::meta::annotations::{DESTINATION, PRIMARY_CLUSTER};
@@ -11,16 +12,17 @@ use farshore_ramen_api::vrg::{Role, State};
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 
 use super::{
-    Blocked, Observed, Outcome, Pass, Site, protected, refused, wait, wish, wish_in_words,
+    Blocked, Observed, Outcome, Pass, Site, describe_action, desired_vrg, protected, refused,
+    routine,
 };
-use crate::{annotation, epoch, stored};
+use crate::{epoch, stored};
 
 /// Every VRG that a cluster or a store shows, with the cluster that it is of.
 fn vrgs(o: &Observed) -> impl Iterator<Item = (&str, &VolumeReplicationGroup)> {
     let kept = stored::newest(&o.stores).and_then(|stored| stored.vrg.as_ref());
     let kept = kept.map(|vrg| (annotation(&vrg.metadata, DESTINATION), vrg));
     let shown = o.sites.iter().flat_map(|site| {
-        [&site.view, &site.wish]
+        [&site.view, &site.sent]
             .into_iter()
             .filter_map(|seen| Some((site.name.as_str(), seen.present()?)))
     });
@@ -107,25 +109,26 @@ enum Finding {
 
 fn find(o: &Observed) -> Finding {
     let spec = &o.drpc.spec;
-    let silent: Vec<&Site> = o
+    let unreadable: Vec<&Site> = o
         .sites
         .iter()
         .filter(|site| site.view.unknown().is_some())
         .collect();
-    let wanted = wish_in_words(spec.action, spec.target());
-    let reaches_target = silent.iter().all(|site| site.name != spec.target());
-    if silent.len() == o.sites.len() {
-        return Finding::Stop("neither cluster answers".into());
+    let wanted = describe_action(spec.action, spec.target());
+    let reaches_target = unreadable.iter().all(|site| site.name != spec.target());
+    if unreadable.len() == o.sites.len() {
+        return Finding::Stop("both clusters are unreachable".into());
     }
     if vrgs(o).next().is_none() {
         let unread = !o.stores.is_empty()
             && o.stores
                 .iter()
                 .all(|(_, seen)| matches!(seen, Seen::Unknown(_)));
-        return match silent.first() {
-            Some(site) if unread || !reaches_target => {
-                Finding::Stop(format!("{}, and may have the application", site.unready()))
-            }
+        return match unreadable.first() {
+            Some(site) if unread || !reaches_target => Finding::Stop(format!(
+                "{} and may be running the application",
+                site.unready()
+            )),
             _ => Finding::Fresh,
         };
     }
@@ -135,8 +138,8 @@ fn find(o: &Observed) -> Finding {
     {
         return Finding::Stop("Both VRGs have the same secondary state".into());
     }
-    let Some(site) = last_primary(o).or(silent.first().copied()) else {
-        return Finding::Ask("the VRGs do not tell which cluster was primary last".into());
+    let Some(site) = last_primary(o).or(unreadable.first().copied()) else {
+        return Finding::Ask("the VRGs do not show which cluster was primary last".into());
     };
     let name = &site.name;
     match known(o, site).filter(|vrg| vrg.spec.role() == Some(Role::Primary)) {
@@ -144,12 +147,12 @@ fn find(o: &Observed) -> Finding {
             "Failover is allowed - Primary is assumed to be on the failed cluster {name}"
         )),
         Some(vrg) if name == spec.target() && vrg.spec.action == spec.action => Finding::Agreed,
-        Some(vrg) if name == spec.target() && !silent.is_empty() => Finding::Stop(format!(
-            "the spec says {wanted}, the VRG on {name} says {}",
-            wish_in_words(vrg.spec.action, name)
+        Some(vrg) if name == spec.target() && !unreadable.is_empty() => Finding::Stop(format!(
+            "the spec has {wanted}, but the VRG on {name} has {}",
+            describe_action(vrg.spec.action, name)
         )),
         _ => Finding::Ask(format!(
-            "{name} was promoted last, and the spec ({wanted}, cluster {:?}) does not fit that",
+            "{name} was promoted last, which does not match the spec ({wanted}, cluster {:?})",
             spec.target()
         )),
     }
@@ -161,15 +164,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         return Ok(());
     }
     if let Some(site) = o.sites.iter().find(|site| site.pending && !is_paused(o)) {
-        return refused(
-            "Initiating",
-            wait(
-                "Initialization",
-                format!("cluster {} has not shown its VRG yet", site.name),
-                "That takes a moment",
-                site.look(),
-            ),
-        );
+        let wait = Problem::new("Initialization", site.unready());
+        return routine(true, refused("Initiating", wait));
     }
     let edited = o
         .status()
@@ -182,42 +178,41 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         Finding::Ask(by) => (false, by),
         Finding::Stop(by) => (true, by),
     };
-    pass.steps
-        .extend(o.sites.iter().filter_map(|site| wish::adopt(o, site)));
-    pass.report.drop(READY_TO_MOVE);
+    pass.steps.extend(
+        o.sites
+            .iter()
+            .filter_map(|site| desired_vrg::adopt(o, site)),
+    );
+    pass.report.remove(READY_TO_MOVE);
     let answering = o.sites.iter().filter(|site| site.view.unknown().is_none());
     let best = last_primary(o)
         .filter(|site| site.view.unknown().is_none())
         .into_iter()
         .chain(answering)
         .next();
-    let command = best.map_or("kubectl describe drcluster".into(), |site| {
-        format!(
-            "Run it on {} with: {}",
-            site.name,
-            o.set_action(Action::Failover, &site.name)
-        )
-    });
-    let next = "Nothing is changed until you set spec.action anew (remove it first if it is right already), or the clusters agree with the spec";
+    let problem = Problem::new("Operation Paused - User Intervention Required", by)
+.advise("Nothing changes until the clusters match the spec or you set spec.action again (if it is already correct, remove it first)");
+    let problem = match best {
+        Some(site) => problem
+            .advise(format!("The following command fails over to {}", site.name))
+            .run(o.set_action(Action::Failover, &site.name)),
+        None => problem.run("kubectl describe drcluster"),
+    };
     match stop {
         true => pass
             .report
-            .say(PEER_READY, false, "Paused", "User Intervention Required"),
+            .set(PEER_READY, false, "Paused", "User Intervention Required"),
         false => pass
             .report
-            .say(PEER_READY, true, "Success", "Failover allowed"),
+            .set(PEER_READY, true, "Success", "Failover allowed"),
     }
-    let wait = wait(
-        "Operation Paused - User Intervention Required",
-        by,
-        next,
-        command,
-    );
+
     Err(Box::new(Blocked {
         phase: Phase::WaitForUser,
         progression: Some(Progression::Paused),
         reason: "Paused",
-        wait,
+        problem,
+        routine: false,
     }))
 }
 
@@ -240,15 +235,8 @@ fn adopt(pass: &mut Pass) -> Outcome {
         }
     });
     let Some(site) = last_primary(o).or(fallback) else {
-        return refused(
-            "Paused",
-            wait(
-                "Nothing is changed",
-                "the spec names no cluster of the DRPolicy",
-                "It goes on when that is corrected",
-                o.kubectl("get", "-o yaml"),
-            ),
-        );
+        let cause = "the spec names no cluster of the DRPolicy";
+        return refused("Paused", o.invalid("The DRPC is paused", cause));
     };
     let vrg = known(o, site);
     let overwritten = vrg.is_some_and(|vrg| epoch(&vrg.metadata) < latest_epoch(o));

@@ -1,18 +1,62 @@
-//! One cluster, as the hub knows it. Nothing here tells how the hub reaches it.
+//! The hub's view of one cluster and of the application's VRG there, independent of the transport.
 
-use farshore_common::text::shell;
-use farshore_common::{Seen, conditions, words};
+use farshore_common::meta::{self, annotation};
+use farshore_common::{Cause, ObjectRef, Seen, conditions, words};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FENCED, VALIDATED,
 };
+use farshore_ramen_api::drpc::{Primary, Stage};
 use farshore_ramen_api::meta::annotations::DESTINATION;
 use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
-use farshore_ramen_api::{DRCluster, VolumeReplicationGroup};
+use farshore_ramen_api::{Action, DRCluster, VolumeReplicationGroup};
 
-use super::wish::Want;
 use crate::cluster::ID_CHANGED;
+use crate::epoch;
 use crate::report::{current, holds};
-use crate::{annotation, epoch, path, place};
+
+/// The part of a VRG that changes during an action.
+#[derive(Clone, Debug)]
+pub(super) struct DesiredState {
+    pub role: Role,
+    pub action: Option<Action>,
+    pub prepare_for_final_sync: bool,
+    pub run_final_sync: bool,
+    pub awaits_application: bool,
+    pub epoch: i64,
+    /// The cluster that was promoted in that epoch.
+    pub primary: String,
+}
+
+impl DesiredState {
+    pub fn new(primary: &Primary, role: Role, action: Option<Action>) -> Self {
+        Self {
+            role,
+            action,
+            prepare_for_final_sync: false,
+            run_final_sync: false,
+            awaits_application: role == Role::Primary
+                && primary.stage == Stage::Promoting
+                && action.is_some(),
+            epoch: primary.epoch,
+            primary: primary.cluster.clone(),
+        }
+    }
+
+    pub fn is_spec_of(&self, vrg: &VolumeReplicationGroup) -> bool {
+        let spec = &vrg.spec;
+        (
+            spec.role(),
+            spec.action,
+            spec.prepare_for_final_sync,
+            spec.run_final_sync,
+        ) == (
+            Some(self.role),
+            self.action,
+            self.prepare_for_final_sync,
+            self.run_final_sync,
+        )
+    }
+}
 
 /// A cluster and the application's VRG there.
 #[derive(Clone, Debug)]
@@ -22,7 +66,7 @@ pub struct Site {
     /// Its DRCluster.
     pub cluster: Option<DRCluster>,
     /// The VRG as the hub last asked for it.
-    pub wish: Seen<VolumeReplicationGroup>,
+    pub sent: Seen<VolumeReplicationGroup>,
     /// The VRG as the cluster last showed it. It may be old; `answer` tells.
     pub view: Seen<VolumeReplicationGroup>,
     /// Whether the view is unknown only because it has just been asked for.
@@ -44,22 +88,22 @@ impl Site {
         if validated.is_some_and(|validated| validated.reason == ID_CHANGED)
             || !["", &self.name].contains(&made_for)
         {
-            let why = "its name leads to another cluster than before; see its DRCluster";
-            (self.wish, self.view) = (Seen::Unknown(why.into()), Seen::Unknown(why.into()));
+            let why = "its name now points to a different cluster";
+            (self.sent, self.view) = (Seen::Unknown(why.into()), Seen::Unknown(why.into()));
         }
         self
     }
 
     /// Its VRG as it is meant to be.
     pub(super) fn vrg(&self) -> Option<&VolumeReplicationGroup> {
-        self.wish.present().or(self.view.present())
+        self.sent.present().or(self.view.present())
     }
 
     pub(super) fn role(&self) -> Option<Role> {
         self.vrg()?.spec.role()
     }
 
-    /// Whether a person has given the cluster up, by deleting its DRCluster.
+    /// Whether its DRCluster is being deleted.
     pub(super) fn is_retired(&self) -> bool {
         self.cluster
             .as_ref()
@@ -85,8 +129,8 @@ impl Site {
             .filter(|status| status.observed_generation == vrg.metadata.generation)
     }
 
-    /// The status, if it answers this very wish: a view from an earlier time as primary looks the same but for its epoch.
-    pub(super) fn answer(&self, want: &Want) -> Option<&VolumeReplicationGroupStatus> {
+    /// The status, if it answers this desired state: a view from an earlier time as primary looks the same but for its epoch.
+    pub(super) fn answer(&self, want: &DesiredState) -> Option<&VolumeReplicationGroupStatus> {
         let vrg = self.view.present()?;
         self.status().filter(|status| {
             want.is_spec_of(vrg)
@@ -96,7 +140,7 @@ impl Site {
     }
 
     /// Whether a condition of the view is True for its spec.
-    pub(super) fn says(&self, type_: &str) -> bool {
+    pub(super) fn is_true(&self, type_: &str) -> bool {
         self.status()
             .is_some_and(|status| holds(&status.conditions, type_, status.observed_generation))
     }
@@ -106,57 +150,64 @@ impl Site {
         Some(&crate::cluster::certificate_fault(self.cluster.as_ref()?)?.message)
     }
 
-    /// A clause that says why the view does not show these conditions, in the VRG's own words.
-    pub(super) fn lacks(&self, types: &[&str]) -> String {
+    /// Why the view does not show these conditions, as its VRG reports it.
+    pub(super) fn unmet(&self, types: &[&str]) -> Cause {
         let name = &self.name;
-        let vrg = match &self.view {
-            Seen::Unknown(why) => {
-                let certificate = self.certificate_fault().map(Into::into);
-                return certificate.unwrap_or_else(|| words::unavailable(name, why));
+        let why = match (&self.view, self.certificate_fault()) {
+            (Seen::Present(_), _) => return self.reported(types),
+            (Seen::Unknown(_), Some(fault)) => fault.into(),
+            (Seen::Unknown(why), _) if !self.pending => {
+                Cause::new(why.kind, words::unavailable(name, why))
             }
-            Seen::Absent => return format!("cluster {name} has no VRG yet"),
-            Seen::Present(vrg) => vrg,
+            (Seen::Unknown(why), _) => why.clone(),
+            (Seen::Absent, _) => format!("cluster {name} has no VRG yet").into(),
         };
+        Cause::about(why, self.object())
+    }
+
+    fn reported(&self, types: &[&str]) -> Cause {
         let unmet = self.status().and_then(|status| {
-            let said = types
+            let generation = status.observed_generation;
+            let mut all = types
                 .iter()
-                .filter_map(|type_| current(&status.conditions, type_, status.observed_generation));
-            said.into_iter()
-                .find(|condition| condition.status != "True")
+                .filter_map(|type_| current(&status.conditions, type_, generation));
+            all.find(|condition| condition.status != "True")
         });
-        let vrg = path(&vrg.metadata);
-        match unmet {
-            Some(condition) => format!("VRG {vrg} on {name} says \"{}\"", gist(&condition.message)),
-            None => format!("VRG {vrg} on {name} has not confirmed its spec"),
+        let message = unmet.map(|condition| condition.message.trim_end_matches('.'));
+        match message {
+            Some(message) => Cause::of(self.object(), format!("reports \"{message}\"")),
+            None => Cause::of(self.object(), "has not confirmed its spec yet"),
         }
     }
 
-    /// As [`Self::lacks`], for a VRG that is not in its state.
-    pub(super) fn unready(&self) -> String {
-        self.lacks(match self.role() {
+    /// As [`Self::unmet`], for a VRG that is not in its state.
+    pub(super) fn unready(&self) -> Cause {
+        self.unmet(match self.role() {
             Some(Role::Secondary) => &[DATA_READY, DATA_PROTECTED],
             _ => &[CLUSTER_DATA_READY, DATA_READY],
         })
     }
 
-    /// The command that shows what is wrong there.
-    pub(super) fn look(&self) -> String {
-        match self.view.present().map(|vrg| place(&vrg.metadata)) {
-            Some((namespace, name)) => format!(
-                "kubectl --context {} -n {} describe vrg {}",
-                shell(&self.name),
-                shell(namespace),
-                shell(name)
-            ),
-            None => format!("kubectl describe drcluster {}", shell(&self.name)),
+    /// Whether the cluster is reachable and its VRG reports neither an error nor a disagreement in its group.
+    pub(super) fn is_healthy(&self) -> bool {
+        let mut conditions = self
+            .status()
+            .into_iter()
+            .flat_map(|status| &status.conditions);
+        let faults = ["Error", "UploadError", "ConsensusNotReached"];
+        (self.pending || self.view.unknown().is_none())
+            && !conditions.any(|c| faults.contains(&&*c.reason))
+    }
+
+    /// The object that shows the details: its VRG, or its DRCluster if there is no view.
+    pub(super) fn object(&self) -> ObjectRef {
+        match self
+            .view
+            .present()
+            .map(|vrg| meta::namespace_and_name(&vrg.metadata))
+        {
+            Some((namespace, name)) => ObjectRef::new("VRG", namespace, name).on(&self.name),
+            None => ObjectRef::new("DRCluster", "", &self.name),
         }
     }
-}
-
-/// What is blocked and by what, of a message that also says since when, what is next and what to do.
-fn gist(message: &str) -> &str {
-    let timed = message
-        .rmatch_indices(" since ")
-        .find(|(at, since)| message[at + since.len()..].starts_with(|c: char| c.is_ascii_digit()));
-    timed.map_or(message, |(at, _)| &message[..at])
 }

@@ -7,7 +7,7 @@ use super::*;
 use crate::kinds;
 
 /// A hub whose clusters do at once what they are asked, unless they are deaf.
-struct World {
+struct DrpcEnv {
     o: Observed,
     now: Timestamp,
     deaf: Vec<&'static str>,
@@ -25,15 +25,12 @@ fn condition(type_: &str, generation: i64) -> Value {
     json!({"type": type_, "status": "True", "reason": "Fine", "message": "", "observedGeneration": generation, "lastTransitionTime": "2026-01-01T00:00:00Z"})
 }
 
-impl World {
+impl DrpcEnv {
     /// An application that is deployed on east.
     fn deployed() -> Self {
-        let mut world = Self::declared();
-        assert_eq!(
-            world.run(),
-            ["east primary", "west secondary", "place east"]
-        );
-        world
+        let mut env = Self::declared();
+        assert_eq!(env.run(), ["east primary", "west secondary", "place east"]);
+        env
     }
 
     /// One of which nothing exists but its DRPC.
@@ -45,7 +42,7 @@ impl World {
             cluster: Some(of(
                 json!({"metadata": {"name": name}, "spec": {"s3ProfileName": name}}),
             )),
-            wish: Seen::Absent,
+            sent: Seen::Absent,
             view: Seen::Absent,
             pending: false,
         };
@@ -66,7 +63,7 @@ impl World {
             sites: vec![site("east"), site("west")],
             stores: Vec::new(),
             peers: Arc::default(),
-            trouble: None,
+            last_error: None,
         };
         Self {
             o,
@@ -117,7 +114,7 @@ impl World {
             .iter_mut()
             .filter(|site| !self.deaf.contains(&&*site.name))
         {
-            let Some(mut vrg) = site.wish.present().cloned() else {
+            let Some(mut vrg) = site.sent.present().cloned() else {
                 continue;
             };
             let (spec, primary) = (&vrg.spec, vrg.spec.role() == Some(Role::Primary));
@@ -149,10 +146,10 @@ impl World {
                 Step::Send(cluster, vrg) => {
                     let site = self.site(&cluster);
                     let turned = site
-                        .wish
+                        .sent
                         .present()
                         .is_none_or(|old| old.spec.role() != vrg.spec.role());
-                    site.wish = Seen::Present(*vrg.clone());
+                    site.sent = Seen::Present(*vrg.clone());
                     self.log.extend(
                         turned.then(|| format!("{cluster} {}", vrg.spec.replication_state)),
                     );
@@ -224,56 +221,55 @@ const RELOCATE: Option<Action> = Some(Action::Relocate);
 
 #[test]
 fn a_failover_removes_the_application_from_the_source_only_after_its_vrg_is_secondary() {
-    let mut world = World::deployed();
-    world.lose("east");
-    world.ask(FAILOVER, "west");
+    let mut env = DrpcEnv::deployed();
+    env.lose("east");
+    env.ask(FAILOVER, "west");
     assert_eq!(
-        world.run(),
+        env.run(),
         ["west primary", "place (east)", "place west (east)"]
     );
-    assert_eq!(world.status().progression, Some(Progression::CleaningUp));
-    world.deaf.clear();
-    assert_eq!(world.run(), ["east secondary", "place west"]);
-    assert_eq!(world.status().progression, Some(Progression::Completed));
+    assert_eq!(env.status().progression, Some(Progression::CleaningUp));
+    env.deaf.clear();
+    assert_eq!(env.run(), ["east secondary", "place west"]);
+    assert_eq!(env.status().progression, Some(Progression::Completed));
 }
 
 #[test]
 fn a_relocation_never_has_two_primaries() {
-    let mut world = World::deployed();
-    world.ask(RELOCATE, "west");
+    let mut env = DrpcEnv::deployed();
+    env.ask(RELOCATE, "west");
     assert_eq!(
-        world.run(),
+        env.run(),
         ["place", "east secondary", "west primary", "place west"]
     );
-    assert_eq!(world.status().phase, Some(Phase::Relocated));
+    assert_eq!(env.status().phase, Some(Phase::Relocated));
 }
 
 #[test]
 fn a_relocation_that_is_called_off_at_any_moment_ends_where_it_began() {
     for moment in 0..9 {
-        let mut world = World::deployed();
-        world.ask(RELOCATE, "west");
+        let mut env = DrpcEnv::deployed();
+        env.ask(RELOCATE, "west");
         for _ in 0..moment {
-            world.answer();
-            world.step();
+            env.answer();
+            env.step();
         }
-        world.ask(RELOCATE, "east");
+        env.ask(RELOCATE, "east");
         for _ in 0..12 {
-            world.answer();
-            world.step();
+            env.answer();
+            env.step();
             assert!(
-                world
-                    .o
+                env.o
                     .sites
                     .iter()
                     .any(|site| site.role() == Some(Role::Secondary)),
                 "{moment}: {:?}",
-                world.log
+                env.log
             );
         }
-        assert_eq!(world.o.placement.active(), ["east"], "{moment}");
+        assert_eq!(env.o.placement.active(), ["east"], "{moment}");
         assert_eq!(
-            world.status().progression,
+            env.status().progression,
             Some(Progression::Completed),
             "{moment}"
         );
@@ -282,50 +278,47 @@ fn a_relocation_that_is_called_off_at_any_moment_ends_where_it_began() {
 
 #[test]
 fn the_view_of_an_earlier_time_as_primary_places_nothing() {
-    let mut world = World::deployed();
-    world.ask(FAILOVER, "west");
-    world.run();
-    let earlier = world.site("west").view.clone();
-    world.ask(FAILOVER, "east");
-    world.run();
-    world.ask(FAILOVER, "west");
-    world.step();
-    world.deaf.push("west");
-    world.site("west").view = earlier;
-    assert_eq!(world.run(), ["west primary", "place (east)"]);
+    let mut env = DrpcEnv::deployed();
+    env.ask(FAILOVER, "west");
+    env.run();
+    let earlier = env.site("west").view.clone();
+    env.ask(FAILOVER, "east");
+    env.run();
+    env.ask(FAILOVER, "west");
+    env.step();
+    env.deaf.push("west");
+    env.site("west").view = earlier;
+    assert_eq!(env.run(), ["west primary", "place (east)"]);
 }
 
 #[test]
 fn a_former_primary_that_was_never_demoted_is_a_target_only_with_consent() {
-    let mut world = World::deployed();
-    let stale = world.site("east").clone();
-    world.lose("east");
-    world.site("east").wish = Seen::Unknown("no answer".into());
-    world.ask(FAILOVER, "west");
-    world.run();
-    world.lose("west");
-    *world.site("east") = stale;
-    world.deaf.retain(|name| *name != "east");
-    world.ask(FAILOVER, "east");
-    assert_eq!(world.run(), NOTHING);
+    let mut env = DrpcEnv::deployed();
+    let stale = env.site("east").clone();
+    env.lose("east");
+    env.site("east").sent = Seen::Unknown("no answer".into());
+    env.ask(FAILOVER, "west");
+    env.run();
+    env.lose("west");
+    *env.site("east") = stale;
+    env.deaf.retain(|name| *name != "east");
+    env.ask(FAILOVER, "east");
+    assert_eq!(env.run(), NOTHING);
     assert!(
-        world
-            .says(AVAILABLE)
-            .contains("lacks all that was written on west"),
+        env.says(AVAILABLE).contains("lacks all writes on west"),
         "{}",
-        world.says(AVAILABLE)
+        env.says(AVAILABLE)
     );
-    world.annotate(annotations::ACCEPT_DATA_LOSS, "east");
-    world.run();
-    assert_eq!(world.o.placement.active(), ["east"]);
+    env.annotate(annotations::ACCEPT_DATA_LOSS, "east");
+    env.run();
+    assert_eq!(env.o.placement.active(), ["east"]);
 }
 
 #[test]
 fn an_application_is_not_started_without_a_pvc_that_it_had() {
-    let mut world = World::deployed();
-    world.lose("east");
-    world
-        .o
+    let mut env = DrpcEnv::deployed();
+    env.lose("east");
+    env.o
         .drpc
         .status
         .as_mut()
@@ -336,53 +329,51 @@ fn an_application_is_not_started_without_a_pvc_that_it_had() {
         .resource_meta
         .protectedpvcs
         .push("logs".into());
-    world.ask(FAILOVER, "west");
-    assert_eq!(world.run(), ["west primary", "place (east)"]);
+    env.ask(FAILOVER, "west");
+    assert_eq!(env.run(), ["west primary", "place (east)"]);
     assert!(
-        world
-            .says(AVAILABLE)
-            .contains("PVC logs was protected and is in no store")
+        env.says(AVAILABLE)
+            .contains("PVC logs was protected but is in no S3 store")
     );
 }
 
 #[test]
 fn an_application_of_which_no_pvc_was_ever_protected_moves_only_with_consent() {
     for action in [FAILOVER, RELOCATE] {
-        let mut world = World::declared();
-        world.claims = &[];
-        world.run();
-        world.ask(action, "west");
-        assert_eq!(world.run(), NOTHING);
-        assert!(world.says(AVAILABLE).contains("with empty volumes"));
-        world.annotate(annotations::ACCEPT_DATA_LOSS, "west");
-        world.run();
-        assert_eq!(world.o.placement.active(), ["west"]);
+        let mut env = DrpcEnv::declared();
+        env.claims = &[];
+        env.run();
+        env.ask(action, "west");
+        assert_eq!(env.run(), NOTHING);
+        assert!(env.says(AVAILABLE).contains("with empty volumes"));
+        env.annotate(annotations::ACCEPT_DATA_LOSS, "west");
+        env.run();
+        assert_eq!(env.o.placement.active(), ["west"]);
     }
 }
 
 #[test]
 fn a_failover_waits_for_the_first_deployment_and_then_begins_by_itself() {
-    let mut world = World::declared();
-    world.deaf.push("east");
-    world.run();
-    world.ask(FAILOVER, "west");
-    assert_eq!(world.run(), NOTHING);
-    assert!(world.says(AVAILABLE).contains("with empty volumes"));
-    world.deaf.clear();
-    assert_eq!(world.run()[..2], ["place east", "west primary"]);
+    let mut env = DrpcEnv::declared();
+    env.deaf.push("east");
+    env.run();
+    env.ask(FAILOVER, "west");
+    assert_eq!(env.run(), NOTHING);
+    assert!(env.says(AVAILABLE).contains("with empty volumes"));
+    env.deaf.clear();
+    assert_eq!(env.run()[..2], ["place east", "west primary"]);
 }
 
 #[test]
 fn a_policy_that_has_lost_its_peer_classes_does_not_make_a_failover_wait_for_a_fence() {
-    let mut world = World::deployed();
-    world.lose("east");
-    world.o.policy.as_mut().unwrap().status = None;
-    world.ask(FAILOVER, "west");
-    world.run();
-    assert_eq!(world.status().phase, Some(Phase::FailedOver));
+    let mut env = DrpcEnv::deployed();
+    env.lose("east");
+    env.o.policy.as_mut().unwrap().status = None;
+    env.ask(FAILOVER, "west");
+    env.run();
+    assert_eq!(env.status().phase, Some(Phase::FailedOver));
     assert_eq!(
-        world
-            .site("west")
+        env.site("west")
             .vrg()
             .unwrap()
             .spec
@@ -419,144 +410,142 @@ fn a_member_moves_only_when_every_live_peer_asks_for_the_same_and_can() {
         ),
     ];
     for (change, moves, said) in cases {
-        let mut world = World::deployed();
-        world.with_peer(change);
-        world.ask(RELOCATE, "west");
-        assert_eq!(!world.run().is_empty(), moves, "{:?}", world.o.peers);
+        let mut env = DrpcEnv::deployed();
+        env.with_peer(change);
+        env.ask(RELOCATE, "west");
+        assert_eq!(!env.run().is_empty(), moves, "{:?}", env.o.peers);
         assert!(
-            world.says(GLOBAL_ACTION).starts_with(said),
+            env.says(GLOBAL_ACTION).starts_with(said),
             "{}",
-            world.says(GLOBAL_ACTION)
+            env.says(GLOBAL_ACTION)
         );
-        assert_eq!(world.says(AVAILABLE).starts_with("False Waiting"), !moves);
+        assert_eq!(env.says(AVAILABLE).starts_with("False Waiting"), !moves);
     }
 }
 
 #[test]
 fn an_action_that_is_withdrawn_takes_its_conditions_with_it() {
-    let mut world = World::deployed();
-    world.with_peer(|peer| peer.action = None);
-    world.ask(RELOCATE, "west");
-    world.run();
-    world.now += DEADLINE;
-    world.run();
-    assert!(world.says(STALLED).starts_with("True"));
-    world.ask(None, "west");
-    assert_eq!(world.run(), NOTHING);
+    let mut env = DrpcEnv::deployed();
+    env.with_peer(|peer| peer.action = None);
+    env.ask(RELOCATE, "west");
+    env.run();
+    env.now += DEADLINE;
+    env.run();
+    assert!(env.says(STALLED).starts_with("True"));
+    env.ask(None, "west");
+    assert_eq!(env.run(), NOTHING);
     assert_eq!(
-        [GLOBAL_ACTION, READY_TO_MOVE, STALLED].map(|type_| world.says(type_)),
+        [GLOBAL_ACTION, READY_TO_MOVE, STALLED].map(|type_| env.says(type_)),
         ["", "", ""]
     );
-    assert_eq!(world.status().phase, Some(Phase::Deployed));
+    assert_eq!(env.status().phase, Some(Phase::Deployed));
 }
 
 #[test]
 fn a_hub_from_an_older_backup_changes_nothing_until_the_action_is_set_anew() {
     for status_is_kept in [false, true] {
-        let mut world = World::deployed();
-        world.ask(FAILOVER, "west");
-        world.run();
-        let mut backup = world.o.drpc.clone();
+        let mut env = DrpcEnv::deployed();
+        env.ask(FAILOVER, "west");
+        env.run();
+        let mut backup = env.o.drpc.clone();
         backup.status = backup.status.filter(|_| status_is_kept);
-        world.ask(RELOCATE, "east");
-        world.run();
-        world.o.drpc = backup;
-        assert_eq!(world.run(), NOTHING);
-        assert_eq!(world.status().phase, Some(Phase::WaitForUser));
-        world.ask(FAILOVER, "east");
-        assert_eq!(world.run(), NOTHING);
-        assert_eq!(world.status().phase, Some(Phase::FailedOver));
+        env.ask(RELOCATE, "east");
+        env.run();
+        env.o.drpc = backup;
+        assert_eq!(env.run(), NOTHING);
+        assert_eq!(env.status().phase, Some(Phase::WaitForUser));
+        env.ask(FAILOVER, "east");
+        assert_eq!(env.run(), NOTHING);
+        assert_eq!(env.status().phase, Some(Phase::FailedOver));
     }
 }
 
 #[test]
 fn a_paused_hub_takes_the_vrgs_over_as_they_are() {
-    let mut world = World::deployed();
+    let mut env = DrpcEnv::deployed();
     let backup = DRPlacementControl {
         status: None,
-        ..world.o.drpc.clone()
+        ..env.o.drpc.clone()
     };
-    world.ask(FAILOVER, "west");
-    world.run();
-    world.o.drpc = backup;
-    world
-        .o
+    env.ask(FAILOVER, "west");
+    env.run();
+    env.o.drpc = backup;
+    env.o
         .sites
         .iter_mut()
-        .for_each(|site| site.wish = Seen::Absent);
-    assert_eq!(world.run(), ["east secondary", "west primary"]);
-    assert_eq!(world.status().phase, Some(Phase::WaitForUser));
+        .for_each(|site| site.sent = Seen::Absent);
+    assert_eq!(env.run(), ["east secondary", "west primary"]);
+    assert_eq!(env.status().phase, Some(Phase::WaitForUser));
 }
 
 #[test]
 fn a_cluster_in_the_middle_of_a_resync_is_neither_ready_nor_a_target() {
-    let mut world = World::deployed();
-    world.deaf.push("west");
-    let Seen::Present(vrg) = &mut world.site("west").view else {
+    let mut env = DrpcEnv::deployed();
+    env.deaf.push("west");
+    let Seen::Present(vrg) = &mut env.site("west").view else {
         unreachable!()
     };
     vrg.status.as_mut().unwrap().conditions[1].status = "False".into();
-    world.ask(FAILOVER, "west");
-    assert_eq!(world.run(), NOTHING);
+    env.ask(FAILOVER, "west");
+    assert_eq!(env.run(), NOTHING);
     assert!(
         [PEER_READY, PROTECTED]
             .iter()
-            .all(|type_| world.says(type_).starts_with("False"))
+            .all(|type_| env.says(type_).starts_with("False"))
     );
 }
 
 #[test]
 fn a_failover_that_is_renamed_relocate_does_not_discard_what_the_source_writes() {
-    let mut world = World::deployed();
-    world.deaf.push("west");
-    world.ask(FAILOVER, "west");
-    world.run();
-    world.ask(RELOCATE, "west");
-    world.deaf.clear();
-    assert_eq!(world.run(), NOTHING);
-    assert!(world.says(AVAILABLE).contains("Go back with"));
+    let mut env = DrpcEnv::deployed();
+    env.deaf.push("west");
+    env.ask(FAILOVER, "west");
+    env.run();
+    env.ask(RELOCATE, "west");
+    env.deaf.clear();
+    assert_eq!(env.run(), NOTHING);
+    assert!(env.says(AVAILABLE).contains("return to east first"));
 }
 
 #[test]
 fn nobody_joins_a_group_that_is_being_relocated() {
-    let mut world = World::deployed();
-    world.with_peer(|peer| peer.vacating = true);
-    world.o.drpc.status = None;
-    world
-        .o
+    let mut env = DrpcEnv::deployed();
+    env.with_peer(|peer| peer.vacating = true);
+    env.o.drpc.status = None;
+    env.o
         .sites
         .iter_mut()
-        .for_each(|site| (site.wish, site.view) = (Seen::Absent, Seen::Absent));
-    assert_eq!(world.run(), NOTHING);
-    assert!(world.says(AVAILABLE).contains("is being relocated"));
+        .for_each(|site| (site.sent, site.view) = (Seen::Absent, Seen::Absent));
+    assert_eq!(env.run(), NOTHING);
+    assert!(env.says(AVAILABLE).contains("is being relocated"));
 }
 
 #[test]
 fn a_selector_that_matches_no_pvc_protects_nothing() {
-    let mut world = World::deployed();
-    assert!(world.says(PROTECTED).starts_with("True"));
-    let Seen::Present(vrg) = &mut world.site("east").view else {
+    let mut env = DrpcEnv::deployed();
+    assert!(env.says(PROTECTED).starts_with("True"));
+    let Seen::Present(vrg) = &mut env.site("east").view else {
         unreachable!()
     };
     vrg.status.as_mut().unwrap().protected_pvcs.clear();
-    world.step();
-    assert!(world.says(PROTECTED).starts_with("False NoPVCs"));
+    env.step();
+    assert!(env.says(PROTECTED).starts_with("False NoPVCs"));
 }
 
 #[test]
 fn a_hub_from_just_before_a_relocation_places_nothing_on_volumes_that_are_not_primary() {
     for moment in 1..7 {
-        let mut world = World::deployed();
-        let backup = world.o.drpc.clone();
-        world.ask(RELOCATE, "west");
+        let mut env = DrpcEnv::deployed();
+        let backup = env.o.drpc.clone();
+        env.ask(RELOCATE, "west");
         for _ in 0..moment {
-            world.answer();
-            world.step();
+            env.answer();
+            env.step();
         }
-        let placed = world.o.placement.active();
-        world.o.drpc = backup;
-        world.deaf = vec!["east", "west"];
-        world.run();
-        assert_eq!(world.o.placement.active(), placed, "{moment}");
+        let placed = env.o.placement.active();
+        env.o.drpc = backup;
+        env.deaf = vec!["east", "west"];
+        env.run();
+        assert_eq!(env.o.placement.active(), placed, "{moment}");
     }
 }

@@ -12,7 +12,7 @@ use crate::kinds::{Kind, VGR_CLASS, VR_CLASS};
 use crate::peer_classes::{Wanted, is_offloaded, same_storage};
 
 /// A PVC and its classes.
-pub(super) struct Sorted<'a> {
+pub(super) struct ClassifiedPvc<'a> {
     pub claim: &'a Value,
     pub storage: &'a Value,
     /// Its VolumeReplicationClass; shared and offloaded storage have none.
@@ -29,13 +29,16 @@ pub(super) struct Group<'a> {
     pub global: bool,
 }
 
-/// Sorts all PVCs or none: an application is protected whole. An error is a clause.
-pub(super) fn all<'a>(o: &'a Observed, claims: &[&'a Value]) -> Result<Vec<Sorted<'a>>, String> {
+/// Classifies all PVCs or none: an application is protected completely. An error is a clause.
+pub(super) fn all<'a>(
+    o: &'a Observed,
+    claims: &[&'a Value],
+) -> Result<Vec<ClassifiedPvc<'a>>, String> {
     let all = claims
         .iter()
         .map(|claim| one(o, claim))
         .collect::<Result<Vec<_>, _>>()?;
-    let offloaded = |one: &Sorted| one.group.is_some_and(|group| group.offloaded);
+    let offloaded = |one: &ClassifiedPvc| one.group.is_some_and(|group| group.offloaded);
     if all.iter().any(offloaded) && !all.iter().all(offloaded) {
         return Err(
             "invalid list of PVCs to protect, found a mix of offloaded and non-offloaded PVCs"
@@ -68,13 +71,13 @@ pub(super) fn all<'a>(o: &'a Observed, claims: &[&'a Value]) -> Result<Vec<Sorte
 }
 
 /// The shared VGR that these PVCs belong to.
-pub(super) fn global(all: &[Sorted]) -> Option<String> {
+pub(super) fn global(all: &[ClassifiedPvc]) -> Option<String> {
     all.iter()
         .find_map(|one| one.group.filter(|group| group.global))
         .map(|group| global_vgr(group.id))
 }
 
-fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<Sorted<'a>, String> {
+fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<ClassifiedPvc<'a>, String> {
     let (pvc, class_name) = (path(claim), text(&claim["spec"]["storageClassName"]));
     let storage = find(&o.classes.storage, "", class_name)
         .ok_or_else(|| format!("StorageClass {class_name:?} of PVC {pvc} does not exist"))?;
@@ -93,7 +96,7 @@ fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<Sorted<'a>, String> {
             "no peerClass has StorageClass {class_name} with storageid {id:?}, which PVC {pvc} uses"
         ));
     }
-    let plain = Sorted {
+    let plain = ClassifiedPvc {
         claim,
         storage,
         class: None,
@@ -107,7 +110,7 @@ fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<Sorted<'a>, String> {
             .map_err(|why| format!("{why}, for PVC {pvc}"))
     };
     let Some(peer) = peer else {
-        return Ok(Sorted {
+        return Ok(ClassifiedPvc {
             class: Some(choose(VR_CLASS, &o.classes.replication, None)?),
             ..plain
         });
@@ -142,7 +145,7 @@ fn one<'a>(o: &'a Observed, claim: &'a Value) -> Result<Sorted<'a>, String> {
         offloaded: peer.offloaded,
         global: peer.global,
     });
-    Ok(Sorted {
+    Ok(ClassifiedPvc {
         class,
         group,
         ..plain

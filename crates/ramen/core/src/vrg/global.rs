@@ -1,8 +1,9 @@
-//! The rules for a VolumeGroupReplication that all VRGs of a group share (S4 4): it is promoted when all want that, demoted
+//! The rules for a VolumeGroupReplication that all VRGs of a group share: it is promoted when all want that, demoted
 //! when moreover no PVC is in use, and deleted when all are being deleted.
 //!
 //! A VRG that is being deleted stays until the others are, so it has no vote: it would block their failover for ever.
 
+use farshore_common::meta::path;
 use farshore_common::object::{self, name, namespace, text, volumes_of};
 use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::{GLOBAL_SECONDARY, GLOBAL_STATE};
@@ -10,8 +11,7 @@ use farshore_ramen_api::vrg::Role;
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 use serde_json::Value;
 
-use super::{Observed, Pass, marks};
-use crate::path;
+use super::{Observed, Pass, pvc};
 use crate::report::current;
 
 /// What one VRG of a group needs to know of another.
@@ -59,13 +59,13 @@ pub(super) fn others(o: &Observed) -> impl Iterator<Item = &Sibling> {
     o.siblings.iter().filter(move |sibling| sibling.path != own)
 }
 
-/// Sets GlobalState (S4 4.1). An error says who wants something else.
+/// Sets GlobalState. An error says who wants something else.
 pub(super) fn agree(pass: &mut Pass, role: Role) -> Result<(), String> {
     let pending: Vec<&Sibling> = others(pass.o)
         .filter(|other| !other.deleted && other.role != Some(role))
         .collect();
     if pending.is_empty() {
-        pass.report.say(
+        pass.report.set(
             GLOBAL_STATE,
             true,
             "ConsensusReached",
@@ -74,7 +74,7 @@ pub(super) fn agree(pass: &mut Pass, role: Role) -> Result<(), String> {
         return Ok(());
     }
     let names = list_by(&pending, |other| other.path.clone());
-    pass.report.say(
+    pass.report.set(
         GLOBAL_STATE,
         false,
         "ConsensusNotReached",
@@ -93,7 +93,7 @@ pub(super) fn agree(pass: &mut Pass, role: Role) -> Result<(), String> {
     ))
 }
 
-/// Whether the others let the VGR become secondary (S4 4.4). An error says who does not.
+/// Whether the others let the VGR become secondary. An error says who does not.
 pub(super) fn unused(o: &Observed) -> Result<(), String> {
     let busy: Vec<&str> = others(o)
         .filter(|other| !other.unused && (!other.deleted || other.releasing))
@@ -149,7 +149,7 @@ pub(super) fn user(claim: &Value, pods: &[Value], attachments: &[Value]) -> Opti
     }
     let attached = attachments
         .iter()
-        .find(|one| one["spec"]["source"]["persistentVolumeName"] == marks::volume_name(claim))?;
+        .find(|one| one["spec"]["source"]["persistentVolumeName"] == pvc::volume_name(claim))?;
     Some(format!(
         "Secondary transition failed as PersistentVolume for PVC is still attached to node(s) ({})",
         text(&attached["spec"]["nodeName"])

@@ -1,32 +1,33 @@
 //! Brings the PVCs of one application into the state that its VRG asks for.
 //!
-//! As primary: `restore` PVs and PVCs from the store, `sort` them by how they are replicated, mark and promote them
-//! (`primary`), and `archive` them. As `secondary`: wait until nothing uses them, demote, and let them go. `global` has the
+//! As primary: `restore` PVs and PVCs from the store, `classify` them by how they are replicated, mark and promote them
+//! (`primary`), and `upload` them. As `secondary`: wait until nothing uses them, demote, and let them go. `global` has the
 //! rules for a VolumeGroupReplication that many VRGs share.
 //!
 //! The status says what was observed, and is written before the steps. What these bring about is seen by the next decision.
 
-mod archive;
+mod classify;
 mod delete;
 mod global;
-mod marks;
 mod primary;
+mod pvc;
 mod replication;
 mod restore;
 mod secondary;
-mod sort;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod upload;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::conditions::{Truth, whole_second};
+use farshore_common::meta::{self, annotation, label};
 use farshore_common::text::shell;
-use farshore_common::words::Wait;
-use farshore_common::{Note, object, status_differs};
+
+use farshore_common::{Cause, Note, Problem, object, status_differs};
 use farshore_ramen_api::conditions::{
     AUTO_CLEANUP, CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     HOOKS_READY, KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT,
@@ -41,12 +42,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::peer_classes::Classes;
-use super::report::{Report, holds};
+use super::report::{Report, holds, with_last_error};
 use super::stored::{Stored, Stores};
-use super::{Write, annotation, epoch, label, place};
+use super::{Write, epoch};
 
 /// Time between two looks at a VRG that waits for nothing: a store may have lost what it held.
-const AT_REST: Duration = Duration::from_mins(10);
+const IDLE_INTERVAL: Duration = Duration::from_mins(10);
 /// The same while it waits for a store or a deadline, of which no watch tells.
 const POLL: Duration = Duration::from_secs(15);
 
@@ -82,7 +83,7 @@ pub struct Observed {
     /// Whether the hub says that its DRPC leaves the group.
     pub leaving: bool,
     /// Why the steps of the last decision failed.
-    pub trouble: Option<String>,
+    pub last_error: Option<Cause>,
 }
 
 /// How much of the stores a decision needs.
@@ -102,10 +103,10 @@ pub enum Reading {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
     /// Adds the VRG's finalizer.
-    Hold,
+    AddFinalizer,
     /// Removes it.
-    LetGo,
-    /// Labels the VRG as one of this global group (S4 3).
+    RemoveFinalizer,
+    /// Labels the VRG as one of this global group.
     Join(String),
     /// Writes an object that is this VRG's alone.
     Write(Write),
@@ -114,7 +115,7 @@ pub enum Step {
     /// Makes the store of this profile hold this and nothing else.
     Store(String, Box<Stored>),
     /// Deletes what the store of this profile holds.
-    Forget(String),
+    DeleteStored(String),
 }
 
 /// What follows.
@@ -127,11 +128,11 @@ pub struct Decision {
     /// Events.
     pub notes: Vec<Note>,
     /// When to look again at the latest.
-    pub again: Duration,
+    pub requeue: Duration,
 }
 
 impl Observed {
-    /// A world in which nothing else has been read yet.
+    /// The VRG alone, before anything else is read.
     pub fn new(vrg: VolumeReplicationGroup, operator_namespace: &str, config: RamenConfig) -> Self {
         Self {
             vrg,
@@ -148,13 +149,13 @@ impl Observed {
             siblings: Arc::default(),
             group_users: Vec::new(),
             leaving: false,
-            trouble: None,
+            last_error: None,
         }
     }
 
     /// The namespaces of its PVCs. None if it names some that it has no right to.
     pub fn namespaces(&self) -> Vec<&str> {
-        let own = place(&self.vrg.metadata).0;
+        let own = meta::namespace(&self.vrg.metadata);
         match &self.vrg.spec.protected_namespaces[..] {
             [] => vec![own],
             named if own == self.config.ramen_ops_namespace => {
@@ -207,7 +208,7 @@ impl Observed {
             .flat_map(|stored| stored.of(super::kinds::PERSISTENT_VOLUME_CLAIM));
         self.members()
             .chain(stored)
-            .map(marks::volume_name)
+            .map(pvc::volume_name)
             .filter(|name| !name.is_empty())
             .collect()
     }
@@ -222,7 +223,7 @@ impl Observed {
         (
             object::label(object, labels::OWNER_NAMESPACE),
             object::label(object, labels::OWNER_NAME),
-        ) == place(&self.vrg.metadata)
+        ) == meta::namespace_and_name(&self.vrg.metadata)
     }
 
     fn holds(&self, claim: &Value) -> bool {
@@ -230,7 +231,7 @@ impl Observed {
     }
 
     fn volume(&self, claim: &Value) -> Option<&Value> {
-        object::find(&self.volumes, "", marks::volume_name(claim))
+        object::find(&self.volumes, "", pvc::volume_name(claim))
     }
 
     /// Whether a relocation is taking the application away.
@@ -255,22 +256,16 @@ impl Observed {
             cluster => format!("kubectl --context {} {rest}", shell(cluster)),
         }
     }
-
-    /// The command that shows this VRG.
-    fn describe(&self) -> String {
-        let (namespace, name) = place(&self.vrg.metadata);
-        self.kubectl(&format!("-n {namespace} describe vrg {name}"))
-    }
 }
 
-/// A decision in the making.
+/// One reconcile of a VRG.
 struct Pass<'a> {
     o: &'a Observed,
     status: VolumeReplicationGroupStatus,
     report: Report,
     steps: Vec<Step>,
     notes: Vec<Note>,
-    again: Duration,
+    requeue: Duration,
 }
 
 impl Pass<'_> {
@@ -278,9 +273,10 @@ impl Pass<'_> {
         self.steps.extend(writes.into_iter().map(Step::Write));
     }
 
-    fn wait(&mut self, type_: &str, reason: &str, wait: Wait) {
-        self.report
-            .wait(type_, false, reason, wait, self.o.trouble.as_deref());
+    /// Sets a condition to False. The hub quotes those that block an action and adds its own command, so they have none.
+    fn wait(&mut self, type_: &str, reason: &str, problem: Problem) {
+        let message = with_last_error(problem, self.o.last_error.as_ref());
+        self.report.set(type_, false, reason, message);
     }
 }
 
@@ -295,7 +291,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         report,
         steps: Vec::new(),
         notes: Vec::new(),
-        again: AT_REST,
+        requeue: IDLE_INTERVAL,
     };
     for type_ in [
         DATA_READY,
@@ -305,7 +301,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         KUBE_OBJECTS_READY,
         NO_CLUSTER_DATA_CONFLICT,
     ] {
-        pass.report.begin(
+        pass.report.init(
             type_,
             Truth::Unknown,
             "Initializing",
@@ -314,7 +310,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     }
     for type_ in [AUTO_CLEANUP, HOOKS_READY] {
         pass.report
-            .say(type_, true, "Unused", "Recipes are not supported");
+            .set(type_, true, "Unused", "Recipes are not supported");
     }
     pass.report.unsupported(&[
         (
@@ -335,9 +331,9 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     if o.is_deleted() {
         delete::run(&mut pass);
     } else if let Some(why) = fault(o) {
-        pass.report.say(DATA_READY, false, "Error", why);
+        pass.report.set(DATA_READY, false, "Error", why);
     } else {
-        pass.steps.push(Step::Hold);
+        pass.steps.push(Step::AddFinalizer);
         pass.status.observed_epoch = Some(epoch(&o.vrg.metadata))
             .filter(|epoch| *epoch > 0)
             .or(old.observed_epoch);
@@ -352,7 +348,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         report,
         steps,
         mut notes,
-        again,
+        requeue,
         ..
     } = pass;
     status.conditions = report.conditions;
@@ -378,7 +374,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         status,
         steps,
         notes,
-        again,
+        requeue,
     }
 }
 
@@ -404,14 +400,14 @@ fn fault(o: &Observed) -> Option<String> {
             "VolumeReplicationGroup is not in the admin namespace: spec.protectedNamespaces is allowed in namespace {:?} only",
             o.config.ramen_ops_namespace
         )
-    } else if place(&o.vrg.metadata).1.len() > 63 {
-        "metadata.name has more than 63 characters and fits no label; create the VolumeReplicationGroup under a shorter one".into()
+    } else if meta::name(&o.vrg.metadata).len() > 63 {
+        "metadata.name exceeds the label limit of 63 characters. Recreate the VolumeReplicationGroup with a shorter name.".into()
     } else if spec.dry_run {
-        "spec.dryRun is not supported, and nothing is promoted in its place; remove the field"
+        "spec.dryRun is not supported, and nothing is promoted while it is set. Remove the field."
             .into()
     } else if let Some(seen) = seen.filter(|seen| (1..*seen).contains(&given)) {
         format!(
-            "the spec is of epoch {given}, and this cluster has been in epoch {seen}: the hub was restored from an old backup. The volumes stay as they are until the DRPC has caught up; look at its condition Available"
+            "The spec has epoch {given}, but this cluster has seen epoch {seen}: the hub was restored from an old backup. The volumes are unchanged until the DRPC catches up. See the DRPC's condition Available."
         )
     } else {
         return None;

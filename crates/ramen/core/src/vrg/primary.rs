@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::Problem;
 use farshore_common::object::{has_finalizer, is_deleted, label, name, path, phase};
-use farshore_common::words::{Wait, list_by};
+use farshore_common::words::list_by;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY, KUBE_OBJECTS_READY,
     NO_CLUSTER_DATA_CONFLICT,
@@ -12,17 +13,17 @@ use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::vrg::{PvcGroup, Role};
 use serde_json::Value;
 
-use super::marks::{self, Volume};
-use super::replication::{self, Unit, Verdict};
-use super::sort::{self, Sorted};
-use super::summary::{self, Line};
-use super::{Pass, Step, archive, global, restore};
+use super::classify::{self, ClassifiedPvc};
+use super::pvc::{self, Volume};
+use super::replication::{self, ReplicationRef, Verdict};
+use super::summary::{self, PvcState};
+use super::{Pass, Step, global, restore, upload};
 use crate::kinds::{VGR, VR};
 use crate::report::holds;
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
-    pass.report.say(
+    pass.report.set(
         KUBE_OBJECTS_READY,
         true,
         "Unused",
@@ -30,7 +31,7 @@ pub(super) fn run(pass: &mut Pass) {
     );
     let mut agreed = Ok(());
     if o.global().is_some() {
-        pass.report.say(
+        pass.report.set(
             GLOBAL_SECONDARY,
             true,
             "Unused",
@@ -44,7 +45,7 @@ pub(super) fn run(pass: &mut Pass) {
     pass.status.final_sync_complete = o.vrg.spec.run_final_sync;
     let ready = restored && replicate(pass, &agreed);
     if !restored {
-        pass.report.say(
+        pass.report.set(
             DATA_READY,
             false,
             "Progressing",
@@ -53,8 +54,8 @@ pub(super) fn run(pass: &mut Pass) {
     }
     // A relocation waits for the stores while its siblings are secondary already, and so keep this one from being ready.
     let archives = ready || (restored && o.is_vacated());
-    if !archives || !archive::run(pass) {
-        pass.report.say(
+    if !archives || !upload::run(pass) {
+        pass.report.set(
             CLUSTER_DATA_PROTECTED,
             false,
             "Uploading",
@@ -67,45 +68,37 @@ pub(super) fn run(pass: &mut Pass) {
 fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
     let o = pass.o;
     let (claims, leaving) = select(pass);
-    let sorted = match sort::all(o, &claims) {
+    let sorted = match classify::all(o, &claims) {
         Ok(sorted) => sorted,
         Err(by) => {
-            let next = "Nothing is changed until the PVC is no longer selected, or its classes are corrected";
-            let command = o.kubectl(
+            let classes = o.kubectl(
                 "get storageclass,volumereplicationclass,volumegroupreplicationclass --show-labels",
             );
-            pass.wait(
-                DATA_READY,
-                "Error",
-                Wait {
-                    what: "Failed to process list of PVCs to protect".into(),
-                    by,
-                    since: None,
-                    next,
-                    command,
-                },
+            let problem = Problem::new("Failed to process list of PVCs to protect", by).advise(
+                format!("Deselect the PVC, or correct its classes ({classes})"),
             );
+            pass.wait(DATA_READY, "Error", problem);
             return false;
         }
     };
-    if let (None, Some(group)) = (o.global(), sort::global(&sorted)) {
-        pass.report.say(
+    if let (None, Some(group)) = (o.global(), classify::global(&sorted)) {
+        pass.report.set(
             DATA_READY,
             false,
             "Progressing",
-            format!("VolumeReplicationGroup is joining the group {group}"),
+            format!("Joining group {group}"),
         );
         pass.steps.push(Step::Join(group));
         return false;
     }
     let mut lines = Vec::new();
-    let mut units = BTreeMap::<Unit, Vec<&Sorted>>::new();
+    let mut units = BTreeMap::<ReplicationRef, Vec<&ClassifiedPvc>>::new();
     for pvc in &sorted {
-        let unit = Unit::of(o, pvc.claim, pvc.group.map_or("", |group| group.id));
+        let unit = ReplicationRef::of(o, pvc.claim, pvc.group.map_or("", |group| group.id));
         match hold(pass, pvc, &unit) {
-            Err(verdict) => lines.push(Line::new(pass, pvc, verdict, None)),
+            Err(verdict) => lines.push(PvcState::new(pass, pvc, verdict, None)),
             Ok(()) if o.vrg.spec.sync.is_some() => {
-                lines.push(Line::new(pass, pvc, Verdict::Synced, None))
+                lines.push(PvcState::new(pass, pvc, Verdict::Synced, None))
             }
             Ok(()) => units.entry(unit).or_default().push(pvc),
         }
@@ -115,11 +108,11 @@ fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
         let verdict = promote(pass, unit, pvcs[0], agreed);
         for pvc in pvcs {
             let verdict = match agreed {
-                // What a PVC was told for an older spec says nothing of this one [S4 4.6].
+                // What a PVC was told for an older spec says nothing of this one.
                 Err(why) if !was_ready(pass, pvc.claim) => Verdict::Waiting(why.clone()),
                 _ => verdict.clone(),
             };
-            lines.push(Line::new(pass, pvc, verdict, unit.find(o)));
+            lines.push(PvcState::new(pass, pvc, verdict, unit.find(o)));
         }
         if unit.kind == VGR {
             pass.status.pvcgroups.push(PvcGroup {
@@ -127,15 +120,15 @@ fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
             });
         }
     }
-    let needed: Vec<Unit> = sorted
+    let needed: Vec<ReplicationRef> = sorted
         .iter()
-        .map(|pvc| Unit::of(o, pvc.claim, pvc.group.map_or("", |group| group.id)))
+        .map(|pvc| ReplicationRef::of(o, pvc.claim, pvc.group.map_or("", |group| group.id)))
         .collect();
     pass.write(replication::prune(o, &needed).0);
     for claim in leaving {
-        let unit = Unit::of_held(o, claim);
+        let unit = ReplicationRef::of_held(o, claim);
         if unit.kind != VR || unit.find(o).is_none() {
-            pass.write(marks::release(o, claim, Volume::AsBefore));
+            pass.write(pvc::release(o, claim, Volume::AsBefore));
         }
     }
     let bytes = units
@@ -151,7 +144,7 @@ fn replicate(pass: &mut Pass, agreed: &Result<(), String>) -> bool {
                 o.vrg.metadata.generation,
             )
     });
-    summary::tell(pass, lines, others.into_iter().collect())
+    summary::report(pass, lines, others.into_iter().collect())
 }
 
 /// The PVCs to protect, and those that leave protection.
@@ -162,7 +155,7 @@ fn select<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Value>, Vec<&'a Value>) {
         .filter(|claim| o.holds(claim) || !is_deleted(claim))
         .partition(|claim| o.is_vacated() || (o.selects(claim) && !is_deleted(claim)));
     if o.config.volume_unprotection_enabled || leave.is_empty() {
-        pass.report.say(
+        pass.report.set(
             NO_CLUSTER_DATA_CONFLICT,
             true,
             "NoConflictDetected",
@@ -170,29 +163,22 @@ fn select<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Value>, Vec<&'a Value>) {
         );
         return (stay, leave);
     }
-    let wait = Wait {
-        what: format!(
-            "PVC {} is deleted or no longer selected, and stays protected",
-            list_by(&leave, |claim| path(claim))
-        ),
-        by: "volumeUnprotectionEnabled is off".into(),
-        since: None,
-        next: "It is let go when that is switched on, or when the VRG is deleted",
-        command: format!(
-            "Switch it on with: {}",
-            o.kubectl(&format!(
-                "-n {} edit configmap ramen-dr-cluster-operator-config",
-                o.operator_namespace
-            ))
-        ),
-    };
+    let names = list_by(&leave, |claim| path(claim));
+    let fact = format!("PVC {names} is deleted or no longer selected, but stays protected");
+    let edit = format!(
+        "-n {} edit configmap ramen-dr-cluster-operator-config",
+        o.operator_namespace
+    );
+    let wait = Problem::new(fact, "volumeUnprotectionEnabled is off")
+        .advise("To release the PVC, enable that setting or delete the VRG")
+        .run(o.kubectl(&edit));
     pass.wait(NO_CLUSTER_DATA_CONFLICT, "ClusterDataConflictPrimary", wait);
     stay.append(&mut leave);
     (stay, leave)
 }
 
 /// Marks a PVC. An error says why it cannot be replicated yet.
-fn hold(pass: &mut Pass, pvc: &Sorted, unit: &Unit) -> Result<(), Verdict> {
+fn hold(pass: &mut Pass, pvc: &ClassifiedPvc, unit: &ReplicationRef) -> Result<(), Verdict> {
     let (o, claim) = (pass.o, pvc.claim);
     if has_finalizer(claim, finalizers::PVC) && !o.owns(claim) {
         let owner = [labels::OWNER_NAMESPACE, labels::OWNER_NAME]
@@ -205,7 +191,7 @@ fn hold(pass: &mut Pass, pvc: &Sorted, unit: &Unit) -> Result<(), Verdict> {
     if phase(claim) != "Bound" || o.volume(claim).is_none() {
         return Err(Verdict::Waiting("PVC not bound yet".into()));
     }
-    let writes = marks::hold(
+    let writes = pvc::hold(
         o,
         claim,
         pvc.group.map(|group| (group.id, unit.name.as_str())),
@@ -217,7 +203,12 @@ fn hold(pass: &mut Pass, pvc: &Sorted, unit: &Unit) -> Result<(), Verdict> {
     Err(Verdict::Waiting("PVC is being marked as protected".into()))
 }
 
-fn promote(pass: &mut Pass, unit: &Unit, pvc: &Sorted, agreed: &Result<(), String>) -> Verdict {
+fn promote(
+    pass: &mut Pass,
+    unit: &ReplicationRef,
+    pvc: &ClassifiedPvc,
+    agreed: &Result<(), String>,
+) -> Verdict {
     let o = pass.o;
     let (write, verdict) = match unit.find(o) {
         None => (
@@ -226,10 +217,10 @@ fn promote(pass: &mut Pass, unit: &Unit, pvc: &Sorted, agreed: &Result<(), Strin
         ),
         Some(found) if o.global().is_none() && !o.owns(found) => (
             None,
-            Verdict::Failed(format!("{unit} was made by somebody else")),
+            Verdict::Failed(format!("{unit} is not owned by this VRG")),
         ),
         Some(found) => (
-            unit.turn(found, Role::Primary, false),
+            unit.request_role(found, Role::Primary, false),
             unit.verdict(o, found, Role::Primary),
         ),
     };

@@ -1,13 +1,14 @@
 //! What a VRG leaves on a PVC and its PV. The PVC's finalizer comes first and goes last, so whatever dies in between, the
 //! PV is found again.
 
+use farshore_common::meta;
 use farshore_common::object::{annotation, items, label, text};
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
 use super::Observed;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
-use crate::{Write, place, write};
+use crate::{Write, write};
 
 pub(super) fn volume_name(claim: &Value) -> &str {
     text(&claim["spec"]["volumeName"])
@@ -15,7 +16,7 @@ pub(super) fn volume_name(claim: &Value) -> &str {
 
 /// The labels by which an object is this VRG's.
 pub(super) fn owner_labels(o: &Observed) -> Value {
-    let (namespace, name) = place(&o.vrg.metadata);
+    let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
     json!({labels::OWNER_NAMESPACE: namespace, labels::OWNER_NAME: name})
 }
 

@@ -1,25 +1,26 @@
 //! A VolumeReplication or VolumeGroupReplication: which one a PVC has, what it is made of, and what its status means.
 
+use farshore_common::meta;
 use farshore_common::object::{is_deleted, items, label, name, namespace, text};
 use farshore_ramen_api::API_VERSION;
 use farshore_ramen_api::meta::{UNSCHEDULED, labels, own_vgr};
 use farshore_ramen_api::vrg::Role;
 use serde_json::{Value, json};
 
-use super::sort::Sorted;
-use super::{Observed, marks};
+use super::classify::ClassifiedPvc;
+use super::{Observed, pvc};
+use crate::Write;
 use crate::kinds::{Kind, VGR, VR};
-use crate::{Write, place};
 
 /// The name of a replication.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Unit {
+pub(super) struct ReplicationRef {
     pub kind: Kind,
     pub namespace: String,
     pub name: String,
 }
 
-impl std::fmt::Display for Unit {
+impl std::fmt::Display for ReplicationRef {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} {}/{}", self.kind.kind, self.namespace, self.name)
     }
@@ -38,8 +39,8 @@ pub(super) enum Verdict {
     Replicating,
     /// In that state, and both sides have the same.
     Synced,
-    /// In that state, says a provider that tells no more (S4 4.6).
-    Vouched,
+    /// In that state, says a provider that tells no more.
+    ProviderManaged,
 }
 
 impl Verdict {
@@ -48,11 +49,11 @@ impl Verdict {
     }
 
     pub fn is_protected(&self) -> bool {
-        matches!(self, Self::Synced | Self::Vouched)
+        matches!(self, Self::Synced | Self::ProviderManaged)
     }
 }
 
-impl Unit {
+impl ReplicationRef {
     /// The shared VGR.
     pub fn shared(o: &Observed) -> Option<Self> {
         Some(Self {
@@ -86,7 +87,7 @@ impl Unit {
             id => Self {
                 kind: VGR,
                 namespace,
-                name: own_vgr(id, place(&o.vrg.metadata).1),
+                name: own_vgr(id, meta::name(&o.vrg.metadata)),
             },
         })
     }
@@ -105,14 +106,14 @@ impl Unit {
     }
 
     /// Makes it, as primary.
-    pub fn create(&self, o: &Observed, pvc: &Sorted) -> Write {
+    pub fn create(&self, o: &Observed, pvc: &ClassifiedPvc) -> Write {
         let mut spec = match pvc.group {
             None => json!({
                 "volumeReplicationClass": pvc.class.map(name),
                 "dataSource": {"apiGroup": "", "kind": "PersistentVolumeClaim", "name": name(pvc.claim)},
             }),
             Some(group) => {
-                // The vendor's controller takes every PVC of the group, whichever VRG selects it [S4 4.2].
+                // The vendor's controller takes every PVC of the group, whichever VRG selects it.
                 let mut selector = if group.offloaded {
                     json!({})
                 } else {
@@ -134,12 +135,12 @@ impl Unit {
         )
     }
 
-    /// The shared VGR has no owner (S4 4.2), and an owner in another namespace would count as gone.
+    /// The shared VGR has no owner, and an owner in another namespace would count as gone.
     pub fn metadata(&self, o: &Observed) -> Value {
         let mut metadata = json!({"namespace": self.namespace, "name": self.name});
-        let (namespace, name) = place(&o.vrg.metadata);
+        let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
         if o.global().is_none() {
-            metadata["labels"] = marks::owner_labels(o);
+            metadata["labels"] = pvc::owner_labels(o);
             if namespace == self.namespace {
                 let owner = json!({"apiVersion": API_VERSION, "kind": "VolumeReplicationGroup", "name": name, "uid": o.vrg.metadata.uid, "controller": true});
                 metadata["ownerReferences"] = json!([owner]);
@@ -150,7 +151,7 @@ impl Unit {
     }
 
     /// Asks for a state, unless it is asked for already.
-    pub fn turn(&self, found: &Value, role: Role, resync: bool) -> Option<Write> {
+    pub fn request_role(&self, found: &Value, role: Role, resync: bool) -> Option<Write> {
         let differs = !wants(found, role) || (found["spec"]["autoResync"] == true) != resync;
         let patch = json!({"spec": {"replicationState": role, "autoResync": resync}});
         (differs && !is_deleted(found)).then(|| Write::patch(self.kind, found, patch))
@@ -170,7 +171,7 @@ impl Unit {
         if is_deleted(found) {
             return Verdict::Waiting(format!("{self} is being deleted"));
         }
-        let vouches = o.global().is_some()
+        let provider_managed = o.global().is_some()
             && o.vrg
                 .spec
                 .async_
@@ -178,18 +179,18 @@ impl Unit {
                 .is_some_and(|spec| spec.scheduling_interval == UNSCHEDULED);
         // A provider that vouches need not tell the generation. Where it does, an old answer is none.
         let answered = status["observedGeneration"] == *generation
-            || (vouches && status["observedGeneration"].as_i64().unwrap_or(0) == 0);
+            || (provider_managed && status["observedGeneration"].as_i64().unwrap_or(0) == 0);
         let arrived = status["state"] == role.achieved().as_str();
         if wants(found, role) && !answered && arrived && status["observedGeneration"].is_null() {
             return Verdict::Waiting(format!(
-                "{self} reports no observedGeneration; its state alone counts only in a global group of interval {UNSCHEDULED}"
+                "{self} reports no observedGeneration; its state alone is accepted only in a global group with interval {UNSCHEDULED}"
             ));
         }
         if !wants(found, role) || !answered {
             return Verdict::Waiting(not_yet);
         }
-        if vouches && arrived {
-            return Verdict::Vouched;
+        if provider_managed && arrived {
+            return Verdict::ProviderManaged;
         }
         let condition = |type_: &str| {
             items(&status["conditions"])
@@ -228,7 +229,7 @@ impl Unit {
                 Verdict::Synced
             }
             Role::Secondary => {
-                Verdict::Waiting(said("is demoted and not in sync", &status["message"]))
+                Verdict::Waiting(said("is demoted but not in sync", &status["message"]))
             }
         }
     }
@@ -240,8 +241,8 @@ pub(super) fn wants(replication: &Value, role: Role) -> bool {
 }
 
 /// Deletes the VRG's own replications that are not among `needed`, and returns whether none of them is left.
-pub(super) fn prune(o: &Observed, needed: &[Unit]) -> (Vec<Write>, bool) {
-    let left: Vec<(Unit, &Value)> = Unit::owned(o)
+pub(super) fn prune(o: &Observed, needed: &[ReplicationRef]) -> (Vec<Write>, bool) {
+    let left: Vec<(ReplicationRef, &Value)> = ReplicationRef::owned(o)
         .filter(|unit| !needed.contains(unit))
         .filter_map(|unit| Some((unit.clone(), unit.find(o)?)))
         .collect();

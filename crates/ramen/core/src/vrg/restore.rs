@@ -1,9 +1,10 @@
-//! Makes PVs and PVCs from the store before a cluster becomes primary, so that the application finds its volumes and is
+//! Restores PVs and PVCs from the S3 store before a cluster becomes primary, so that the application finds its volumes and is
 //! not given empty ones.
 
+use farshore_common::Problem;
 use farshore_common::conditions::{self, whole_second};
 use farshore_common::object::{find, is_deleted, name, namespace, path, text};
-use farshore_common::words::{Wait, list};
+use farshore_common::words::list;
 use farshore_ramen_api::conditions::CLUSTER_DATA_READY;
 use farshore_ramen_api::meta::{annotations, finalizers};
 use farshore_ramen_api::vrg::State;
@@ -11,8 +12,8 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-use super::replication::Unit;
-use super::{Observed, POLL, Pass, marks};
+use super::replication::ReplicationRef;
+use super::{Observed, POLL, Pass, pvc};
 use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
 use crate::stored::{self, Stored};
@@ -54,7 +55,7 @@ pub(super) fn is_needed(o: &Observed) -> bool {
 }
 
 /// Why a PVC is not there yet.
-enum Lack {
+enum NotRestored {
     Coming(String),
     Conflict(String),
 }
@@ -63,36 +64,36 @@ enum Lack {
 pub(super) fn run(pass: &mut Pass) -> bool {
     let o = pass.o;
     if o.awaits_application() {
-        pass.again = POLL;
+        pass.requeue = POLL;
     }
     if let Some(last) = last(o).filter(|_| {
         !is_needed(o) || (o.awaits_application() && stored::newest(&o.stores).is_none())
     }) {
         pass.report
-            .say(CLUSTER_DATA_READY, true, "Restored", &last.message);
+            .set(CLUSTER_DATA_READY, true, "Restored", &last.message);
         return true;
     }
-    let silent = stored::silent(&o.stores);
+    let unreadable = stored::unreadable(&o.stores);
     let nothing = Stored::default();
     let stored = match stored::newest(&o.stores) {
         _ if o.vrg.spec.s3_profiles.is_empty() => {
             return fail(
                 pass,
                 "no S3Profiles configured".into(),
-                "Name one in spec.s3Profiles, or NoS3",
+                "Set spec.s3Profiles to a profile or to NoS3",
             );
         }
         // Half an upload will do only where no other store may have the whole.
-        Some(stored) if stored.vrg.is_some() || silent.is_empty() => stored,
-        _ if silent.is_empty() => &nothing,
+        Some(stored) if stored.vrg.is_some() || unreadable.is_empty() => stored,
+        _ if unreadable.is_empty() => &nothing,
         _ => {
-            pass.again = POLL;
-            let next = "It is tried again every 15 s. The profile of a site that is lost for good is left out once its DRCluster is deleted";
+            pass.requeue = POLL;
+            let next = "Retrying every 15 s. If a site is permanently lost, delete its DRCluster to drop its profile";
             return fail(
                 pass,
                 format!(
-                    "{} cannot be read, and no other has this VRG",
-                    list(&silent)
+                    "{} cannot be read, and no other store has this VRG",
+                    list(&unreadable)
                 ),
                 next,
             );
@@ -103,44 +104,28 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     for claim in &claims {
         match one(pass, stored, claim) {
             Ok(()) => {}
-            Err(Lack::Coming(why)) => coming.push(why),
-            Err(Lack::Conflict(why)) => conflicts.push(why),
+            Err(NotRestored::Coming(why)) => coming.push(why),
+            Err(NotRestored::Conflict(why)) => conflicts.push(why),
         }
     }
     if !conflicts.is_empty() {
         return fail(
             pass,
             list(&conflicts),
-            "Nothing is overwritten; it goes on when what is in the way is deleted",
+            "Nothing is overwritten. Delete the conflicting object to continue",
         );
     }
     if !coming.is_empty() {
-        let next = "The volumes are promoted when all PVCs are there";
-        pass.wait(
-            CLUSTER_DATA_READY,
-            "Progressing",
-            Wait {
-                what: "Restoring PVs/PVCs".into(),
-                by: list(&coming),
-                since: None,
-                next,
-                command: o.describe(),
-            },
-        );
+        let wait = Problem::new("Restoring PVs/PVCs", list(&coming));
+        pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
         return false;
     }
     if last(o).is_none() && groups(pass, stored) {
-        // The API error is the cause, and so the part of the message that the hub repeats.
-        let by = o.trouble.as_deref();
-        let wait = Wait {
-            what: "Restoring VolumeGroupReplications".into(),
-            by: by.unwrap_or("the groups are being created").into(),
-            since: None,
-            next: "The volumes are promoted when all groups are there",
-            command: o.describe(),
-        };
-        pass.report
-            .wait(CLUSTER_DATA_READY, false, "Progressing", wait, None);
+        let wait = Problem::new(
+            "Restoring VolumeGroupReplications",
+            "they are being created",
+        );
+        pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
         return false;
     }
     let message = match claims.len() {
@@ -148,7 +133,7 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         n => format!("Restored 0 volsync PVs/PVCs and {} volrep PVs/PVCs", 2 * n),
     };
     pass.report
-        .say(CLUSTER_DATA_READY, true, "Restored", message);
+        .set(CLUSTER_DATA_READY, true, "Restored", message);
     if last(o).is_none() {
         let now = Time(whole_second(pass.report.now));
         pass.report
@@ -161,32 +146,26 @@ pub(super) fn run(pass: &mut Pass) -> bool {
 }
 
 fn fail(pass: &mut Pass, by: String, next: &str) -> bool {
-    let wait = Wait {
-        what: "Failed to restore PVs/PVCs".into(),
-        by,
-        since: None,
-        next,
-        command: pass.o.describe(),
-    };
+    let wait = Problem::new("Failed to restore PVs/PVCs", by).advise(next);
     pass.wait(CLUSTER_DATA_READY, "Error", wait);
     false
 }
 
-fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), Lack> {
+fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), NotRestored> {
     let o = pass.o;
-    let (pvc, pv) = (path(claim), marks::volume_name(claim));
+    let (pvc, pv) = (path(claim), pvc::volume_name(claim));
     // Whoever can write the store must not get PVCs made wherever they like.
     if !o.namespaces().contains(&namespace(claim)) {
         return Ok(());
     }
     let live = find(&o.claims, namespace(claim), name(claim));
-    if let Some(other) = live.filter(|live| marks::volume_name(live) != pv) {
+    if let Some(other) = live.filter(|live| pvc::volume_name(live) != pv) {
         return match o.vrg.spec.action {
             // No move has brought it here: the store tells of an earlier life.
             None => Ok(()),
-            Some(_) => Err(Lack::Conflict(format!(
+            Some(_) => Err(NotRestored::Conflict(format!(
                 "PVC {pvc} exists with volume {:?} instead of {pv}",
-                marks::volume_name(other)
+                pvc::volume_name(other)
             ))),
         };
     }
@@ -198,7 +177,7 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), Lack> {
         // The hub misses the PVC, and asks a person.
         None if o.awaits_application() => return Ok(()),
         None => {
-            return Err(Lack::Conflict(format!(
+            return Err(NotRestored::Conflict(format!(
                 "the store has PVC {pvc} without its PV {pv}"
             )));
         }
@@ -210,16 +189,16 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), Lack> {
             if (text(&bound["namespace"]), text(&bound["name"])) != (namespace(claim), name(claim))
                 || volume["spec"]["csi"]["driver"] != wanted["spec"]["csi"]["driver"]
             {
-                return Err(Lack::Conflict(format!(
-                    "PV {pv} exists, and is not that of PVC {pvc}"
+                return Err(NotRestored::Conflict(format!(
+                    "PV {pv} exists but does not belong to PVC {pvc}"
                 )));
             }
             let orphaned = bound["uid"].is_string()
                 && live.is_none_or(|live| live["metadata"]["uid"] != bound["uid"]);
             if (is_deleted(volume) && live.is_none_or(is_deleted))
-                || (orphaned && marks::is_reclaimed(volume))
+                || (orphaned && pvc::is_reclaimed(volume))
             {
-                return Err(Lack::Coming(format!(
+                return Err(NotRestored::Coming(format!(
                     "the old PV {pv} is still being deleted"
                 )));
             }
@@ -230,25 +209,25 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Value) -> Result<(), Lack> {
                     json!({"spec": {"claimRef": {"uid": null, "resourceVersion": null}}}),
                 )]);
             } else if live.is_some_and(is_deleted) {
-                pass.write(marks::retain(volume));
+                pass.write(pvc::retain(volume));
             }
         }
     }
     match live {
         Some(live) if is_deleted(live) => {
-            pass.write(marks::make_way(live));
-            Err(Lack::Coming(format!(
+            pass.write(pvc::make_way(live));
+            Err(NotRestored::Coming(format!(
                 "the old PVC {pvc} is still being deleted"
             )))
         }
         Some(_) if o.volume(claim).is_some() => Ok(()),
-        Some(_) => Err(Lack::Coming(format!("PV {pv} is being created"))),
+        Some(_) => Err(NotRestored::Coming(format!("PV {pv} is being created"))),
         None => {
             let mut claim = claim.clone();
             claim["metadata"]["annotations"][annotations::RESTORED] = json!("True");
             claim["metadata"]["finalizers"] = json!([finalizers::PVC]);
             pass.write([Write::create(PERSISTENT_VOLUME_CLAIM, claim)]);
-            Err(Lack::Coming(format!("PVC {pvc} is being created")))
+            Err(NotRestored::Coming(format!("PVC {pvc} is being created")))
         }
     }
 }
@@ -298,7 +277,7 @@ fn groups(pass: &mut Pass, stored: &Stored) -> bool {
         .of(VGR)
         .filter(|vgr| o.global().is_none() && o.namespaces().contains(&namespace(vgr)))
     {
-        let unit = Unit {
+        let unit = ReplicationRef {
             kind: VGR,
             namespace: namespace(vgr).into(),
             name: name(vgr).into(),

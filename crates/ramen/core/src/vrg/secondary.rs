@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::conditions;
 use farshore_common::object::{is_deleted, items, name, namespace, path};
-use farshore_common::words::{Wait, list_by};
+use farshore_common::words::list_by;
+use farshore_common::{Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY,
@@ -14,27 +14,27 @@ use farshore_ramen_api::conditions::{
 use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
 
-use super::marks::{self, Volume};
-use super::replication::{Unit, Verdict, wants};
-use super::summary::{self, Line};
+use super::pvc::{self, Volume};
+use super::replication::{ReplicationRef, Verdict, wants};
+use super::summary::{self, PvcState};
 use super::{Observed, Pass, Step, global};
 use crate::Write;
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
-    pass.report.say(
+    pass.report.set(
         CLUSTER_DATA_READY,
         true,
         "Unused",
         "PV and PVC restore skipped as Secondary",
     );
-    pass.report.say(
+    pass.report.set(
         KUBE_OBJECTS_READY,
         true,
         "Unused",
         "k8s resource restore skipped as Secondary",
     );
-    pass.report.say(
+    pass.report.set(
         CLUSTER_DATA_PROTECTED,
         true,
         "Unused",
@@ -46,18 +46,18 @@ pub(super) fn run(pass: &mut Pass) {
     pass.status.pvcgroups.clear();
 
     let (held, left): (Vec<&Value>, Vec<&Value>) = o.members().partition(|claim| o.holds(claim));
-    let mut units = BTreeMap::<Unit, Vec<&Value>>::new();
+    let mut units = BTreeMap::<ReplicationRef, Vec<&Value>>::new();
     for claim in held {
         units
-            .entry(Unit::of_held(o, claim))
+            .entry(ReplicationRef::of_held(o, claim))
             .or_default()
             .push(claim);
     }
     // Deleting a replication that is still primary would delete the other side's copy, so one without a PVC is demoted too.
-    for unit in Unit::owned(o) {
+    for unit in ReplicationRef::owned(o) {
         units.entry(unit).or_default();
     }
-    let shared = Unit::shared(o).map(|unit| demote_shared(pass, &unit));
+    let shared = ReplicationRef::shared(o).map(|unit| demote_shared(pass, &unit));
     let (mut lines, mut orphans) = (Vec::new(), Vec::new());
     for (unit, claims) in &units {
         let verdict = shared.clone().unwrap_or_else(|| demote(pass, unit, claims));
@@ -70,11 +70,11 @@ pub(super) fn run(pass: &mut Pass) {
             let verdict = match busy(o, claim) {
                 Some(why) => Verdict::Waiting(why),
                 None if done && is_unproven(pass, unit, claim) => Verdict::Failed(format!(
-                    "{unit} is gone, and was not seen to be demoted; call the relocation off"
+                    "{unit} was deleted before its demotion was confirmed; cancel the relocation"
                 )),
                 None if done => {
                     // Storage that both clusters share has no second copy.
-                    pass.write(marks::release(
+                    pass.write(pvc::release(
                         o,
                         claim,
                         if o.vrg.spec.sync.is_some() {
@@ -87,7 +87,7 @@ pub(super) fn run(pass: &mut Pass) {
                 }
                 None => verdict.clone(),
             };
-            lines.push(Line::held(pass, claim, verdict));
+            lines.push(PvcState::held(pass, claim, verdict));
         }
     }
     let idle = lines.is_empty();
@@ -95,11 +95,11 @@ pub(super) fn run(pass: &mut Pass) {
     let used = left
         .iter()
         .filter_map(|claim| Some(format!("PVC {}: {}", path(claim), busy(o, claim)?)));
-    let ready = summary::tell(pass, lines, used.chain(orphans).collect());
-    if let Some(unit) =
-        Unit::shared(o).filter(|unit| idle && ready && unit.find(o).is_some_and(is_resyncing))
+    let ready = summary::report(pass, lines, used.chain(orphans).collect());
+    if let Some(unit) = ReplicationRef::shared(o)
+        .filter(|unit| idle && ready && unit.find(o).is_some_and(is_resyncing))
     {
-        pass.report.say(
+        pass.report.set(
             DATA_PROTECTED,
             false,
             "Replicating",
@@ -114,7 +114,7 @@ pub(super) fn run(pass: &mut Pass) {
     );
 }
 
-/// Why a PVC keeps its volume from being demoted (S4 4.4).
+/// Why a PVC keeps its volume from being demoted.
 fn busy(o: &Observed, claim: &Value) -> Option<String> {
     global::user(claim, &o.pods, &o.attachments).or_else(|| {
         // While it is there, a new pod could use it. After a failover what that writes is lost anyway.
@@ -126,7 +126,7 @@ fn busy(o: &Observed, claim: &Value) -> Option<String> {
 
 /// Whether a relocation would go on with no sign that the last writes have crossed. A replication that this VRG has deleted
 /// was reported in sync before.
-fn is_unproven(pass: &Pass, unit: &Unit, claim: &Value) -> bool {
+fn is_unproven(pass: &Pass, unit: &ReplicationRef, claim: &Value) -> bool {
     let o = pass.o;
     let ready = summary::entry(pass, claim)
         .and_then(|entry| conditions::get(&entry.conditions, DATA_READY));
@@ -142,7 +142,7 @@ fn is_resyncing(replication: &Value) -> bool {
 }
 
 /// Demotes a replication of the VRG's own, and deletes it when it is in sync.
-fn demote(pass: &mut Pass, unit: &Unit, claims: &[&Value]) -> Verdict {
+fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Value]) -> Verdict {
     let o = pass.o;
     let Some(found) = unit
         .find(o)
@@ -160,7 +160,7 @@ fn demote(pass: &mut Pass, unit: &Unit, claims: &[&Value]) -> Verdict {
     let verdict = unit.verdict(o, found, Role::Secondary);
     match verdict.is_protected() {
         true => pass.write([Write::delete(unit.kind, found)]),
-        false => pass.write(unit.turn(
+        false => pass.write(unit.request_role(
             found,
             Role::Secondary,
             o.vrg.spec.action == Some(Action::Failover),
@@ -170,8 +170,7 @@ fn demote(pass: &mut Pass, unit: &Unit, claims: &[&Value]) -> Verdict {
 }
 
 /// Says whether the VRG's PVCs are in use, and demotes the shared VGR when no VRG's are. It is never made or deleted here
-/// (S4 4.3).
-fn demote_shared(pass: &mut Pass, unit: &Unit) -> Verdict {
+fn demote_shared(pass: &mut Pass, unit: &ReplicationRef) -> Verdict {
     let o = pass.o;
     let agreed = global::agree(pass, Role::Secondary);
     let own = match o.members().find(|claim| busy(o, claim).is_some()) {
@@ -179,13 +178,13 @@ fn demote_shared(pass: &mut Pass, unit: &Unit) -> Verdict {
         Some(claim) => Err(format!("PVC {} is still in use", path(claim))),
     };
     match own {
-        Ok(()) => pass.report.say(
+        Ok(()) => pass.report.set(
             GLOBAL_SECONDARY,
             true,
             "PVCsNotInUse",
             "PVCs are not in use",
         ),
-        Err(_) => pass.report.say(
+        Err(_) => pass.report.set(
             GLOBAL_SECONDARY,
             false,
             "PVCsInUse",
@@ -197,7 +196,7 @@ fn demote_shared(pass: &mut Pass, unit: &Unit) -> Verdict {
     };
     match agreed.and(own).and_then(|()| global::unused(o)) {
         Ok(()) => pass.steps.extend(
-            unit.turn(found, Role::Secondary, global::resyncs(o))
+            unit.request_role(found, Role::Secondary, global::resyncs(o))
                 .map(Step::WriteShared),
         ),
         Err(why) if !wants(found, Role::Secondary) => {
@@ -211,27 +210,21 @@ fn demote_shared(pass: &mut Pass, unit: &Unit) -> Verdict {
 /// Such a PVC does no harm to a failover, which finds it bound to the right volume. A pod on it would.
 fn name_leftovers(pass: &mut Pass, left: Vec<&Value>) {
     let Some(first) = left.first() else {
-        return pass.report.say(
+        return pass.report.set(
             NO_CLUSTER_DATA_CONFLICT,
             true,
             "NoConflictDetected",
             "No resource conflict",
         );
     };
-    let wait = Wait {
-        what: "No PVC on the secondary should match the label selector".into(),
-        by: format!("PVC {} is left over", list_by(&left, |claim| path(claim))),
-        since: None,
-        next: "It stays until you delete it; the application's data is on the primary",
-        command: format!(
-            "Delete it with: {}",
-            pass.o.kubectl(&format!(
-                "-n {} delete pvc {}",
-                namespace(first),
-                name(first)
-            ))
-        ),
-    };
+    let cause = format!("PVC {} is left over", list_by(&left, |claim| path(claim)));
+    let delete = format!("-n {} delete pvc {}", namespace(first), name(first));
+    let wait = Problem::new(
+        "No PVC on the secondary should match the label selector",
+        cause,
+    )
+    .advise("The application's data is on the primary. Delete the leftover PVC")
+    .run(pass.o.kubectl(&delete));
     pass.wait(
         NO_CLUSTER_DATA_CONFLICT,
         "ClusterDataConflictSecondary",

@@ -1,7 +1,10 @@
 //! The status of each PVC, and of all of them together.
 
+use std::collections::BTreeMap;
+
+use farshore_common::Problem;
 use farshore_common::object::{items, label, name, namespace, text};
-use farshore_common::words::{Wait, list};
+use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY};
 use farshore_ramen_api::meta::labels::{
     GROUP_REPLICATION_ID, MAINTENANCE_MODES, REPLICATION_ID, STORAGE_ID,
@@ -11,17 +14,17 @@ use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::Pass;
+use super::classify::ClassifiedPvc;
 use super::replication::Verdict;
-use super::sort::Sorted;
 use crate::report::Report;
 
-// The texts of [S4 4.6].
+// Ramen's design document prints these texts; they must not change.
 const READY: &str = "PVC in the VolumeReplicationGroup is ready for use";
 const VOUCHED: &str = "PVC in the VolumeReplicationGroup is data protected by storage provider";
 const NONE_AS_SECONDARY: &str = "No PVCs are protected using Volsync scheme. PVC protection as secondary is complete, or no PVCs needed protection using VolumeReplication scheme";
 
 /// One PVC and how far it is.
-pub(super) struct Line {
+pub(super) struct PvcState {
     entry: ProtectedPvc,
     verdict: Verdict,
 }
@@ -34,9 +37,14 @@ pub(super) fn entry<'a>(pass: &'a Pass, claim: &Value) -> Option<&'a ProtectedPv
         .find(|entry| entry.namespace == namespace(claim) && entry.name == name(claim))
 }
 
-impl Line {
+impl PvcState {
     /// Of a PVC that is to be primary, with the counters of its replication.
-    pub fn new(pass: &Pass, pvc: &Sorted, verdict: Verdict, replication: Option<&Value>) -> Self {
+    pub fn new(
+        pass: &Pass,
+        pvc: &ClassifiedPvc,
+        verdict: Verdict,
+        replication: Option<&Value>,
+    ) -> Self {
         let identifier = |class: &Value, key| {
             let modes = label(class, MAINTENANCE_MODES)
                 .split(',')
@@ -89,16 +97,6 @@ impl Line {
         Self { entry, verdict }
     }
 
-    fn cause(&self) -> Option<String> {
-        let (Verdict::Waiting(why) | Verdict::Failed(why)) = &self.verdict else {
-            return None;
-        };
-        Some(format!(
-            "PVC {}/{}: {why}",
-            self.entry.namespace, self.entry.name
-        ))
-    }
-
     fn into_entry(self, pass: &Pass) -> ProtectedPvc {
         let mut report = Report::new(
             &self.entry.conditions,
@@ -132,10 +130,10 @@ impl Line {
                     "VolumeReplication resource for the pvc as Secondary is in sync with Primary",
                 ),
             ),
-            Verdict::Vouched => ((reached, READY), ("DataProtected", VOUCHED)),
+            Verdict::ProviderManaged => ((reached, READY), ("DataProtected", VOUCHED)),
         };
-        report.say(DATA_READY, self.verdict.is_reached(), ready.0, ready.1);
-        report.say(
+        report.set(DATA_READY, self.verdict.is_reached(), ready.0, ready.1);
+        report.set(
             DATA_PROTECTED,
             self.verdict.is_protected(),
             protected.0,
@@ -148,17 +146,29 @@ impl Line {
     }
 }
 
+/// Each cause once, with the PVCs that it holds up.
+fn causes<'a>(lines: impl Iterator<Item = &'a PvcState>) -> Vec<String> {
+    let mut causes = BTreeMap::<&str, Vec<&ProtectedPvc>>::new();
+    for line in lines {
+        if let Verdict::Waiting(why) | Verdict::Failed(why) = &line.verdict {
+            causes.entry(why).or_default().push(&line.entry);
+        }
+    }
+    let path = |pvc: &&ProtectedPvc| format!("{}/{}", pvc.namespace, pvc.name);
+    causes
+        .iter()
+        .map(|(why, pvcs)| format!("PVC {}: {why}", list_by(pvcs, path)))
+        .collect()
+}
+
 /// Sets DataReady, DataProtected and the PVCs' entries. `others` are further causes to wait for. Returns DataReady.
-pub(super) fn tell(pass: &mut Pass, mut lines: Vec<Line>, others: Vec<String>) -> bool {
+pub(super) fn report(pass: &mut Pass, mut lines: Vec<PvcState>, others: Vec<String>) -> bool {
     lines.sort_by(|a, b| {
         (&a.entry.namespace, &a.entry.name).cmp(&(&b.entry.namespace, &b.entry.name))
     });
-    let failed: Vec<String> = lines
-        .iter()
-        .filter(|line| matches!(line.verdict, Verdict::Failed(_)))
-        .filter_map(Line::cause)
-        .collect();
-    let waiting: Vec<String> = lines.iter().filter_map(Line::cause).chain(others).collect();
+    let is_failed = |line: &&PvcState| matches!(line.verdict, Verdict::Failed(_));
+    let failed = causes(lines.iter().filter(is_failed));
+    let waiting = [causes(lines.iter()), others].concat();
     let all = |is: fn(&Verdict) -> bool| lines.iter().all(|line| is(&line.verdict));
     let primary = pass.o.is_primary();
     if !waiting.is_empty() {
@@ -174,19 +184,8 @@ pub(super) fn tell(pass: &mut Pass, mut lines: Vec<Line>, others: Vec<String>) -
                 &failed,
             ),
         };
-        let next = "It goes on as soon as that changes";
-        pass.wait(
-            DATA_READY,
-            reason,
-            Wait {
-                what: what.into(),
-                by: list(causes),
-                since: None,
-                next,
-                command: pass.o.describe(),
-            },
-        );
-        pass.report.say(DATA_PROTECTED, false, reason, what);
+        pass.wait(DATA_READY, reason, Problem::new(what, list(causes)));
+        pass.report.set(DATA_PROTECTED, false, reason, what);
     } else if lines.is_empty() {
         for type_ in [DATA_READY, DATA_PROTECTED] {
             let message = if primary {
@@ -194,26 +193,26 @@ pub(super) fn tell(pass: &mut Pass, mut lines: Vec<Line>, others: Vec<String>) -
             } else {
                 NONE_AS_SECONDARY
             };
-            pass.report.say(type_, true, "Unused", message);
+            pass.report.set(type_, true, "Unused", message);
         }
     } else {
-        let vouched = all(|verdict| *verdict == Verdict::Vouched);
+        let provider_managed = all(|verdict| *verdict == Verdict::ProviderManaged);
         match primary {
-            true if vouched => pass.report.say(DATA_READY, true, "Ready", READY),
-            true => pass.report.say(
+            true if provider_managed => pass.report.set(DATA_READY, true, "Ready", READY),
+            true => pass.report.set(
                 DATA_READY,
                 true,
                 "Ready",
                 "PVCs in the VolumeReplicationGroup are ready for use",
             ),
-            false => pass.report.say(
+            false => pass.report.set(
                 DATA_READY,
                 true,
                 "Replicating",
                 "PVCs in the VolumeReplicationGroup group are replicating",
             ),
         }
-        let degraded: Vec<&String> = lines
+        let mut degraded: Vec<&String> = lines
             .iter()
             .filter_map(|line| {
                 if let Verdict::Degraded(why) = &line.verdict {
@@ -223,26 +222,25 @@ pub(super) fn tell(pass: &mut Pass, mut lines: Vec<Line>, others: Vec<String>) -
                 }
             })
             .collect();
+        degraded.dedup();
         match all(Verdict::is_protected) {
-            false if !degraded.is_empty() => pass.report.say(
+            false if !degraded.is_empty() => pass.report.set(
                 DATA_PROTECTED,
                 false,
                 "Error",
-                format!(
-                    "{}. Look at the storage's replication link",
-                    list(&degraded)
-                ),
+                format!("{}. Check the storage's replication link", list(&degraded)),
             ),
-            true if vouched => pass
-                .report
-                .say(DATA_PROTECTED, true, "DataProtected", VOUCHED),
-            true => pass.report.say(
+            true if provider_managed => {
+                pass.report
+                    .set(DATA_PROTECTED, true, "DataProtected", VOUCHED)
+            }
+            true => pass.report.set(
                 DATA_PROTECTED,
                 true,
                 "DataProtected",
                 "PVCs in the VolumeReplicationGroup are data protected ",
             ),
-            false => pass.report.say(
+            false => pass.report.set(
                 DATA_PROTECTED,
                 false,
                 "Replicating",

@@ -2,7 +2,7 @@ use farshore_common::{Seen, conditions};
 use farshore_ramen_api::conditions::GLOBAL_DELETION;
 use serde_json::json;
 
-use super::replication::{Unit, Verdict};
+use super::replication::{ReplicationRef, Verdict};
 use super::*;
 use crate::kinds::{self, Kind};
 use crate::stored::portable;
@@ -182,10 +182,10 @@ fn a_status_is_read_by_the_rules_of_its_interval() {
     let full = |state: &str, truths| json!({"state": state, "observedGeneration": 3, "conditions": all(truths)});
     #[rustfmt::skip]
     let cases = [
-        ("0m", Role::Primary, json!({"state": "Primary"}), "Vouched"),
+        ("0m", Role::Primary, json!({"state": "Primary"}), "ProviderManaged"),
         ("0m", Role::Primary, json!({"state": "Secondary"}), "Waiting"),
         ("0m", Role::Primary, json!({"state": "Primary", "observedGeneration": 2}), "Waiting"),
-        ("0m", Role::Primary, full("Primary", ["False", "True", "True"]), "Vouched"),
+        ("0m", Role::Primary, full("Primary", ["False", "True", "True"]), "ProviderManaged"),
         ("0m", Role::Primary, full("Secondary", ["False", "True", "False"]), "Failed"),
         ("5m", Role::Primary, json!({"state": "Primary"}), "Waiting"),
         ("5m", Role::Primary, json!({"state": "Primary", "observedGeneration": 3}), "Waiting"),
@@ -201,9 +201,10 @@ fn a_status_is_read_by_the_rules_of_its_interval() {
         o.vrg.spec.async_.as_mut().unwrap().scheduling_interval = interval.into();
         o.replications[0]["spec"]["replicationState"] = json!(role);
         o.replications[0]["status"] = status.clone();
-        let verdict: Verdict = Unit::shared(&o)
-            .unwrap()
-            .verdict(&o, &o.replications[0], role);
+        let verdict: Verdict =
+            ReplicationRef::shared(&o)
+                .unwrap()
+                .verdict(&o, &o.replications[0], role);
         assert!(
             format!("{verdict:?}").starts_with(expected),
             "{interval} {role} {status}: {verdict:?}"
@@ -221,7 +222,7 @@ fn a_store_that_does_not_answer_is_not_taken_for_empty() {
     ];
     let decision = decide(&o, now());
     assert!(says(&decision, CLUSTER_DATA_READY).starts_with("False Error"));
-    assert_eq!(decision.steps, [Step::Hold]);
+    assert_eq!(decision.steps, [Step::AddFinalizer]);
 }
 
 #[test]
@@ -255,7 +256,7 @@ fn a_restore_overwrites_nothing_and_stays_in_its_namespaces() {
     for o in [other_volume, other_claim] {
         let decision = decide(&o, now());
         assert!(says(&decision, CLUSTER_DATA_READY).starts_with("False Error"));
-        assert_eq!(decision.steps, [Step::Hold]);
+        assert_eq!(decision.steps, [Step::AddFinalizer]);
     }
     o.claims[0]["metadata"]["namespace"] = json!("kube-system");
     o.stores[0].1 = Seen::Present(stored(&o, 4));
@@ -284,7 +285,7 @@ fn a_former_primary_neither_writes_nor_empties_the_store_of_its_successor() {
         assert_eq!(
             decide(&o, now())
                 .steps
-                .contains(&Step::Forget("west".into())),
+                .contains(&Step::DeleteStored("west".into())),
             touches
         );
     }
@@ -324,7 +325,7 @@ fn the_shared_vgr_is_deleted_only_after_every_vrg_has_let_go() {
         assert_eq!(
             (
                 shared(&decision).is_some(),
-                decision.steps.contains(&Step::LetGo)
+                decision.steps.contains(&Step::RemoveFinalizer)
             ),
             (deletes, goes),
             "{:?}",
@@ -394,7 +395,7 @@ fn a_target_leaves_the_stores_alone_until_it_has_the_application() {
     );
 
     o.stores[0].1 = Seen::Present(stored(&o, 4));
-    assert_eq!(decide(&o, now()).steps, [Step::Hold]);
+    assert_eq!(decide(&o, now()).steps, [Step::AddFinalizer]);
     o.vrg.metadata.deletion_timestamp = Some(Time(now()));
     assert_eq!(written(&decide(&o, now()), kinds::PERSISTENT_VOLUME), None);
     o.claims.clear();
@@ -402,7 +403,7 @@ fn a_target_leaves_the_stores_alone_until_it_has_the_application() {
         !decide(&o, now())
             .steps
             .iter()
-            .any(|step| matches!(step, Step::Forget(_)))
+            .any(|step| matches!(step, Step::DeleteStored(_)))
     );
 }
 
@@ -454,7 +455,7 @@ fn a_replication_that_vanishes_proves_no_relocation() {
     let decision = decide(&o, now());
     assert_eq!(
         (decision.status.state, &decision.steps[..]),
-        (Some(State::Unknown), &[Step::Hold][..])
+        (Some(State::Unknown), &[Step::AddFinalizer][..])
     );
 }
 

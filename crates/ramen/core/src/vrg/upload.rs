@@ -1,10 +1,10 @@
-//! Keeps in every store what the other cluster needs to find the volumes again.
+//! Uploads PVs, PVCs and the VRG to every S3 store, so that the other cluster can find the volumes.
 
 use std::time::Duration;
 
 use farshore_common::object::{find, items, text};
-use farshore_common::words::{Wait, list};
-use farshore_common::{Seen, quantity};
+use farshore_common::words::list;
+use farshore_common::{Problem, Seen, quantity};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::conditions::CLUSTER_DATA_PROTECTED;
 use farshore_ramen_api::meta::annotations;
@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::replication::Unit;
+use super::replication::ReplicationRef;
 use super::{Observed, POLL, Pass, Reading, Step};
 use crate::stored::{self, Stored, portable};
 use crate::{epoch, kinds};
@@ -32,22 +32,14 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     if o.reads_stores() == Reading::Nothing || o.awaits_application() {
         return false;
     }
-    let what = "Cluster data of one or more PVs are unprotected".into();
+    let what = "Cluster data of one or more PVs are unprotected";
     if let Some(later) = superseded(o) {
-        let by =
-            format!("the other cluster was promoted (epoch {later}) and has written the store");
-        let next = "Nothing is uploaded from here; the hub makes this cluster secondary as soon as it reaches it";
-        pass.wait(
-            CLUSTER_DATA_PROTECTED,
-            "UploadError",
-            Wait {
-                what,
-                by,
-                since: None,
-                next,
-                command: "kubectl get drpc -A -o wide".into(),
-            },
+        let by = format!(
+            "the other cluster was promoted (epoch {later}) and has written to the S3 store"
         );
+        let advice = "Uploads are stopped. The hub demotes this cluster when it can reach it. Check the DRPC on the hub";
+        let problem = Problem::new(what, by).advise(advice);
+        pass.wait(CLUSTER_DATA_PROTECTED, "UploadError", problem);
         return true;
     }
     let wanted = contents(pass);
@@ -66,29 +58,20 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     let uploads: Vec<Step> = behind
         .map(|(profile, _)| Step::Store(profile.clone(), Box::new(wanted.clone())))
         .collect();
-    let (uploading, silent) = (!uploads.is_empty(), stored::silent(&o.stores));
+    let (uploading, unreadable) = (!uploads.is_empty(), stored::unreadable(&o.stores));
     pass.steps.extend(uploads);
-    if !silent.is_empty() || (uploading && o.trouble.is_some()) {
-        let by = if silent.is_empty() {
-            "an upload fails".into()
+    if !unreadable.is_empty() || (uploading && o.last_error.is_some()) {
+        let by = if unreadable.is_empty() {
+            "an upload failed".into()
         } else {
-            format!("{} cannot be read", list(&silent))
+            format!("{} cannot be read", list(&unreadable))
         };
-        let next = "It is tried again every 15 s; the other stores are kept up to date";
-        pass.wait(
-            CLUSTER_DATA_PROTECTED,
-            "UploadError",
-            Wait {
-                what,
-                by,
-                since: None,
-                next,
-                command: "kubectl describe drcluster".into(),
-            },
-        );
-        pass.again = POLL;
+        let advice = "Retrying every 15 s; the other stores stay up to date. Check the DRClusters on the hub";
+        let problem = Problem::new(what, by).advise(advice);
+        pass.wait(CLUSTER_DATA_PROTECTED, "UploadError", problem);
+        pass.requeue = POLL;
     } else if !uploading {
-        pass.report.say(
+        pass.report.set(
             CLUSTER_DATA_PROTECTED,
             true,
             "Uploaded",
@@ -96,9 +79,9 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         );
     }
     if uploading {
-        pass.again = Duration::ZERO;
+        pass.requeue = Duration::ZERO;
     }
-    !uploading || !silent.is_empty() || o.trouble.is_some()
+    !uploading || !unreadable.is_empty() || o.last_error.is_some()
 }
 
 fn contents(pass: &Pass) -> Stored {
@@ -108,8 +91,8 @@ fn contents(pass: &Pass) -> Stored {
         let Some(volume) = o.volume(claim) else {
             continue;
         };
-        let replication = Unit::of_held(o, claim).find(o);
-        // An offloaded group is made anew on the other side [S4 4.2].
+        let replication = ReplicationRef::of_held(o, claim).find(o);
+        // An offloaded group is made anew on the other side.
         let group = replication
             .filter(|found| found["kind"] == kinds::VGR.kind && found["spec"]["external"] != true);
         let content = group.and_then(|vgr| {

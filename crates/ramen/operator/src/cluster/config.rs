@@ -3,7 +3,7 @@
 use farshore_ramen_api::DRClusterConfig;
 use farshore_ramen_core::peer_classes::Classes;
 use farshore_ramen_core::{cluster, kinds};
-use farshore_runtime::controller::Requeue;
+use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::frame::Frame;
 
 use super::Context;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_ramen_api::ProtectedVolumeReplicationGroupList;
 use farshore_ramen_api::vrg::ProtectedVolumeReplicationGroupListStatus as Status;
-use farshore_runtime::controller::Requeue;
+use farshore_runtime::reconcile::Requeue;
 
 use super::Context;
 use crate::Result;
@@ -32,7 +32,7 @@ pub(super) async fn reconcile(
         },
         Err(why) => Status {
             message: format!(
-                "S3 profile {profile} cannot be read: {why}. It is tried again every {} s",
+                "S3 profile {profile} cannot be read: {why}. Retrying every {} s.",
                 RETRY.as_secs()
             ),
             ..Status::default()

@@ -10,32 +10,31 @@ use std::sync::Arc;
 use farshore_ramen_api::config::{CLUSTER, RamenConfig};
 use farshore_ramen_api::{GROUP, VolumeReplicationGroup};
 use farshore_ramen_core::vrg::Sibling;
-use farshore_runtime::frame::{self, Controller, Engine, Frame};
+use farshore_runtime::frame::{self, Controller, Frame};
 use farshore_runtime::{Process, ProcessError, leader};
 use futures::future::BoxFuture;
 
 use crate::Result;
-use crate::roster::Roster;
-use crate::shared::{self, Troubles};
+use crate::members::GroupMembers;
+use crate::shared;
 use crate::store::{Buckets, Store};
 
 /// Field manager of the process, and its Lease.
 const NAME: &str = "ramen-dr-cluster";
 
-/// The world, for one reconcile.
+/// The context of one reconcile.
 #[derive(Clone)]
 struct Context {
     frame: Frame,
-    kept: Arc<Kept>,
+    state: Arc<SharedState>,
 }
 
 /// What outlasts a reconcile. Nothing in it is lost with the process.
-struct Kept {
-    siblings: Roster<VolumeReplicationGroup, Sibling>,
+struct SharedState {
+    siblings: GroupMembers<VolumeReplicationGroup, Sibling>,
     /// Held from the last look at a group until its shared VGR is written.
-    turn: tokio::sync::Mutex<()>,
+    vgr_lock: tokio::sync::Mutex<()>,
     buckets: Buckets,
-    troubles: Troubles,
 }
 
 impl AsMut<Frame> for Context {
@@ -52,7 +51,7 @@ impl Context {
     fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {
         Store {
             frame: &self.frame,
-            buckets: &self.kept.buckets,
+            buckets: &self.state.buckets,
             config,
         }
     }
@@ -61,37 +60,29 @@ impl Context {
 /// Runs the process until it is shut down or loses its Lease.
 pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(async move {
-        let engine = Engine {
-            manager: NAME,
-            group: GROUP,
-            all_namespaces: true,
-            watch: shared::watch,
-            kubeconfig: |_, _| {
-                Box::pin(async { Err("this process calls no other cluster".into()) })
-            },
-        };
-        let (frame, watches) = Frame::new(&process, engine);
-        let (siblings, begun) = Roster::new(|vrg: &VolumeReplicationGroup| Sibling::from(vrg));
-        let kept = Arc::new(Kept {
+        let frame = shared::frame(&process, NAME, None);
+        let (siblings, new_groups) =
+            GroupMembers::new(|vrg: &VolumeReplicationGroup| Sibling::from(vrg));
+        let state = Arc::new(SharedState {
             siblings,
-            turn: ().into(),
+            vgr_lock: ().into(),
             buckets: Buckets::default(),
-            troubles: Troubles::default(),
+            
         });
-        let cx = Context { frame, kept };
+        let cx = Context { frame, state };
         let controllers = vec![
             Controller::new(&cx, |cx, object| Box::pin(config::reconcile(cx, object))),
             Controller::new(&cx, |cx, object| Box::pin(listing::reconcile(cx, object))),
             Controller::new(&cx, |cx, object| Box::pin(vrg::reconcile(cx, object))),
         ];
-        Box::pin(leader::lead(&process, NAME, async {
+        let led = Box::pin(leader::lead(&process, NAME, async {
             tokio::select! {
                 biased;
-                () = cx.kept.siblings.run(&cx.frame, begun, |_, _, _| Box::pin(async { Ok(()) })) => {}
-                () = frame::run(&cx.frame, watches, controllers) => {}
+                () = cx.state.siblings.run(&cx.frame, new_groups, |_, _, _| Box::pin(async { Ok(()) })) => {}
+                () = frame::run(&cx.frame, controllers) => {}
             }
             Ok(())
-        }))
-        .await
+        }));
+ frame::with_watches(&cx.frame, led).await
     })
 }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use farshore_common::meta::path;
 use farshore_common::object::{items, name, text};
 use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
+use farshore_ramen_core::kinds;
 use farshore_ramen_core::vrg::{self, Observed, Reading};
-use farshore_ramen_core::{kinds, path};
 use farshore_runtime::frame::Frame;
 use serde_json::{Value, json};
 
@@ -20,7 +21,7 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
     let frame = &cx.frame;
     let own = path(&vrg.metadata);
     let mut o = Observed::new(vrg, &frame.process().namespace, cx.config().await?);
-    o.trouble = cx.kept.troubles.of(&own);
+    o.last_error = cx.frame.failed_steps();
     let namespaces: Vec<String> = o.namespaces().into_iter().map(Into::into).collect();
     for namespace in &namespaces {
         o.claims.extend(
@@ -51,9 +52,9 @@ pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Obs
     }
     match o.global().map(str::to_owned) {
         Some(group) => {
-            o.siblings = cx.kept.siblings.members(frame, &group, &o.vrg).await?;
+            o.siblings = cx.state.siblings.members(frame, &group, &o.vrg).await?;
             // A sibling that decided before these were as they are has now written what it was going to.
-            drop(cx.kept.turn.lock().await);
+            drop(cx.state.vgr_lock.lock().await);
             shared(frame, &mut o).await?;
         }
         None => own_replications(frame, &mut o, &namespaces).await?,

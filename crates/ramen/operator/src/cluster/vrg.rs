@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use farshore_common::meta::{self, path};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_core::stored::Stored;
 use farshore_ramen_core::vrg::{Decision, Observed, Step, decide};
-use farshore_ramen_core::{path, place};
-use farshore_runtime::controller::Requeue;
+use farshore_runtime::reconcile::Requeue;
 use serde_json::json;
 
 use super::{Context, observe};
@@ -20,18 +20,19 @@ pub(super) async fn reconcile(cx: &Context, vrg: VolumeReplicationGroup) -> Resu
     let frame = &cx.frame;
     let mut o = Box::pin(observe::vrg(cx, vrg)).await?;
     let mut decision = decide(&o, frame.now());
-    let mut _turn = None;
+    let mut _vgr_lock = None;
     if let Some(group) = o
         .global()
         .filter(|_| writes_shared(&decision))
         .map(str::to_owned)
     {
         // One VRG at a time, and on what is true now. Mostly a sibling has done it meanwhile.
-        _turn = Some(cx.kept.turn.lock().await);
+        frame.confirm().await;
+        _vgr_lock = Some(cx.state.vgr_lock.lock().await);
         observe::shared(frame, &mut o).await?;
         decision = decide(&o, frame.now());
         if writes_shared(&decision) {
-            o.siblings = cx.kept.siblings.live(frame, &group).await?;
+            o.siblings = cx.state.siblings.live(frame, &group).await?;
             if !o.is_primary() && !o.is_deleted() {
                 o.group_users = observe::group_users(frame, &group).await?;
             }
@@ -41,10 +42,10 @@ pub(super) async fn reconcile(cx: &Context, vrg: VolumeReplicationGroup) -> Resu
     frame.write_status(&mut o.vrg, &decision.status).await?;
     frame.publish(&o.vrg, &decision.notes).await;
     let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
-    cx.kept.troubles.note(path(&o.vrg.metadata), &done);
+    cx.frame.record_steps(&done);
     done.map(|()| {
         Requeue::After(if o.group_users.is_empty() {
-            decision.again
+            decision.requeue
         } else {
             HELD_BACK
         })
@@ -65,11 +66,13 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
     // One store that fails must not keep the others from being written.
     let mut uploaded = Ok(());
     for step in steps {
+        // Also those that write to S3.
+        frame.confirm().await;
         match step {
-            Step::Hold => frame.add_finalizer(&mut o.vrg, finalizers::VRG).await?,
-            Step::LetGo => frame.remove_finalizer(&mut o.vrg, finalizers::VRG).await?,
+            Step::AddFinalizer => frame.add_finalizer(&mut o.vrg, finalizers::VRG).await?,
+            Step::RemoveFinalizer => frame.remove_finalizer(&mut o.vrg, finalizers::VRG).await?,
             Step::Join(group) => {
-                let (namespace, name) = place(&o.vrg.metadata);
+                let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
                 let patch = json!({"metadata": {"labels": {labels::GLOBAL_VGR: group}}});
                 frame
                     .own::<VolumeReplicationGroup>(namespace)
@@ -85,7 +88,7 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
                         .map_err(|why| failed(profile, why)),
                 )
             }
-            Step::Forget(profile) => store
+            Step::DeleteStored(profile) => store
                 .replace(profile, &own, &Stored::default())
                 .await
                 .map_err(|why| failed(profile, why))?,

@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use farshore_common::meta::label;
 use farshore_ramen_api::cluster::{MaintenanceModeSpec, Mode};
 use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::{self, Observed, decide};
-use farshore_ramen_core::{kinds, label};
-use farshore_runtime::controller::Requeue;
+use farshore_ramen_core::kinds;
+use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::frame::{Frame, Own};
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::Context;
-use super::transport::{Line, Parcel, decoded};
+use super::transport::{ClusterLink, RemoteObject, decoded};
 use crate::Result;
 
 /// Time between two looks: no watch tells of a store, or of a kubeconfig.
@@ -22,11 +23,11 @@ const EVERY: Duration = Duration::from_secs(60);
 
 pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Requeue> {
     let (frame, name) = (&cx.frame, object.name_any());
-    let line = cx.to(&name);
+    let link = cx.to(&name);
     let mut policies = frame.own::<DRPolicy>("").list("").await?;
     policies.retain(|policy| policy.spec.dr_clusters.contains(&name));
     if object.metadata.deletion_timestamp.is_some() && policies.is_empty() {
-        remove(&line, &name).await?;
+        remove(&link, &name).await?;
         frame.disconnect(&name);
         return frame
             .remove_finalizer(&mut object, finalizers::CLUSTER)
@@ -44,14 +45,14 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
     );
     let mut modes = Vec::new();
     for mode in required {
-        let seen = decoded(line.view(&Parcel::mode(&mode.target_id)).await.seen);
+        let seen = decoded(link.view(&RemoteObject::mode(&mode.target_id)).await.seen);
         modes.push((mode, seen));
     }
-    let config = Parcel::config(&name);
+    let config = RemoteObject::config(&name);
     let o = Observed {
-        identity: line.identity().await,
+        identity: link.identity().await,
         store: store(cx, &object.spec.s3_profile_name).await?,
-        config: decoded::<DRClusterConfig>(line.view(&config).await.seen),
+        config: decoded::<DRClusterConfig>(link.view(&config).await.seen),
         cluster: object.clone(),
         policies,
         leaving,
@@ -62,7 +63,7 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
     let Some(spec) = decision.config else {
         return Ok(Requeue::After(EVERY));
     };
-    line.send(&config, json!({"spec": spec})).await?;
+    link.send(&config, json!({"spec": spec})).await?;
     let mut wanted = BTreeSet::new();
     for (mode, _) in &o.modes {
         let spec = MaintenanceModeSpec {
@@ -70,11 +71,11 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
             target_id: mode.target_id.clone(),
             modes: vec![Mode::Failover],
         };
-        let parcel = Parcel::mode(&mode.target_id);
-        line.send(&parcel, json!({"spec": spec})).await?;
-        wanted.insert(parcel.name);
+        let object = RemoteObject::mode(&mode.target_id);
+        link.send(&object, json!({"spec": spec})).await?;
+        wanted.insert(object.name);
     }
-    line.retain(kinds::MAINTENANCE_MODE, &wanted).await?;
+    link.retain(kinds::MAINTENANCE_MODE, &wanted).await?;
     for (kind, names) in o
         .config
         .present()
@@ -82,25 +83,25 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         .into_iter()
         .flat_map(cluster::offered)
     {
-        line.retain(kind, &names.iter().cloned().collect()).await?;
+        link.retain(kind, &names.iter().cloned().collect()).await?;
     }
     Ok(Requeue::After(EVERY))
 }
 
 /// Takes back what was sent to a cluster. One that is lost keeps it.
-async fn remove(line: &Line<'_>, name: &str) -> Result<()> {
-    let config = Parcel::config(name);
-    if let Err(error) = line
+async fn remove(link: &ClusterLink<'_>, name: &str) -> Result<()> {
+    let config = RemoteObject::config(name);
+    if let Err(error) = link
         .withdraw(&config)
         .await
-        .and(line.retain(kinds::MAINTENANCE_MODE, &BTreeSet::new()).await)
+        .and(link.retain(kinds::MAINTENANCE_MODE, &BTreeSet::new()).await)
     {
-        tracing::warn!(cluster = name, %error, "its DRClusterConfig is left behind");
+        tracing::warn!(cluster = name, %error, "could not delete the DRClusterConfig");
     }
     for (kind, _) in cluster::offered(&Default::default()) {
-        line.retain(kind, &BTreeSet::new()).await?;
+        link.retain(kind, &BTreeSet::new()).await?;
     }
-    line.forget(&config).await
+    link.forget(&config).await
 }
 
 async fn store(cx: &Context, profile: &str) -> Result<Result<(), (&'static str, String)>> {
@@ -114,7 +115,7 @@ async fn store(cx: &Context, profile: &str) -> Result<Result<(), (&'static str, 
     let found = listed.and_then(|exists| {
         exists.then_some(()).ok_or((
             "s3BucketNotFound",
-            "its bucket does not exist; create it".into(),
+            "its bucket does not exist. Create it.".into(),
         ))
     });
     Ok(found.map_err(|(reason, why)| {

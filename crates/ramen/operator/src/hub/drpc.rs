@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use farshore_common::meta::{self, path};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::drpc::{Observed, Step, decide};
-use farshore_ramen_core::{path, place};
-use farshore_runtime::controller::Requeue;
+use farshore_runtime::reconcile::Requeue;
 use serde_json::json;
 
-use super::transport::Parcel;
+use super::transport::RemoteObject;
 use super::{Context, observe};
 use crate::{Result, shared};
 
@@ -20,10 +20,10 @@ pub(super) async fn reconcile(cx: &Context, drpc: DRPlacementControl) -> Result<
     let own = path(&drpc.metadata);
     let done = Box::pin(once(cx, drpc)).await;
     match done {
-        Ok(again) => Ok(Requeue::After(again)),
+        Ok(requeue) => Ok(Requeue::After(requeue)),
         Err(error) if error.is_conflict() => Ok(Requeue::After(RETRY / 15)),
         Err(error) => {
-            tracing::warn!(drpc = own, %error, "reconcile failed; again in {} s", RETRY.as_secs());
+            tracing::warn!(drpc = own, %error, "reconcile failed; retrying in {} s", RETRY.as_secs());
             Ok(Requeue::After(RETRY))
         }
     }
@@ -35,32 +35,32 @@ async fn once(cx: &Context, drpc: DRPlacementControl) -> Result<Duration> {
     cx.frame.write_status(&mut o.drpc, &decision.status).await?;
     cx.frame.publish(&o.drpc, &decision.notes).await;
     let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
-    cx.kept.troubles.note(path(&o.drpc.metadata), &done);
-    done.map(|()| decision.again)
+    cx.frame.record_steps(&done);
+    done.map(|()| decision.requeue)
 }
 
 async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
     let (frame, meta) = (&cx.frame, o.drpc.metadata.clone());
-    let (namespace, name) = place(&meta);
-    let vrg = Parcel::vrg(&meta, o.namespace().unwrap_or_default());
-    let namespaces: Vec<Parcel> = o
+    let (namespace, name) = meta::namespace_and_name(&meta);
+    let vrg = RemoteObject::vrg(&meta, o.namespace().unwrap_or_default());
+    let namespaces: Vec<RemoteObject> = o
         .namespaces()
         .into_iter()
-        .map(|name| Parcel::namespace(&meta, name))
+        .map(|name| RemoteObject::namespace(&meta, name))
         .collect();
     // What one cluster refuses must not keep the other from being told, nor the placement from being written: each step is
     // justified by what was observed, not by the step before.
-    let mut told = Ok(());
+    let mut result = Ok(());
     for step in steps {
         match step {
-            Step::Hold => frame.add_finalizer(&mut o.drpc, finalizers::DRPC).await?,
-            Step::LetGo if told.is_ok() => {
+            Step::AddFinalizer => frame.add_finalizer(&mut o.drpc, finalizers::DRPC).await?,
+            Step::RemoveFinalizer if result.is_ok() => {
                 frame
                     .remove_finalizer(&mut o.drpc, finalizers::DRPC)
                     .await?
             }
-            Step::LetGo => {}
-            Step::Mark(marks) => {
+            Step::RemoveFinalizer => {}
+            Step::PatchMetadata(marks) => {
                 frame
                     .own::<DRPlacementControl>(namespace)
                     .merge(name, &json!({"metadata": marks}))
@@ -74,22 +74,22 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
             }
             Step::Write(write) => shared::write(frame, write).await?,
             Step::Namespace { cluster, name } => {
-                told = told.and(
+                result = result.and(
                     cx.to(cluster)
-                        .send(&Parcel::namespace(&meta, name), json!({}))
+                        .send(&RemoteObject::namespace(&meta, name), json!({}))
                         .await,
                 )
             }
             Step::Send(cluster, wish) => {
-                told = told.and(cx.to(cluster).send(&vrg, json!(wish)).await)
+                result = result.and(cx.to(cluster).send(&vrg, json!(wish)).await)
             }
-            Step::Withdraw(cluster) => told = told.and(cx.to(cluster).withdraw(&vrg).await),
-            Step::Forget(cluster) => {
-                for parcel in namespaces.iter().chain([&vrg]) {
-                    cx.to(cluster).forget(parcel).await?;
+            Step::Withdraw(cluster) => result = result.and(cx.to(cluster).withdraw(&vrg).await),
+            Step::CleanUp(cluster) => {
+                for object in namespaces.iter().chain([&vrg]) {
+                    cx.to(cluster).forget(object).await?;
                 }
             }
         }
     }
-    told
+    result
 }

@@ -1,9 +1,10 @@
 //! Keeps a DRGlobalGroup for each global group.
 
+use farshore_common::meta;
 use farshore_ramen_api::global_group::DRGlobalGroupSpec;
 use farshore_ramen_api::{DRGlobalGroup, DRPlacementControl};
-use farshore_ramen_core::{group, place};
-use farshore_runtime::controller::Requeue;
+use farshore_ramen_core::group;
+use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::frame::Frame;
 
 use super::Context;
@@ -11,7 +12,7 @@ use crate::Result;
 
 /// The last member may have gone while this process was away.
 pub(super) async fn reconcile(cx: &Context, group: DRGlobalGroup) -> Result<Requeue> {
-    cx.kept.peers.follow(place(&group.metadata).1);
+    cx.state.peers.follow(meta::name(&group.metadata));
     Ok(Requeue::Change)
 }
 

@@ -1,13 +1,13 @@
-//! What the hub tells Prometheus. A series exists for as long as what it is read from.
+//! The hub's Prometheus metrics. A series exists for as long as what it is read from.
 
 use farshore_common::conditions::{get, is_true};
+use farshore_common::meta::{self, annotation};
 use farshore_ramen_api::conditions::{GLOBAL_ACTION, PROTECTED, STALLED};
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Progression};
 use farshore_ramen_api::meta::{UNSCHEDULED, annotations};
 use farshore_ramen_api::policy::DrType;
 use farshore_ramen_api::{DRPlacementControl, DRPolicy};
 use farshore_ramen_core::policy::interval_seconds;
-use farshore_ramen_core::{annotation, place};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::metrics::{Figures, Labels, labels};
 use jiff::SignedDuration;
@@ -23,7 +23,7 @@ struct App<'a> {
 
 impl App<'_> {
     fn labels<const N: usize>(&self, more: [(&'static str, &str); N]) -> Labels {
-        let (namespace, name) = place(&self.drpc.metadata);
+        let (namespace, name) = meta::namespace_and_name(&self.drpc.metadata);
         [
             labels([
                 ("obj_type", "DRPlacementControl"),
@@ -35,7 +35,7 @@ impl App<'_> {
         .concat()
     }
 
-    /// Its interval, if Ramen keeps the time (S4 4.7).
+    /// Its interval, if Ramen keeps the time.
     fn interval(&self) -> Option<&str> {
         let policy = self
             .policy
@@ -75,7 +75,7 @@ pub(super) async fn read(frame: Frame) -> Result<Figures> {
         .filter(|policy| dr_type(policy) != Some(DrType::Metro));
     let intervals = regional.filter_map(|policy| {
         Some((
-            labels([("policyname", place(&policy.metadata).1)]),
+            labels([("policyname", meta::name(&policy.metadata))]),
             interval_seconds(&policy.spec.scheduling_interval)?,
         ))
     });
@@ -98,7 +98,11 @@ pub(super) async fn read(frame: Frame) -> Result<Figures> {
                 .count() as i64,
         )
     });
-    figures.gauge("ramen_dr_policy_type", "DRPolicies of each type", types);
+    figures.gauge(
+        "ramen_dr_policy_type",
+        "Number of DRPolicies by type",
+        types,
+    );
     let discovered = apps
         .iter()
         .filter(|app| !app.drpc.spec.protected_namespaces.is_empty())
@@ -109,7 +113,7 @@ pub(super) async fn read(frame: Frame) -> Result<Figures> {
     ];
     figures.gauge(
         "ramen_dr_protected_apps",
-        "DRPCs",
+        "Number of DRPCs by management method",
         methods.map(|(method, n)| (labels([("management_method", method)]), n as i64)),
     );
     let sum = |of: fn(&DRPlacementControlStatus) -> Option<i64>| {
@@ -121,7 +125,7 @@ pub(super) async fn read(frame: Frame) -> Result<Figures> {
     ];
     figures.gauge(
         "ramen_dr_actions",
-        "Moves of the present DRPCs",
+        "Failovers and relocations of the existing DRPCs",
         actions.map(|(action, n)| (labels([("action", action)]), n)),
     );
     Ok(figures)
@@ -133,7 +137,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     };
     each(
         "ramen_workload_protection_status",
-        "Whether the DRPC is Protected",
+        "1 if the DRPC is Protected",
         |app| {
             Some((
                 app.labels([]),
@@ -143,7 +147,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_global_action_consensus_status",
-        "Whether all DRPCs of the group ask for this one's action",
+        "1 if all DRPCs of the group request the same action",
         |app| {
             Some((
                 app.labels([]),
@@ -153,7 +157,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_unsupported_consistency_grouping_enabled",
-        "Whether the DRPC has the annotation is-cg-enabled",
+        "1 if the DRPC has the annotation is-cg-enabled",
         |app| {
             Some((
                 app.labels([]),
@@ -163,7 +167,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_progression_state",
-        "Whether the DRPC has this progression",
+        "1 if the DRPC has this progression",
         |app| {
             let state = Progression::WaitOnUserToCleanUp;
             Some((
@@ -174,7 +178,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_action_stalled",
-        "Whether the DRPC's action is past its deadline",
+        "1 if the DRPC's action is past its deadline",
         |app| {
             Some((
                 app.labels([]),
@@ -184,10 +188,10 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_last_sync_timestamp_seconds",
-        "The moment up to which all PVCs are replicated; 0 before the first sync",
+        "Time up to which all PVCs are replicated; 0 before the first sync",
         |app| {
             let labels = app.labels([
-                ("policyname", place(&app.policy?.metadata).1),
+                ("policyname", meta::name(&app.policy?.metadata)),
                 ("scheduling_interval", app.interval()?),
             ]);
             Some((
@@ -201,7 +205,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_last_sync_duration_seconds",
-        "How long the last sync took",
+        "Duration of the last sync",
         |app| {
             let seconds = app
                 .status
@@ -216,7 +220,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_last_sync_data_bytes",
-        "Bytes that the last sync carried",
+        "Bytes transferred by the last sync",
         |app| {
             Some((
                 app.labels([("scheduling_interval", app.interval()?)]),

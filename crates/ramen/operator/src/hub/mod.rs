@@ -2,8 +2,8 @@
 
 mod cluster;
 mod drpc;
-mod figures;
 mod group;
+mod metrics;
 mod observe;
 mod policy;
 mod transport;
@@ -14,15 +14,15 @@ use std::time::Duration;
 use farshore_ramen_api::config::{HUB, RamenConfig};
 use farshore_ramen_api::{DRPlacementControl, GROUP};
 use farshore_ramen_core::drpc::Peer;
-use farshore_runtime::frame::{self, Controller, Engine, Frame};
-use farshore_runtime::metrics::{self, Metrics};
+use farshore_runtime::frame::{self, Controller, Frame};
+use farshore_runtime::metrics::{Metrics, serve};
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
 use transport::Transport;
 
 use crate::Result;
-use crate::roster::Roster;
-use crate::shared::{self, Troubles};
+use crate::members::GroupMembers;
+use crate::shared;
 use crate::store::{Buckets, Store};
 
 /// Field manager of the process, and its Lease.
@@ -30,19 +30,18 @@ const NAME: &str = farshore_ramen_api::meta::HUB_LEASE;
 /// Shortest time between two looks at a DRCluster, each of which reads all DRPCs.
 const CLUSTER_PACE: Duration = Duration::from_secs(2);
 
-/// The world, for one reconcile.
+/// The context of one reconcile.
 #[derive(Clone)]
 struct Context {
     frame: Frame,
     transport: Transport,
-    kept: Arc<Kept>,
+    state: Arc<SharedState>,
 }
 
 /// What outlasts a reconcile. Nothing in it is lost with the process.
-struct Kept {
-    peers: Roster<DRPlacementControl, Peer>,
+struct SharedState {
+    peers: GroupMembers<DRPlacementControl, Peer>,
     buckets: Buckets,
-    troubles: Troubles,
 }
 
 impl AsMut<Frame> for Context {
@@ -59,13 +58,13 @@ impl Context {
     fn store<'a>(&'a self, config: &'a RamenConfig) -> Store<'a> {
         Store {
             frame: &self.frame,
-            buckets: &self.kept.buckets,
+            buckets: &self.state.buckets,
             config,
         }
     }
 
     /// The way to a cluster.
-    fn to<'a>(&'a self, cluster: &'a str) -> transport::Line<'a> {
+    fn to<'a>(&'a self, cluster: &'a str) -> transport::ClusterLink<'a> {
         self.transport.to(&self.frame, cluster)
     }
 }
@@ -74,22 +73,15 @@ impl Context {
 pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(async move {
         let transport = Transport::of(&process)?;
-        let engine = Engine {
-            manager: NAME,
-            group: GROUP,
-            all_namespaces: true,
-            watch: shared::watch,
-            kubeconfig: transport::kubeconfig,
-        };
-        let (frame, watches) = Frame::new(&process, engine);
-        let (peers, begun) = Roster::new(|drpc: &DRPlacementControl| Peer::from(drpc));
+        let frame = shared::frame(&process, NAME, Some(|frame, name| Box::pin(async move { transport::kubeconfig(&frame, &name).await })));
+        let (peers, new_groups) = GroupMembers::new(|drpc: &DRPlacementControl| Peer::from(drpc));
         let cx = Context {
             frame,
             transport,
-            kept: Arc::new(Kept {
+            state: Arc::new(SharedState {
                 peers,
                 buckets: Buckets::default(),
-                troubles: Troubles::default(),
+                
             }),
         };
         let controllers = vec![
@@ -100,16 +92,16 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             Controller::new(&cx, |cx, object| Box::pin(group::reconcile(cx, object)))
                 .paced(CLUSTER_PACE),
         ];
-        let asked = cx.frame.clone();
-        let told = metrics::serve(&process, Metrics::new(move || figures::read(asked.clone())));
+        let asked = cx.frame.cached();
+        let result = serve(&process, Metrics::new(move || metrics::read(asked.clone())));
         let led = Box::pin(leader::lead(&process, NAME, async {
             tokio::select! {
                 biased;
-                () = cx.kept.peers.run(&cx.frame, begun, |frame, name, drpcs| Box::pin(group::show(frame, name, drpcs))) => {}
-                () = frame::run(&cx.frame, watches, controllers) => {}
+                () = cx.state.peers.run(&cx.frame, new_groups, |frame, name, drpcs| Box::pin(group::show(frame, name, drpcs))) => {}
+                () = frame::run(&cx.frame, controllers) => {}
             }
             Ok(())
         }));
-        beside(told, led).await
+        frame::with_watches(&cx.frame, beside(result, led)).await
     })
 }

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use farshore_common::meta::{self, path};
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::drpc::{Observed, Placement, Site};
+use farshore_ramen_core::kinds;
 use farshore_ramen_core::vrg::Reading;
-use farshore_ramen_core::{kinds, path, place};
 use kube::ResourceExt;
 use serde_json::Value;
 
 use super::Context;
-use super::transport::{Parcel, Transport, decoded};
+use super::transport::{RemoteObject, Transport, decoded};
 use crate::Result;
 
 pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Observed> {
@@ -20,7 +21,7 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
         config: cx.config().await?,
         policy: policy(cx, &drpc).await?,
         placement: placement(cx, &drpc).await?,
-        trouble: cx.kept.troubles.of(&path(&drpc.metadata)),
+        last_error: cx.frame.failed_steps(),
         application_sets: Vec::new(),
         neighbours: Vec::new(),
         sites: Vec::new(),
@@ -28,7 +29,7 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
         peers: Arc::default(),
         drpc,
     };
-    let (namespace, name) = place(&o.drpc.metadata);
+    let (namespace, name) = meta::namespace_and_name(&o.drpc.metadata);
     // Without the finalizer nothing would remove the views that reading makes.
     let held = o
         .drpc
@@ -43,15 +44,15 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
             .await?;
         return Ok(o);
     };
-    let parcel = Parcel::vrg(&o.drpc.metadata, &vrg_namespace);
+    let object = RemoteObject::vrg(&o.drpc.metadata, &vrg_namespace);
     for cluster in o.policy.iter().flat_map(|policy| &policy.spec.dr_clusters) {
-        let line = cx.to(cluster);
-        let shown = line.view(&parcel).await;
-        let wish = line.sent(&parcel, &shown).await;
+        let link = cx.to(cluster);
+        let shown = link.view(&object).await;
+        let wish = link.sent(&object, &shown).await;
         let site = Site {
             name: cluster.clone(),
             cluster: frame.own::<DRCluster>("").get(cluster).await?,
-            wish: decoded(wish),
+            sent: decoded(wish),
             view: decoded(shown.seen),
             pending: shown.pending,
         };
@@ -75,10 +76,10 @@ pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Obser
         o.neighbours = neighbours(cx, namespace, &o.config.ramen_ops_namespace).await?;
     }
     if let Some(group) = o.group() {
-        cx.kept.peers.follow(group);
+        cx.state.peers.follow(group);
     }
     if let Some(group) = o.asks_group() {
-        o.peers = cx.kept.peers.members(frame, &group, &o.drpc).await?;
+        o.peers = cx.state.peers.members(frame, &group, &o.drpc).await?;
     }
     Ok(o)
 }
@@ -91,7 +92,7 @@ async fn policy(cx: &Context, drpc: &DRPlacementControl) -> Result<Option<DRPoli
 }
 
 async fn placement(cx: &Context, drpc: &DRPlacementControl) -> Result<Placement> {
-    let (reference, namespace) = (&drpc.spec.placement_ref, place(&drpc.metadata).0);
+    let (reference, namespace) = (&drpc.spec.placement_ref, meta::namespace(&drpc.metadata));
     let objects = |kind| cx.frame.local::<Value>(kind, namespace);
     let [kind, name] =
         [&reference.kind, &reference.name].map(|part| part.as_deref().unwrap_or_default());

@@ -1,16 +1,17 @@
 //! The reconciler of DRPolicies.
 
 use farshore_common::Seen;
+use farshore_common::meta::path;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
+use farshore_ramen_core::cluster;
 use farshore_ramen_core::peer_classes::Classes;
 use farshore_ramen_core::policy::{Observed, Side, decide};
-use farshore_ramen_core::{cluster, path};
-use farshore_runtime::controller::Requeue;
+use farshore_runtime::reconcile::Requeue;
 use kube::ResourceExt;
 
 use super::Context;
-use super::transport::{Parcel, decoded};
+use super::transport::{RemoteObject, decoded};
 use crate::Result;
 
 pub(super) async fn reconcile(cx: &Context, mut policy: DRPolicy) -> Result<Requeue> {
@@ -40,7 +41,7 @@ pub(super) async fn reconcile(cx: &Context, mut policy: DRPolicy) -> Result<Requ
             Some(cluster) if cluster.metadata.deletion_timestamp.is_none() => {
                 classes(cx, &cluster.name_any()).await
             }
-            _ => Seen::Unknown("its DRCluster is gone or being deleted".into()),
+            _ => Seen::Unknown("its DRCluster is missing or being deleted".into()),
         };
         sides.push(Side {
             name: name.clone(),
@@ -62,8 +63,9 @@ pub(super) async fn reconcile(cx: &Context, mut policy: DRPolicy) -> Result<Requ
 
 /// All classes that a cluster names, or none: with some of them a peer class could seem gone.
 async fn classes(cx: &Context, name: &str) -> Seen<Classes> {
-    let line = cx.to(name);
-    let status = match decoded::<DRClusterConfig>(line.view(&Parcel::config(name)).await.seen) {
+    let link = cx.to(name);
+    let status = match decoded::<DRClusterConfig>(link.view(&RemoteObject::config(name)).await.seen)
+    {
         Seen::Present(DRClusterConfig {
             status: Some(status),
             ..
@@ -74,7 +76,7 @@ async fn classes(cx: &Context, name: &str) -> Seen<Classes> {
     let (mut classes, mut unknown) = (Classes::default(), None);
     for (kind, names) in cluster::offered(&status) {
         for class in names {
-            match line.view(&Parcel::class(kind, class)).await.seen {
+            match link.view(&RemoteObject::class(kind, class)).await.seen {
                 Seen::Present(class) => classes.add(kind, class),
                 Seen::Absent => {}
                 Seen::Unknown(why) => unknown = Some(why),

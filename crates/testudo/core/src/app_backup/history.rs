@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use farshore_common::{Cause, Note, words};
+use farshore_common::text::shell;
+use farshore_common::{Cause, Note, Problem, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
 use farshore_testudo_api::velero;
 use jiff::Timestamp;
@@ -68,17 +69,22 @@ pub(super) fn end(record: &mut BackupRecord, phase: &str, why: &str, now: Timest
     };
     record.phase = phase.into();
     record.completion_timestamp.get_or_insert(Time(now));
-    record.message = Some(format!(
-        "Backup velero/{} (cluster {}) is {phase}: {why}",
-        record.name, record.cluster
-    ));
+    record.message = Some(failure_of(record, why).into());
+}
+
+fn failure_of(record: &BackupRecord, why: &str) -> Problem {
+    let (name, cluster, phase) = (&record.name, &record.cluster, &record.phase);
+    Problem::new(
+        format!("Backup velero/{name} (cluster {cluster}) is {phase}"),
+        why,
+    )
 }
 
 /// Takes over what Velero says.
 pub(super) fn follow(status: &mut AppBackupStatus, seen: &Observed, now: Timestamp) {
     let cluster = &seen.app.spec.cluster;
     for record in running(status).filter(|r| r.cluster != *cluster) {
-        end(record, CANCELED, "spec.cluster has changed", now);
+        end(record, CANCELED, "spec.cluster changed.", now);
     }
     let Some(backups) = seen.backups.present() else {
         return;
@@ -117,7 +123,7 @@ pub(super) fn follow(status: &mut AppBackupStatus, seen: &Observed, now: Timesta
             None => end(
                 record,
                 "Failed",
-                "somebody deleted it; ask for another",
+                "it was deleted. Request a new backup.",
                 now,
             ),
         }
@@ -147,19 +153,16 @@ fn update(record: &mut BackupRecord, live: &velero::Status, now: Timestamp) {
         (None, []) => words::count(live.errors.unwrap_or_default() as usize, "error"),
         (None, errors) => words::list(errors),
     };
-    let look = format!(
+    let describe = format!(
         "velero --kubecontext {} backup describe {} --details",
-        record.cluster, record.name
+        shell(&record.cluster),
+        record.name
     );
-    end(
-        record,
-        live.phase(),
-        &format!("{why}. Look with: {look}"),
-        now,
-    );
+    end(record, live.phase(), &why, now);
+    record.message = Some(failure_of(record, &why).run(describe).into());
 }
 
-/// Gives up what has taken too long. Returns the next deadline.
+/// Times out what has taken too long. Returns the next deadline.
 pub(super) fn expire(
     status: &mut AppBackupStatus,
     seen: &Observed,
@@ -167,7 +170,11 @@ pub(super) fn expire(
     now: Timestamp,
 ) -> Option<Timestamp> {
     let obstacle = obstacle.map(Cause::to_string);
- let stalled = status.stalled_since.as_ref().map(|at| at.0).zip(obstacle.as_deref());
+    let stalled = status
+        .stalled_since
+        .as_ref()
+        .map(|at| at.0)
+        .zip(obstacle.as_deref());
     let Observed { settings, .. } = seen;
     let mut deadlines = Vec::new();
     for record in running(status) {
@@ -181,17 +188,17 @@ pub(super) fn expire(
             REQUESTED => (
                 asked,
                 settings.backup_unknown_max_wait,
-                "it could not be created; see the events of the AppBackup",
+                "it could not be created. See the events of this AppBackup",
             ),
             phase if is_queued(phase) => (
                 asked,
                 settings.backup_max_wait,
-                "Velero did not begin it; take fewer backups, or raise Velero's --concurrent-backups",
+                "Velero did not start it. Take fewer backups, or raise Velero's --concurrent-backups",
             ),
             _ => (
                 began,
                 timeout(seen),
-                "it did not end; raise the timeout if the volumes need longer",
+                "it did not finish. If the volumes need longer, raise the timeout",
             ),
         };
         let stalled =
@@ -202,7 +209,7 @@ pub(super) fn expire(
                 end(
                     record,
                     TIMED_OUT,
-                    &format!("given up after {} s: {why}", limit.as_secs()),
+                    &format!("timed out after {} s: {why}", limit.as_secs()),
                     now,
                 );
                 break;

@@ -25,7 +25,8 @@ pub(super) fn validate(app: &AppBackup) -> Result<(), String> {
     let template = &app.spec.template;
     if template.included_namespaces.is_empty() {
         return Err(
-            "template.includedNamespaces is empty; name the namespaces, or \"*\" for all".into(),
+            "template.includedNamespaces is empty. List the namespaces, or use \"*\" for all"
+                .into(),
         );
     }
     // Velero's schema takes any text here, and one Backup that it cannot decode keeps it from listing all others.
@@ -40,7 +41,7 @@ pub(super) fn validate(app: &AppBackup) -> Result<(), String> {
         .find(|text| schedule::duration(text).is_none())
     {
         Some(text) => Err(format!(
-            "{text:?} in the template is no duration; write it like 72h or 30m"
+            "{text:?} in spec.template is not a duration. Use a value such as 72h or 30m"
         )),
         None => Ok(()),
     }
@@ -143,7 +144,7 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
         .filter(|p| p.type_ == PolicyType::AutoBackup);
     if let (Some(name), None) = (policy_of(app), policy) {
         return Err(format!(
-            "there is no DisasterPolicy {name} of type AutoBackup; create it"
+            "DisasterPolicy {name} of type AutoBackup does not exist. Create it"
         ));
     }
     if !is_scheduled(app) {

@@ -1,4 +1,4 @@
-//! An AppBackup (S3). A request becomes an entry of the history before anything is created, and every entry ends: whoever
+//! An AppBackup. A request becomes an entry of the history before anything is created, and every entry ends: whoever
 //! asked waits for that alone.
 
 mod history;
@@ -8,6 +8,7 @@ mod tests;
 
 use std::time::Duration;
 
+use farshore_common::meta;
 use farshore_common::{Cause, Note, Seen};
 use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
@@ -38,7 +39,7 @@ pub struct Backup {
 
 impl Backup {
     fn name(&self) -> &str {
-        self.metadata.name.as_deref().unwrap_or_default()
+        meta::name(&self.metadata)
     }
 
     /// The next step towards removing it with its data. Deleting the object alone would leave the data, from which Velero
@@ -131,7 +132,7 @@ pub fn needs_location(app: &AppBackup) -> bool {
 }
 
 fn name_of(app: &AppBackup) -> &str {
-    app.metadata.name.as_deref().unwrap_or_default()
+    meta::name(&app.metadata)
 }
 
 /// The action that has not been taken on; without any, the one backup of an object that has no schedule.
@@ -169,7 +170,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     status.stalled_since = obstacle.map(|_| status.stalled_since.take().unwrap_or(Time(now)));
     history::follow(status, seen, now);
     if let Some(action) = new_action(app) {
-        decision.notes.extend(take_on(action, status, seen, now));
+        decision
+            .notes
+            .extend(accept_action(action, status, seen, now));
     }
     if let Err(why) = &wanted {
         for record in status.history.iter_mut().filter(|r| r.phase == REQUESTED) {
@@ -204,7 +207,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 }
 
 /// Puts an action into the status. A note says that it has nothing to act on.
-fn take_on(
+fn accept_action(
     action: BackupAction,
     status: &mut AppBackupStatus,
     seen: &Observed,
@@ -222,7 +225,7 @@ fn take_on(
         if status.history.iter().all(|r| r.name != name) {
             // Requests that pile up in an outage would all back up the same moment.
             for record in status.history.iter_mut().filter(|r| r.phase == REQUESTED) {
-                history::end(record, CANCELED, "a newer request has taken its place", now);
+                history::end(record, CANCELED, "a newer request replaced it", now);
             }
             status
                 .history
@@ -238,11 +241,11 @@ fn take_on(
             .is_none_or(|all| all.iter().any(|b| Some(b.name()) == target));
     for record in history::running(status).filter(|r| target.map_or(cancels, |name| name == r.name))
     {
-        history::end(record, CANCELED, "spec.action asked for it", now);
+        history::end(record, CANCELED, "spec.action canceled it", now);
         hit = true;
     }
     let message = format!(
-        "{} finds no backup of this AppBackup on cluster {} to act on. Check action.targetBackup.",
+        "{} was ignored: this AppBackup has no matching backup on cluster {}. Check spec.action.targetBackup.",
         action.type_, app.spec.cluster
     );
     (!hit).then(|| Note::warning("ActionIgnored", message))
@@ -310,12 +313,8 @@ fn summarize(
         .present()
         .map(|live| &live["status"])
         .filter(|s| s["phase"] == "FailedValidation");
-    let refused = refused.map(|s| {
-        format!(
-            "Velero refuses the schedule: {}; correct it",
-            s["validationErrors"]
-        )
-    });
+    let refused =
+        refused.map(|s| format!("Velero rejected the schedule: {}", s["validationErrors"]));
     let failed = latest
         .filter(|r| r.managed_status == BackupState::Failed)
         .map(history::failure);

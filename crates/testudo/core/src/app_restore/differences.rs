@@ -1,4 +1,5 @@
-//! What Velero passes over without a word: it deletes no object, resizes no PVC, and skips kinds that the target lacks.
+//! Differences between standby and backup that Velero does not report: it deletes no object, resizes no PVC, and skips kinds
+//! that the target lacks.
 
 use farshore_common::object::{
     find, has_finished, is_deleted, items, label, name, namespace, path, text,
@@ -25,20 +26,20 @@ impl Pass<'_> {
             (
                 CLAIMS_MISSING,
                 &missing,
-                "lacks PVCs that pods mount and the backup leaves out",
+                "lacks PVCs that pods mount and that are not in the backup",
                 "Create them there",
             ),
             (
                 INLINE_VOLUMES,
                 &inline,
-                "does not keep volumes without a PVC, though Velero uploads their files and any secrets in them",
-                "Use a PVC, or name them in the pod's annotation backup.velero.io/backup-volumes-excludes",
+                "does not keep these volumes, which have no PVC; Velero still uploads their files, including any secrets",
+                "Use a PVC, or list them in the pod annotation backup.velero.io/backup-volumes-excludes",
             ),
             (
                 STALE_OBJECTS,
                 &stale,
-                "still has what the backup no longer has",
-                "Delete that there, unless the source lost it by accident",
+                "has objects that are no longer in the backup",
+                "Delete them there, unless they were deleted from the source by accident",
             ),
             (
                 RESOURCES_NOT_SERVED,
@@ -49,8 +50,8 @@ impl Pass<'_> {
             (
                 VOLUMES_TOO_SMALL,
                 &small,
-                "had less room than the source when the restore began",
-                "If the next run says so too, allow volume expansion in the StorageClass there, or resize the PVC by hand",
+                "had smaller PVCs than the source when the restore started",
+                "If the next sync reports this again, allow volume expansion in the StorageClass there, or resize the PVCs manually",
             ),
         ];
         self.out.status.differences = all

@@ -1,4 +1,4 @@
-//! From the outcome to the phase. Whoever sees a restore ended may start the application: so by then Velero writes no more,
+//! Cleanup before a restore ends. Whoever sees a restore ended may start the application: so by then Velero writes no more,
 //! and no trafficless pod holds a volume or a StatefulSet's name.
 
 use std::time::Duration;
@@ -37,7 +37,7 @@ impl Pass<'_> {
             status.reason.get_or_insert(reason::CLEANUP_TIMEOUT.into());
             let before = status.message.take().unwrap_or_default();
             status.message = Some(format!(
-                "The clean-up is overdue and goes on: {}. {before}",
+                "Cleanup timed out and continues in the background: {}. {before}",
                 words::list(&left)
             ));
             self.end(RestorePhase::Failed);
@@ -68,7 +68,7 @@ impl Pass<'_> {
             .as_ref()
             .filter(|r| is_queued(r) || is_active(r))
         {
-            left.push(format!("Velero Restore {} has not ended", name(restore)));
+            left.push(format!("Velero Restore {} is still running", name(restore)));
             if is_queued(restore) && !is_deleted(restore) {
                 // Without its modifiers Velero refuses it, should it get there first.
                 self.out
@@ -94,7 +94,7 @@ impl Pass<'_> {
         }
         for pod in &target.pods {
             if self.owns(pod) {
-                left.push(format!("trafficless pod {} is still there", path(pod)));
+                left.push(format!("trafficless pod {} still exists", path(pod)));
                 self.delete_pod(pod);
             }
         }

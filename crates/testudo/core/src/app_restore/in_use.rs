@@ -1,4 +1,4 @@
-//! Nothing is restored into an application that runs.
+//! Checks that a restore overwrites no running application and no storage of the source.
 
 use farshore_common::object::{find, has_finished, label, name, namespace, path, text, volumes_of};
 use farshore_common::words;
@@ -56,7 +56,7 @@ impl Pass<'_> {
                         // Velero leaves a pod that exists alone, and its volumes too.
                         (v.pod.as_deref() == Some(name(pod))).then(|| {
                             format!(
-                                "pod {} has the name that is needed to restore PVC {}",
+                                "pod {} has the name of the pod that must restore PVC {}",
                                 path(pod),
                                 v.pvc
                             )
@@ -98,7 +98,7 @@ impl Pass<'_> {
             (is_retained && !planned.state.is_carried()).then_some((claim, volume))
         })?;
         let why = format!(
-            "the backup has no data of PVC {}, so the drill would use the source's own PV {}; have it backed up, or label it velero.io/exclude-from-backup=true, and sync again",
+            "the backup has no data for PVC {}, so the drill would use the source's PV {}. Back up the PVC or label it velero.io/exclude-from-backup=true, then sync again",
             path(claim),
             name(volume)
         );
@@ -110,11 +110,11 @@ impl Pass<'_> {
         self.carried().filter(|_| self.is_data()).find_map(|volume| {
             let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
             let bound = text(&claim["spec"]["volumeName"]);
-            let here = &find(&target.namesakes, "", bound)?["spec"];
+            let here = &find(&target.same_name_volumes, "", bound)?["spec"];
             let there = &find(plan.contents.of(kinds::PERSISTENT_VOLUME), "", bound)?["spec"];
             let mut backends = ["csi", "nfs", "iscsi", "fc", "rbd", "cephfs"].into_iter();
             backends.any(|backend| here[backend].is_object() && here[backend] == there[backend]).then(|| {
-                let why = format!("PVC {} is bound to PV {bound}, which is the source's own storage; give it a volume of its own", path(claim));
+                let why = format!("PVC {} is bound to PV {bound}, which is the source's own storage. Bind it to a separate volume", path(claim));
                 Fault::new(reason::TARGET_IN_USE, why)
             })
         })

@@ -1,27 +1,28 @@
-//! AppRestore: a Velero Restore that cannot succeed in silence.
+//! AppRestore: a Velero Restore whose result is verified.
 //!
 //! The [`Plan`] says what the stored backup holds. `prepare` waits until Velero on the target knows all of it and nothing
-//! there is in the way; `verdict` compares each volume with the plan; `finish` stops Velero and removes the trafficless
+//! there is in the way; `verify` compares each volume with the plan; `finish` stops Velero and removes the trafficless
 //! pods before the outcome becomes the phase.
 
 mod differences;
 mod finish;
 mod in_use;
+mod monitor;
 mod plan;
 mod prepare;
 pub mod prune;
 pub mod skeleton;
 #[cfg(test)]
 mod tests;
-mod verdict;
-mod watch;
+mod verify;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use farshore_common::meta;
 use farshore_common::text::shell;
-use farshore_common::words::{self, Wait};
-use farshore_common::{Cause, Note, Seen, object};
+
+use farshore_common::{Cause, Note, Problem, Seen, object};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreStatus, Part, RestorePhase, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{names, velero};
@@ -31,7 +32,7 @@ pub use plan::{Contents, DATA, Plan, ROUTES};
 use serde_json::Value;
 
 use super::kinds::Kind;
-use super::readiness::Fault;
+use super::readiness::{Fault, unavailable};
 use super::schedule;
 use super::settings::Settings;
 
@@ -69,7 +70,7 @@ pub struct Target {
     /// Workloads there.
     pub workloads: Vec<(Kind, Value)>,
     /// PersistentVolumes that are bound there and have the name of one in the backup.
-    pub namesakes: Vec<Value>,
+    pub same_name_volumes: Vec<Value>,
     /// Services and Ingresses there. Read only before a restore of a standby's resources.
     pub routes: Vec<(Kind, Value)>,
     /// The StorageClasses. Read only before a restore of a standby's data.
@@ -172,7 +173,7 @@ pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
     let status = restore.status.clone().unwrap_or_default();
     let mut pass = Pass {
         observed,
-        now: Timestamp::from_second(now.as_second()).unwrap_or(now),
+        now: meta::time(now).0,
         out: Decision {
             status,
             requeue: Some(LATER),
@@ -191,12 +192,12 @@ pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
             "The restore was cancelled.".into(),
         );
     } else if running && (requested || restore.phase() == RestorePhase::Restoring) {
-        pass.watch();
+        pass.monitor();
     } else if running && wants_to_start(restore) {
         pass.prepare();
     } else if running {
         // Withdrawn while the target does not say whether Velero has it.
-        pass.watch();
+        pass.monitor();
     }
     if pass.out.status.outcome.is_some() {
         pass.finish();
@@ -215,12 +216,7 @@ struct Pass<'a> {
 
 impl<'a> Pass<'a> {
     fn name(&self) -> &'a str {
-        self.observed
-            .restore
-            .metadata
-            .name
-            .as_deref()
-            .unwrap_or_default()
+        meta::name(&self.observed.restore.metadata)
     }
 
     fn cluster(&self) -> &'a str {
@@ -261,7 +257,7 @@ impl<'a> Pass<'a> {
         let restore = &self.observed.restore;
         let asked = matches!(new_action(restore).as_deref(), Some("retry" | "restore"));
         if asked && restore.spec.standby.is_some() {
-            let why = "This restore belongs to a sync or a drill, and its backup may be outdated. Start another run instead.";
+            let why = "Cannot retry the restore of a sync or drill: its backup may be outdated. Start a new sync or drill.";
             self.out.notes.push(Note::warning("RetryRefused", why));
         } else if asked && restore.phase() != RestorePhase::Succeeded {
             self.out.status = AppRestoreStatus::default();
@@ -308,50 +304,57 @@ impl<'a> Pass<'a> {
         status.since = Some(Time(self.now));
     }
 
-    fn not_restored(&self) -> String {
-        format!(
-            "Backup {} is not restored on cluster {}",
-            self.observed.restore.spec.backup_source,
-            self.cluster()
-        )
+    fn problem(&self, state: &str, fault: Fault) -> Problem {
+        let (backup, cluster) = (&self.observed.restore.spec.backup_source, self.cluster());
+        let problem = Problem::new(
+            format!("Restore of backup {backup} on {cluster} {state}"),
+            fault.cause,
+        );
+        match problem.command {
+            Some(_) => problem,
+            None => problem.run(self.command(fault.reason)),
+        }
     }
 
     fn fail(&mut self, fault: Fault) {
-        let message = format!(
-            "{}: {}. {}",
-            self.not_restored(),
-            fault.message.trim_end_matches('.'),
-            words::advice(&self.command(fault.reason))
+        let reason = Some(fault.reason);
+        self.conclude(
+            RestorePhase::Failed,
+            reason,
+            self.problem("failed", fault).into(),
         );
-        self.conclude(RestorePhase::Failed, Some(fault.reason), message);
     }
 
-    /// Says what is waited for, and fails with it at the deadline.
+    /// Reports what is waited for, and fails with it at the deadline.
     fn wait(&mut self, fault: Fault, since: Timestamp, limit: Duration) {
         if self.now >= since + limit {
             return self.fail(fault);
         }
-        let wait = Wait {
-            what: format!("{} yet", self.not_restored()),
-            by: fault.message.trim_end_matches('.').into(),
-            since: Some(since),
-            next: &format!(
-                "If that stays so, the restore fails at {}",
-                words::moment(since + limit)
-            ),
-            command: self.command(fault.reason),
-        };
-        self.out.status.message = Some(wait.to_string());
+        self.out.status.message = Some(match fault.reason {
+            // Every healthy restore passes through these. They are faults only at the deadline.
+            reason::BACKUP_SYNC_TIMEOUT
+            | reason::POD_VOLUME_RESTORE_STALLED
+            | reason::TIMEOUT_EXCEEDED => {
+                format!("Restoring on {}: {}.", self.cluster(), fault.cause)
+            }
+            _ => {
+                let timeout = format!(
+                    "The restore fails after {} s without progress",
+                    limit.as_secs()
+                );
+                self.problem("is waiting", fault).advise(timeout).into()
+            }
+        });
     }
 
-    fn silence(&self, why: &Cause) -> Fault {
+    fn unreachable(&self, why: &Cause) -> Fault {
         Fault::new(
             reason::CLUSTER_UNREACHABLE,
-            words::unavailable(self.cluster(), why),
+            unavailable(self.cluster(), why),
         )
     }
 
-    /// The command that shows more about a fault.
+    /// The command for a fault that names no object.
     fn command(&self, fault: &str) -> String {
         let (cluster, velero) = (self.cluster(), velero::NAMESPACE);
         let namespace = self
@@ -361,12 +364,6 @@ impl<'a> Pass<'a> {
             .first()
             .map_or(velero, String::as_str);
         match fault {
-            reason::CLUSTER_UNREACHABLE => {
-                format!(
-                    "kubectl describe clusters.testudo.softcdata.com {}",
-                    shell(cluster)
-                )
-            }
             reason::BACKUP_UNAVAILABLE
             | reason::BACKUP_SYNC_TIMEOUT
             | reason::STORAGE_UNAVAILABLE => {
@@ -384,7 +381,8 @@ impl<'a> Pass<'a> {
                 )
             }
             _ => format!(
-                "velero --kubecontext {cluster} restore describe {} --details",
+                "velero --kubecontext {} restore describe {} --details",
+                shell(cluster),
                 names::restore(self.name())
             ),
         }

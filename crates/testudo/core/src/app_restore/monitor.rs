@@ -1,4 +1,4 @@
-//! While the Velero Restore exists.
+//! Follows a running Velero Restore to its outcome.
 
 use farshore_common::object::{name, phase};
 use farshore_common::{Seen, words};
@@ -8,16 +8,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Pass, SOON, Target, is_overdue, is_queued, prune, skeleton, verdict};
+use super::{Pass, SOON, Target, is_overdue, is_queued, prune, skeleton, verify};
 use crate::readiness::Fault;
 
 impl Pass<'_> {
-    pub(super) fn watch(&mut self) {
+    pub(super) fn monitor(&mut self) {
         let observed = self.observed;
-        let patience = observed.settings.volume_restore_max_wait;
+        let max_wait = observed.settings.volume_restore_max_wait;
         let target = match &observed.target {
             Ok(target) => target,
-            Err(why) => return self.wait(self.silence(why), self.last_progress(), patience),
+            Err(why) => return self.wait(self.unreachable(why), self.last_progress(), max_wait),
         };
         let Some(restore) = &target.restore else {
             // What it wrote can no longer be told.
@@ -62,15 +62,17 @@ impl Pass<'_> {
                 Some(Seen::Unknown(why)) if !self.is_withdrawn() => self.wait(
                     Fault::new(reason::STORAGE_UNAVAILABLE, why.clone()),
                     self.last_progress(),
-                    patience,
+                    max_wait,
                 ),
-                _ => self.sum_up(&velero, target),
+                _ => self.summarize(&velero, target),
             };
         }
-        let mut fault = self.awaited(restore, target);
+        let fault = self.awaited(restore, target);
         if !is_queued(restore) && self.now >= self.since() + self.timeout() {
-            fault.message = format!("after {} s, {}", self.timeout().as_secs(), fault.message);
-            return self.fail(Fault::new(reason::TIMEOUT_EXCEEDED, fault.message));
+            let cause = fault
+                .cause
+                .during(format!("timed out after {} s", self.timeout().as_secs()));
+            return self.fail(Fault::new(reason::TIMEOUT_EXCEEDED, cause));
         }
         let queues = is_queued(restore) || fault.reason == reason::POD_VOLUME_RESTORE_STALLED;
         let prunes = target
@@ -83,7 +85,7 @@ impl Pass<'_> {
         if over {
             self.out.requeue = Some(SOON);
         }
-        self.wait(fault, self.last_progress(), patience);
+        self.wait(fault, self.last_progress(), max_wait);
     }
 
     fn record(&mut self, velero: &velero::Status, target: &Target, over: bool) {
@@ -92,7 +94,7 @@ impl Pass<'_> {
             .iter_mut()
             .filter(|v| v.state == VolumeState::Pending)
         {
-            self.judge(volume, target, over);
+            self.update_volume(volume, target, over);
         }
         let status = &mut self.out.status;
         let before = status
@@ -123,7 +125,7 @@ impl Pass<'_> {
         let pending = self.volumes(VolumeState::Pending);
         if is_queued(restore) {
             let why = format!(
-                "Velero, which runs one Restore at a time, has not begun {}",
+                "Velero Restore {} is queued (Velero runs one at a time)",
                 name(restore)
             );
             return Fault::new(reason::TIMEOUT_EXCEEDED, why);
@@ -136,7 +138,7 @@ impl Pass<'_> {
         }
         pending
             .iter()
-            .find_map(|volume| verdict::obstacle(volume, target))
+            .find_map(|volume| verify::obstacle(volume, target, self.cluster()))
             .unwrap_or_else(|| {
                 let say = |v: &&Volume| {
                     format!(
@@ -154,7 +156,7 @@ impl Pass<'_> {
             })
     }
 
-    fn sum_up(&mut self, velero: &velero::Status, target: &Target) {
+    fn summarize(&mut self, velero: &velero::Status, target: &Target) {
         let (failed, verified) = (
             self.volumes(VolumeState::Failed),
             self.volumes(VolumeState::Verified),
@@ -183,16 +185,19 @@ impl Pass<'_> {
         } else if errors > 0 || velero.phase().ends_with("PartiallyFailed") {
             Fault::new(
                 reason::RESTORE_PARTIALLY_FAILED,
-                format!("Velero is {}, errors: {errors}", velero.phase()),
+                format!(
+                    "the Velero Restore is {} (errors: {errors})",
+                    velero.phase()
+                ),
             )
         } else if !missing.is_empty() {
             Fault::new(
                 reason::SKELETON_INCOMPLETE,
-                format!("it lacks {}", words::list(&missing)),
+                format!("the cluster lacks {}", words::list(&missing)),
             )
         } else if !outdated.is_empty() {
             let why = format!(
-                "the update of {} was refused; if an immutable field has changed, delete the object there",
+                "the update of {} was rejected. If an immutable field changed, delete the object on the standby",
                 words::list(&outdated)
             );
             Fault::new(reason::SKELETON_INCOMPLETE, why)
@@ -203,10 +208,10 @@ impl Pass<'_> {
                     words::count(verified.len(), "volume"),
                     words::bytes(verified.iter().map(|v| v.bytes).sum())
                 ),
-                n => format!("{} held still", words::count(n, "workload")),
+                n => format!("{} on standby", words::count(n, "workload")),
             };
             let message = format!(
-                "Backup {} is restored on cluster {}: {shown}.",
+                "Restored backup {} on {}: {shown}.",
                 self.observed.restore.spec.backup_source,
                 self.cluster()
             );

@@ -1,4 +1,4 @@
-//! What a restore must bring about, from the backup as the object store holds it. Velero's own objects cannot tell: it
+//! The expected result of a restore, computed from the backup in the object store. Velero's own objects cannot tell: it
 //! reports success for whatever part of a backup it happens to know.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ pub struct Contents {
     pub resources: BTreeSet<(String, String)>,
 }
 
-/// What a restore of data is about (S3).
+/// What a restore of data is about.
 pub const DATA: [Kind; 3] = [
     kinds::POD,
     kinds::PERSISTENT_VOLUME_CLAIM,

@@ -1,4 +1,4 @@
-//! Until the Velero Restore exists.
+//! Checks before a restore, and the creation of the Velero Restore.
 
 use std::time::Duration;
 
@@ -43,7 +43,10 @@ impl Pass<'_> {
 
     fn start(&mut self) -> Result<(), Fault> {
         let observed = self.observed;
-        let target = observed.target.as_ref().map_err(|why| self.silence(why))?;
+        let target = observed
+            .target
+            .as_ref()
+            .map_err(|why| self.unreachable(why))?;
         if let Some(earlier) = &target.restore {
             self.out
                 .steps
@@ -51,7 +54,7 @@ impl Pass<'_> {
             return Err(Fault::new(
                 reason::RESTORE_FAILED,
                 format!(
-                    "Velero has not deleted the earlier Restore {}",
+                    "the previous Velero Restore {} is not deleted yet",
                     name(earlier)
                 ),
             ));
@@ -59,7 +62,7 @@ impl Pass<'_> {
         let Some(plan) = observed.plan.as_ref().map_err(Clone::clone)? else {
             return Err(Fault::new(
                 reason::BACKUP_SYNC_TIMEOUT,
-                "Velero there has not found it in the object store",
+                "Velero has not found the backup in the object store yet",
             ));
         };
         if let Some(lost) = plan
@@ -101,7 +104,7 @@ impl Pass<'_> {
         {
             return Err(Fault::new(
                 reason::RESTORE_FAILED,
-                "the Velero Restore could not be created; the events of this AppRestore say why",
+                "the Velero Restore could not be created. See the events of this AppRestore",
             ));
         }
         let modifiers = self
@@ -140,10 +143,7 @@ impl Pass<'_> {
         }
         Err(Fault::new(
             reason::BACKUP_SYNC_TIMEOUT,
-            format!(
-                "Velero there lacks PodVolumeBackup {}",
-                words::list(&missing)
-            ),
+            format!("Velero lacks PodVolumeBackup {}", words::list(&missing)),
         ))
     }
 
@@ -218,7 +218,7 @@ impl Pass<'_> {
         let uid = restore.metadata.uid.as_deref().unwrap_or_default();
         let mut template = restore.spec.template.clone();
         template.backup_name = Some(restore.spec.backup_source.clone());
-        // [S3] prints `None`, which Velero refuses.
+        // Existing manifests have `None`, which Velero rejects.
         template.existing_resource_policy = template
             .existing_resource_policy
             .map(|policy| policy.to_lowercase());
@@ -279,7 +279,7 @@ fn fills_the_node(plan: &Plan) -> Option<Fault> {
         Some((pod, volumes.find(is_large_and_left_out)?))
     })?;
     let why = format!(
-        "the backup has over 1 GiB of volume {} of pod {}/{} but not its PVC, and that would fill a node's disk; name the volume in the pod's annotation backup.velero.io/backup-volumes-excludes",
+        "the backup has over 1 GiB of volume {} of pod {}/{} but not its PVC. Restoring it would fill a node's disk. List the volume in the pod annotation backup.velero.io/backup-volumes-excludes",
         volume["name"],
         namespace(pod),
         name(pod)

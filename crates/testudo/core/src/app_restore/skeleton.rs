@@ -1,4 +1,4 @@
-//! Workloads on a standby: how each kind is held still, and what it had on the source.
+//! Workloads on a standby: how each kind is kept stopped, and its replicas on the source.
 
 use farshore_common::object::{is_owned_by, items, name, text, volumes_of};
 use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;

@@ -45,9 +45,9 @@ fn contents() -> Contents {
     }
 }
 
-struct World(Observed);
+struct RestoreEnv(Observed);
 
-impl World {
+impl RestoreEnv {
     fn pending() -> Self {
         let spec = from_value(json!({"cluster": "west", "sourceCluster": "east", "backupSource": "b", "template": {}, "standby": "Data"})).unwrap();
         Self(Observed {
@@ -63,31 +63,31 @@ impl World {
     }
 
     fn queued() -> Self {
-        let mut world = Self::pending();
-        let Some(Step::CreateRestore(restore)) = world.at(0).pop() else {
-            panic!("{:?}", world.status())
+        let mut env = Self::pending();
+        let Some(Step::CreateRestore(restore)) = env.at(0).pop() else {
+            panic!("{:?}", env.status())
         };
-        world.target().restore = Some(restore);
-        world
+        env.target().restore = Some(restore);
+        env
     }
 
     /// Everything has arrived, and Velero is in this phase.
     fn restored(phase: &str) -> Self {
-        let mut world = Self::queued();
+        let mut env = Self::queued();
         let mut pod = pod("db-0", "data-db-0", "Running");
         pod["metadata"]["labels"] =
             json!({labels::TRAFFICLESS_RUN: "rec", velero::RESTORE_NAME: "res-rec"});
-        let target = world.target();
+        let target = env.target();
         target.restore.as_mut().unwrap()["status"] = json!({"phase": phase});
         (target.pods, target.volume_restores) = (vec![pod], vec![copy()]);
         report(target, "data 3 100 1 0 0 0");
-        world
+        env
     }
 
     fn copying() -> Self {
-        let mut world = Self::restored("InProgress");
-        world.target().volume_restores[0]["status"]["phase"] = json!("InProgress");
-        world
+        let mut env = Self::restored("InProgress");
+        env.target().volume_restores[0]["status"]["phase"] = json!("InProgress");
+        env
     }
 
     fn target(&mut self) -> &mut Target {
@@ -123,13 +123,13 @@ type Case = (&'static str, fn(&mut Target));
 
 #[test]
 fn success_is_said_only_when_the_trafficless_pods_are_gone() {
-    let mut world = World::restored("Completed");
-    assert!(matches!(world.at(1)[..], [Step::DeletePod { .. }]));
-    assert_eq!(world.0.restore.phase(), RestorePhase::Restoring);
-    world.target().pods.clear();
-    world.at(2);
-    assert_eq!(world.0.restore.phase(), RestorePhase::Succeeded);
-    assert!(is_at_rest(&world.0.restore));
+    let mut env = RestoreEnv::restored("Completed");
+    assert!(matches!(env.at(1)[..], [Step::DeletePod { .. }]));
+    assert_eq!(env.0.restore.phase(), RestorePhase::Restoring);
+    env.target().pods.clear();
+    env.at(2);
+    assert_eq!(env.0.restore.phase(), RestorePhase::Succeeded);
+    assert!(is_at_rest(&env.0.restore));
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn a_completed_restore_fails_without_each_piece_of_evidence() {
             t.volume_restores[0]["status"]["progress"]["bytesDone"] = json!(60)
         }),
         ("missing", |t| t.claims.clear()),
-        ("is not there", |t| t.pods.clear()),
+        ("pod db-0 is missing", |t| t.pods.clear()),
         ("no report", |t| report(t, "")),
         ("99 bytes were written", |t| report(t, "data 3 99 0 1 0 0")),
         ("errors: 1", |t| {
@@ -154,13 +154,13 @@ fn a_completed_restore_fails_without_each_piece_of_evidence() {
         }),
     ];
     for (said, spoil) in cases {
-        let mut world = World::restored("Completed");
-        spoil(world.target());
-        world.at(1);
+        let mut env = RestoreEnv::restored("Completed");
+        spoil(env.target());
+        env.at(1);
         assert!(
-            !world.reason().is_empty() && world.status().message.as_ref().unwrap().contains(said),
+            !env.reason().is_empty() && env.status().message.as_ref().unwrap().contains(said),
             "{:?}",
-            world.status()
+            env.status()
         );
     }
 }
@@ -172,11 +172,11 @@ fn stale_files_that_stay_are_reported() {
         "data 4 120 0 0 0 0",
         "data 1 10 0 0 0 1",
     ] {
-        let mut world = World::restored("Completed");
-        report(world.target(), line);
-        world.at(1);
-        assert_eq!(world.status().outcome, Some(RestorePhase::Succeeded));
-        assert!(world.status().volumes[0].message.is_some(), "{line}");
+        let mut env = RestoreEnv::restored("Completed");
+        report(env.target(), line);
+        env.at(1);
+        assert_eq!(env.status().outcome, Some(RestorePhase::Succeeded));
+        assert!(env.status().volumes[0].message.is_some(), "{line}");
     }
 }
 
@@ -189,7 +189,9 @@ fn nothing_is_restored_into_what_is_in_use() {
         ("has the name", |t| {
             t.pods.push(pod("db-0", "other", "Succeeded"))
         }),
-        ("source's own storage", |t| t.namesakes.push(share())),
+        ("source's own storage", |t| {
+            t.same_name_volumes.push(share())
+        }),
         ("StatefulSet shop/db is not stopped", |t| {
             let spec =
                 json!({"replicas": 1, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
@@ -200,15 +202,15 @@ fn nothing_is_restored_into_what_is_in_use() {
         }),
     ];
     for (said, occupy) in cases {
-        let mut world = World::pending();
-        occupy(world.target());
-        assert_eq!([world.at(0), world.at(60)].concat(), []);
+        let mut env = RestoreEnv::pending();
+        occupy(env.target());
+        assert_eq!([env.at(0), env.at(60)].concat(), []);
         assert_eq!(
-            (world.reason(), world.status().volumes_written),
+            (env.reason(), env.status().volumes_written),
             ("TargetInUse", false)
         );
         assert!(
-            world.status().message.as_ref().unwrap().contains(said),
+            env.status().message.as_ref().unwrap().contains(said),
             "{said}"
         );
     }
@@ -216,88 +218,88 @@ fn nothing_is_restored_into_what_is_in_use() {
 
 #[test]
 fn a_queued_restore_is_taken_back_when_the_application_starts() {
-    let mut world = World::queued();
-    world
-        .target()
-        .pods
-        .push(pod("db-0", "data-db-0", "Running"));
-    assert_eq!(world.at(1), [Step::DeleteModifiers, Step::DeleteRestore]);
+    let mut env = RestoreEnv::queued();
+    env.target().pods.push(pod("db-0", "data-db-0", "Running"));
+    assert_eq!(env.at(1), [Step::DeleteModifiers, Step::DeleteRestore]);
 }
 
 #[test]
 fn a_trafficless_pod_is_deleted_only_when_its_restore_has_ended() {
-    let mut world = World::pending();
+    let mut env = RestoreEnv::pending();
     let mut left = pod("db-0", "data-db-0", "Running");
     left["metadata"]["labels"] = json!({labels::TRAFFICLESS_RUN: "older"});
-    world.target().pods.push(left);
-    assert_eq!(world.at(0), []);
-    world.target().ended_runs.insert("older".into());
-    assert!(matches!(world.at(1)[..], [Step::DeletePod { .. }]));
+    env.target().pods.push(left);
+    assert_eq!(env.at(0), []);
+    env.target().ended_runs.insert("older".into());
+    assert!(matches!(env.at(1)[..], [Step::DeletePod { .. }]));
 }
 
 #[test]
 fn time_in_the_queue_of_a_busy_velero_is_no_stall() {
-    let mut world = World::queued();
-    world.target().busy = true;
+    let mut env = RestoreEnv::queued();
+    env.target().busy = true;
     for second in [1, 700, 7000] {
-        world.at(second);
+        env.at(second);
     }
-    assert_eq!(world.reason(), "");
-    world.target().busy = false;
-    world.at(7600);
-    assert_eq!(world.reason(), "TimeoutExceeded");
+    assert_eq!(env.reason(), "");
+    env.target().busy = false;
+    env.at(7600);
+    assert_eq!(env.reason(), "TimeoutExceeded");
 }
 
 #[test]
 fn a_copy_is_stalled_only_when_no_bytes_move() {
-    let mut world = World::copying();
+    let mut env = RestoreEnv::copying();
     for step in 0..4 {
-        world.target().volume_restores[0]["status"]["progress"]["bytesDone"] = json!(step);
-        assert_eq!(world.at(step * 500), []);
+        env.target().volume_restores[0]["status"]["progress"]["bytesDone"] = json!(step);
+        assert_eq!(env.at(step * 500), []);
     }
-    assert!(world.at(2100).contains(&Step::CancelVolume("copy".into())));
+    assert!(env.at(2100).contains(&Step::CancelVolume("copy".into())));
     assert_eq!(
-        (world.reason(), world.status().volumes_written),
+        (env.reason(), env.status().volumes_written),
         ("PodVolumeRestoreStalled", true)
     );
 }
 
 #[test]
 fn an_unknown_phase_is_running_with_a_timeout() {
-    let mut world = World::restored("Polishing");
-    world.at(1);
-    assert_eq!(world.status().outcome, None);
-    world.at(601);
-    assert_eq!(world.reason(), "TimeoutExceeded");
+    let mut env = RestoreEnv::restored("Polishing");
+    env.at(1);
+    assert_eq!(env.status().outcome, None);
+    env.at(601);
+    assert_eq!(env.reason(), "TimeoutExceeded");
 }
 
 #[test]
 fn a_withdrawn_restore_goes_on_once_begun_and_does_not_wait_for_finalizing() {
     let cases = [
-        (World::queued(), Some(RestorePhase::Cancelled)),
-        (World::copying(), None),
-        (World::restored("Finalizing"), Some(RestorePhase::Succeeded)),
+        (RestoreEnv::queued(), Some(RestorePhase::Cancelled)),
+        (RestoreEnv::copying(), None),
+        (
+            RestoreEnv::restored("Finalizing"),
+            Some(RestorePhase::Succeeded),
+        ),
     ];
-    for (mut world, outcome) in cases {
-        world.ask("Withdraw");
-        world.at(1);
-        assert_eq!(world.status().outcome, outcome);
+    for (mut env, outcome) in cases {
+        env.ask("Withdraw");
+        env.at(1);
+        assert_eq!(env.status().outcome, outcome);
     }
 }
 
 #[test]
 fn a_silent_target_counts_as_written_and_is_cleaned_when_it_returns() {
-    let mut world = World::copying();
-    let target = std::mem::replace(&mut world.0.target, Err("timed out".into()));
-    world.at(600);
-    world.at(1200);
+    let mut env = RestoreEnv::copying();
+    let target = std::mem::replace(&mut env.0.target, Err("timed out".into()));
+    env.at(600);
+    env.at(1200);
     assert_eq!(
-        (world.0.restore.phase(), world.status().volumes_written),
+        (env.0.restore.phase(), env.status().volumes_written),
         (RestorePhase::Failed, true)
     );
-    world.0.target = target;
+    env.0.target = target;
     assert!(matches!(
-        world.at(5000)[..],
+        env.at(5000)[..],
         [Step::CancelVolume(_), Step::DeletePod { .. }]
     ));
 }
@@ -321,7 +323,7 @@ fn the_plan_says_why_a_claim_has_no_data() {
         ),
     ];
     let plan = Plan::of(
-        &World::pending().0.restore.spec,
+        &RestoreEnv::pending().0.restore.spec,
         Contents {
             objects: objects.into(),
             ..Contents::default()
@@ -351,7 +353,7 @@ fn the_plan_follows_the_filters_of_the_template() {
         ),
         (json!({"excludedNamespaces": ["shop"]}), None),
     ] {
-        let mut spec = World::pending().0.restore.spec;
+        let mut spec = RestoreEnv::pending().0.restore.spec;
         spec.template = from_value(template).unwrap();
         assert_eq!(
             Plan::of(&spec, contents()).volumes.first().map(|v| v.state),
@@ -367,21 +369,21 @@ fn a_pvc_that_grew_at_the_source_is_named_and_grows_where_its_class_allows() {
         ("1Gi", false, false, true),
         ("2048Mi", true, false, false),
     ] {
-        let (mut world, mut backup) = (World::pending(), contents());
+        let (mut env, mut backup) = (RestoreEnv::pending(), contents());
         let sized = |size: &str| json!({"storageClassName": "ssd", "resources": {"requests": {"storage": size}}});
         backup.objects.get_mut("persistentvolumeclaims").unwrap()[0]["spec"] = sized("2Gi");
-        world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
-        let target = world.target();
+        env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+        let target = env.target();
         target.claims[0]["spec"] = sized("1Gi");
         target.claims[0]["status"]["capacity"] = json!({"storage": has});
         target.storage_classes =
             vec![json!({"metadata": {"name": "ssd"}, "allowVolumeExpansion": expands})];
         assert_eq!(
-            matches!(&world.at(0)[0], Step::GrowClaim { size, .. } if size == "2Gi"),
+            matches!(&env.at(0)[0], Step::GrowClaim { size, .. } if size == "2Gi"),
             grown
         );
         assert_eq!(
-            world.status().differences.contains_key("VolumesTooSmall"),
+            env.status().differences.contains_key("VolumesTooSmall"),
             named
         );
     }
@@ -389,14 +391,14 @@ fn a_pvc_that_grew_at_the_source_is_named_and_grows_where_its_class_allows() {
 
 #[test]
 fn only_what_the_same_sync_restored_is_named_as_stale() {
-    let mut world = World::pending();
-    world.0.restore.spec.backup_source = "bak-shop-2".into();
+    let mut env = RestoreEnv::pending();
+    env.0.restore.spec.backup_source = "bak-shop-2".into();
     let restored = |(name, backup): (&str, &str)| {
         let mut claim = claim(name);
         claim["metadata"]["labels"] = json!({velero::BACKUP_NAME: backup});
         claim
     };
-    world.target().claims = [
+    env.target().claims = [
         ("data-db-0", "bak-shop-1"),
         ("old", "bak-shop-1"),
         ("foreign", "bak-blog-1"),
@@ -404,44 +406,44 @@ fn only_what_the_same_sync_restored_is_named_as_stale() {
     ]
     .map(restored)
     .into();
-    world.at(0);
+    env.at(0);
     assert!(
-        world.status().differences["StaleObjects"].contains(": PersistentVolumeClaim shop/old. ")
+        env.status().differences["StaleObjects"].contains(": PersistentVolumeClaim shop/old. ")
     );
 }
 
 #[test]
 fn a_drill_does_not_get_a_retained_volume_of_the_source() {
-    let mut world = World::pending();
-    world.0.restore.metadata.labels = Some([(labels::DRILL.into(), "friday".into())].into());
-    assert_ne!(World(world.0.clone()).at(0), []);
+    let mut env = RestoreEnv::pending();
+    env.0.restore.metadata.labels = Some([(labels::DRILL.into(), "friday".into())].into());
+    assert_ne!(RestoreEnv(env.0.clone()).at(0), []);
     let mut backup = contents();
     backup.volume_backups.clear();
-    world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
-    assert_eq!(world.at(0), []);
-    assert_eq!(world.reason(), "BuildRestoreSpecFailed");
+    env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+    assert_eq!(env.at(0), []);
+    assert_eq!(env.reason(), "BuildRestoreSpecFailed");
 }
 
 #[test]
 fn volumes_that_no_standby_gets_are_named() {
-    let (mut world, mut backup) = (World::pending(), contents());
+    let (mut env, mut backup) = (RestoreEnv::pending(), contents());
     backup.objects.get_mut("pods").unwrap()[0]["spec"]["volumes"] = json!([
         {"name": "data", "emptyDir": {"medium": "Memory"}},
         {"name": "raw", "persistentVolumeClaim": {"claimName": "excluded"}},
     ]);
-    world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
-    world.at(0);
-    assert!(world.status().differences["InlineVolumes"].contains("data of pod shop/db-0"));
-    assert!(world.status().differences["ClaimsMissing"].contains("shop/excluded"));
+    env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+    env.at(0);
+    assert!(env.status().differences["InlineVolumes"].contains("data of pod shop/db-0"));
+    assert!(env.status().differences["ClaimsMissing"].contains("shop/excluded"));
 }
 
 #[test]
 fn a_large_volume_without_its_pvc_is_not_restored_to_the_disk_of_a_node() {
     for (bytes, refused) in [(1_i64 << 20, false), (2 << 30, true)] {
-        let (mut world, mut backup) = (World::pending(), contents());
+        let (mut env, mut backup) = (RestoreEnv::pending(), contents());
         backup.objects.remove("persistentvolumeclaims");
         backup.volume_backups[0]["status"]["progress"]["totalBytes"] = json!(bytes);
-        world.0.plan = Ok(Some(Plan::of(&world.0.restore.spec, backup)));
-        assert_eq!(world.at(0).is_empty(), refused);
+        env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+        assert_eq!(env.at(0).is_empty(), refused);
     }
 }

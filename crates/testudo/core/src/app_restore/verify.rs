@@ -1,6 +1,7 @@
 //! Whether one volume on the target holds what the backup holds.
 
-use farshore_common::object::{find, is_deleted, items, name, path, phase, text};
+use farshore_common::object::{find, is_deleted, items, name, phase, text};
+use farshore_common::{Cause, ObjectRef};
 use farshore_testudo_api::app_restore::{Volume, VolumeState, reason};
 use farshore_testudo_api::velero::{COMPLETED, has_ended};
 
@@ -10,29 +11,29 @@ use super::{Pass, Target};
 use crate::readiness::Fault;
 
 /// Why a volume is not verified.
-enum Doubt {
+enum Unverified {
     NotYet,
     Never(String),
 }
 
 impl Pass<'_> {
     /// Judges a pending volume. `over` says that Velero will do no more.
-    pub(super) fn judge(&self, volume: &mut Volume, target: &Target, over: bool) {
+    pub(super) fn update_volume(&self, volume: &mut Volume, target: &Target, over: bool) {
         match self.verify(volume, target, over) {
             Ok(()) => volume.state = VolumeState::Verified,
-            Err(Doubt::Never(why)) => {
+            Err(Unverified::Never(why)) => {
                 (volume.state, volume.message) = (VolumeState::Failed, Some(why))
             }
-            Err(Doubt::NotYet) => {}
+            Err(Unverified::NotYet) => {}
         }
     }
 
-    fn verify(&self, volume: &mut Volume, target: &Target, over: bool) -> Result<(), Doubt> {
+    fn verify(&self, volume: &mut Volume, target: &Target, over: bool) -> Result<(), Unverified> {
         let lacks = |what: String| {
             if over {
-                Doubt::Never(what)
+                Unverified::Never(what)
             } else {
-                Doubt::NotYet
+                Unverified::NotYet
             }
         };
         let pod_name = volume.pod.clone().unwrap_or_default();
@@ -42,7 +43,7 @@ impl Pass<'_> {
                 .find(|copy| is_about(copy, &volume.namespace, &pod_name, &mount))
                 .ok_or_else(|| {
                     lacks(format!(
-                        "Velero made no PodVolumeRestore for pod {pod_name}"
+                        "Velero created no PodVolumeRestore for pod {pod_name}"
                     ))
                 })?;
             let bytes = |field: &str| copy["status"]["progress"][field].as_i64().unwrap_or(0);
@@ -51,16 +52,16 @@ impl Pass<'_> {
             match phase(copy) {
                 COMPLETED => {}
                 end if has_ended(end) => {
-                    return Err(Doubt::Never(about(format!(
+                    return Err(Unverified::Never(about(format!(
                         "is {end} ({})",
                         text(&copy["status"]["message"])
                     ))));
                 }
-                _ => return Err(lacks(about("did not end".into()))),
+                _ => return Err(lacks(about("did not finish".into()))),
             }
             if copy["spec"]["snapshotID"] != **snapshot {
-                return Err(Doubt::Never(about(format!(
-                    "restored another snapshot than {snapshot}"
+                return Err(Unverified::Never(about(format!(
+                    "restored another snapshot instead of {snapshot}"
                 ))));
             }
             if volume.bytes_done < bytes("totalBytes") {
@@ -73,8 +74,10 @@ impl Pass<'_> {
         }
         let claim =
             find(&target.claims, &volume.namespace, &volume.pvc).filter(|claim| !is_deleted(claim));
-        if phase(claim.ok_or_else(|| lacks("it is missing or being deleted".into()))?) != "Bound" {
-            return Err(Doubt::NotYet);
+        if phase(claim.ok_or_else(|| lacks("the PVC is missing or being deleted".into()))?)
+            != "Bound"
+        {
+            return Err(Unverified::NotYet);
         }
         if !self.is_data() {
             return Ok(());
@@ -82,7 +85,7 @@ impl Pass<'_> {
         let pod = find(&target.pods, &volume.namespace, &pod_name).filter(|pod| self.owns(pod));
         let pod = pod.ok_or_else(|| {
             lacks(format!(
-                "trafficless pod {pod_name} is not there to count its files"
+                "trafficless pod {pod_name} is missing, so the files cannot be counted"
             ))
         })?;
         let Some(ended) = prune::state(pod).get("terminated") else {
@@ -94,15 +97,15 @@ impl Pass<'_> {
             let stuck = phase(pod) == "Failed" || siblings.any(|copy| phase(copy) != COMPLETED);
             return Err(if stuck {
                 lacks(format!(
-                    "pod {pod_name} failed, or another of its volumes did"
+                    "pod {pod_name} failed, or the restore of another of its volumes failed"
                 ))
             } else {
-                Doubt::NotYet
+                Unverified::NotYet
             });
         };
         let report = Report::parse(text(&ended["message"]), &mount).ok_or_else(|| {
-            Doubt::Never(format!(
-                "container testudo-prune ended with code {} ({}) and no report; trafficlessConfig.image needs BusyBox's tools",
+            Unverified::Never(format!(
+                "container testudo-prune exited with code {} ({}) and no report; trafficlessConfig.image must contain the BusyBox tools",
                 ended["exitCode"],
                 text(&ended["reason"])
             ))
@@ -111,22 +114,22 @@ impl Pass<'_> {
     }
 }
 
-fn compare(volume: &mut Volume, report: Report) -> Result<(), Doubt> {
+fn compare(volume: &mut Volume, report: Report) -> Result<(), Unverified> {
     volume.removed_files = Some(report.removed);
     if report.incomplete {
         volume.message = Some(
-            "the pod's user cannot read all of it; set runAsUser or fsGroup in the application"
+            "the pod's user cannot read the entire volume; set runAsUser or fsGroup in the application"
                 .into(),
         );
         return Ok(());
     }
     volume.files = Some(report.files);
     let sizes = format!(
-        "{} bytes were written and the backup has {}",
+        "{} bytes were written, but the backup has {}",
         report.bytes, volume.bytes
     );
     if report.bytes + report.link_bytes < volume.bytes {
-        return Err(Doubt::Never(sizes));
+        return Err(Unverified::Never(sizes));
     }
     volume.message = match report.left {
         0 => (report.bytes > volume.bytes).then_some(sizes),
@@ -137,11 +140,13 @@ fn compare(volume: &mut Volume, report: Report) -> Result<(), Doubt> {
     Ok(())
 }
 
-/// What keeps a volume pending, if its pod or its PVC says.
-pub(super) fn obstacle(volume: &Volume, target: &Target) -> Option<Fault> {
+/// What keeps a volume pending, if its pod or its PVC reports it.
+pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Option<Fault> {
     let pod = find(&target.pods, &volume.namespace, volume.pod.as_deref()?)?;
-    let about =
-        |reason, what: String| Some(Fault::new(reason, format!("pod {} {what}", path(pod))));
+    let about = |reason, what: String| {
+        let pod = ObjectRef::new("Pod", &volume.namespace, name(pod)).on(cluster);
+        Some(Fault::new(reason, Cause::of(pod, what)))
+    };
     let status = &pod["status"];
     let unscheduled = items(&status["conditions"])
         .find(|c| c["type"] == "PodScheduled" && c["status"] == "False");
@@ -157,7 +162,10 @@ pub(super) fn obstacle(volume: &Volume, target: &Target) -> Option<Fault> {
         return about(reason::TARGET_PVC_NOT_READY, what);
     }
     if let Some(why) = scheduler {
-        return about(reason::POD_UNSCHEDULABLE, format!("fits on no node{why}"));
+        return about(
+            reason::POD_UNSCHEDULABLE,
+            format!("cannot be scheduled{why}"),
+        );
     }
     items(&status["initContainerStatuses"])
         .chain(items(&status["containerStatuses"]))

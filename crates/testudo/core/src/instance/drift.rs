@@ -1,29 +1,31 @@
-//! Whether the application runs where the roles say.
+//! The condition RoleDrift: whether the application runs on the primary cluster only.
 
 use farshore_common::conditions::Truth;
-use farshore_common::text::shell;
-use farshore_common::{Seen, words};
+
+use farshore_common::{Problem, Seen, words};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::instance::reason;
 
 use crate::application::Application;
+use crate::readiness::cluster_ref;
 
 /// The condition `RoleDrift`, from what the primary and the secondary cluster have, and the volumes that are synced.
-pub(super) fn judge(
+pub(super) fn evaluate(
     (primary, secondary): (&str, &str),
     seen: &[Seen<Application>; 2],
     synced: &[Volume],
 ) -> (Truth, &'static str, String) {
     let [Seen::Present(on_primary), Seen::Present(on_secondary)] = seen else {
-        let silent = if seen[0].present().is_none() {
+        let unreachable = if seen[0].present().is_none() {
             primary
         } else {
             secondary
         };
-        let message = format!(
-            "The workloads of cluster {silent} cannot be read. Look with: kubectl describe clusters.testudo.softcdata.com {}",
-            shell(silent)
-        );
+        let cause = format!("the workloads on {unreachable} cannot be read");
+        let problem = Problem::new("Cannot check where the application runs", cause);
+        let message = problem
+            .run(cluster_ref(unreachable).describe_command())
+            .into();
         return (Truth::Unknown, reason::CHECK_FAILED, message);
     };
     // An operator starts its database as soon as the custom resource is restored, without any workload.
@@ -40,7 +42,7 @@ pub(super) fn judge(
             .find(|(claim, _)| is_synced(claim))
     {
         let message = format!(
-            "{pod} can write to the standby's PVC {claim} on cluster {secondary}. Stop it and whatever starts it, then sync the data again."
+            "{pod} can write to the standby's PVC {claim} on cluster {secondary}. Stop the pod and its controller, then sync the data again."
         );
         return (Truth::True, reason::BOTH_ACTIVE_OBSERVED, message);
     }
@@ -52,20 +54,20 @@ pub(super) fn judge(
         (true, false) => (
             Truth::False,
             reason::EXPECTED_ROLE_MATCHED,
-            format!("The application runs on cluster {primary} alone."),
+            format!("The application runs only on cluster {primary}."),
         ),
         (true, true) => (
             Truth::True,
             reason::BOTH_ACTIVE_OBSERVED,
             format!(
-                "The application runs on both clusters: {stray} should stand by on {secondary}. Scale down there, or create a reprotect operation, which also overwrites the data on {secondary}."
+                "The application runs on both clusters: {stray} should be stopped on {secondary}. Scale down there, or create a reprotect operation. Reprotect overwrites the data on {secondary}."
             ),
         ),
         (false, true) => (
             Truth::True,
             reason::ROLE_REVERSED,
             format!(
-                "The application runs on the secondary cluster {secondary} ({stray}) and not on {primary}. A reset operation makes {secondary} the primary."
+                "The application runs on the secondary cluster {secondary} ({stray}), not on {primary}. To make {secondary} the primary, create a reset operation."
             ),
         ),
         (false, false) if on_primary.workloads.is_empty() && on_secondary.workloads.is_empty() => (
@@ -77,7 +79,7 @@ pub(super) fn judge(
             Truth::True,
             reason::BOTH_STANDBY,
             format!(
-                "The application runs on neither cluster, and volumes without a running pod cannot be backed up. Scale it up on {primary}."
+                "The application runs on neither cluster. Volumes without a running pod cannot be backed up. Scale the application up on {primary}."
             ),
         ),
     }

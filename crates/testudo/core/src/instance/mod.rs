@@ -14,6 +14,8 @@ mod rpo;
 mod state;
 mod syncs;
 
+use crate::queue;
+use farshore_common::meta::time;
 use farshore_common::{Note, Seen, conditions};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
@@ -28,7 +30,6 @@ use sha2::{Digest, Sha256};
 pub use syncs::{SyncView, Syncs};
 
 use super::application::Application;
-use super::operation::{time, turn};
 
 /// What the state of an instance follows from.
 #[derive(Clone, Debug)]
@@ -43,7 +44,7 @@ pub struct Observed {
     /// The application on the primary and the secondary cluster, if they were looked at this time.
     pub applications: Option<[Seen<Application>; 2]>,
     /// The instances that came before it, if they were looked for this time.
-    pub rivals: Option<overlap::Rivals>,
+    pub rivals: Option<overlap::EarlierInstances>,
 }
 
 /// A change to one of the instance's syncs.
@@ -93,7 +94,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let generation = seen.instance.metadata.generation;
     if let Some((roles, applications)) = seen.instance.roles().zip(seen.applications.as_ref()) {
         let (drifted, reason, message) =
-            drift::judge(roles, applications, &seen.syncs.data.status.volumes);
+            drift::evaluate(roles, applications, &seen.syncs.data.status.volumes);
         conditions::set(
             &mut status.conditions,
             condition::ROLE_DRIFT,
@@ -105,7 +106,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         );
     }
     if let Some(rivals) = &seen.rivals {
-        overlap::judge(&seen.instance, rivals, &mut status, now);
+        overlap::evaluate(&seen.instance, rivals, &mut status, now);
     }
     follow_operation(seen, &mut status, now);
     follow_scope(&seen.instance, &mut status, now);
@@ -173,7 +174,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     status.fsm_state = Some(state);
     status.reason = reason;
     status.message = Some(message);
-    status.available_operations = turn::available(&status);
+    status.available_operations = queue::available(&status);
     Decision {
         status,
         actions,
@@ -183,7 +184,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 
 /// Takes over the roles from the operation whose turn it is, and passes the turn on when that has ended.
 fn follow_operation(seen: &Observed, status: &mut DisasterInstanceStatus, now: Timestamp) {
-    let holder = turn::holder(&seen.instance, &seen.operations);
+    let holder = queue::holder(&seen.instance, &seen.operations);
     if let Some(roles) = holder.and_then(|op| op.status.as_ref()?.role_status.as_ref()) {
         if status.standby_lock != roles.standby_lock
             || status.primary_cluster.as_ref() != Some(&roles.primary_cluster)
@@ -198,7 +199,7 @@ fn follow_operation(seen: &Observed, status: &mut DisasterInstanceStatus, now: T
         status.standby_lock = roles.standby_lock;
     }
     if holder.is_none_or(DisasterOperation::has_ended) {
-        status.current_operation = turn::next(&seen.operations);
+        status.current_operation = queue::next(&seen.operations);
     }
 }
 
@@ -247,10 +248,10 @@ impl Observed {
             .find(|policy| policy.metadata.name.as_deref() == Some(name))
         {
             None => Err(format!(
-                "DisasterPolicy {name} does not exist. Create it, or name another."
+                "DisasterPolicy {name} does not exist. Create it, or use another policy."
             )),
             Some(policy) if policy.spec.type_ != wanted => Err(format!(
-                "DisasterPolicy {name} is of type {}. Name one of type {wanted}.",
+                "DisasterPolicy {name} has type {}. Use a policy of type {wanted}.",
                 policy.spec.type_
             )),
             Some(policy) => match policy
@@ -259,7 +260,7 @@ impl Observed {
                 .filter(|s| s.reason.as_deref() == Some("InvalidSchedule"))
             {
                 Some(status) => Err(format!(
-                    "DisasterPolicy {name}: {}",
+                    "DisasterPolicy {name} is invalid: {}",
                     status.message.as_deref().unwrap_or_default()
                 )),
                 None => Ok(Some(policy)),

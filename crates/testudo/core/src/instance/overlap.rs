@@ -1,9 +1,11 @@
-//! Instances that select the same things. Their restores would collide, and a failover of one would stop the application
+//! The condition Overlap: instances that select the same objects. Their restores would collide, and a failover of one would
+//! stop the application
 //! of the other. So the one that came later stands back.
 
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::meta;
 use farshore_common::object::{label, matches, name, namespace, path, text, volumes_of};
 use farshore_common::{Seen, words};
 use farshore_testudo_api::config::DisasterConfig;
@@ -14,14 +16,13 @@ use serde_json::Value;
 
 use super::scope_hash;
 use crate::app_restore::skeleton;
-use crate::operation;
 
 /// Of two instances that are created within one second, each may have looked before the other had its roles.
 const NEW: Duration = Duration::from_secs(5);
 
 /// The instances that one may have to stand back for.
 #[derive(Clone, Debug)]
-pub struct Rivals {
+pub struct EarlierInstances {
     /// Those that [`precedes`] accepts and that share a cluster with it.
     pub instances: Vec<DisasterInstance>,
     /// Its namespaces on the primary cluster. Read only if [`needs_contents`].
@@ -128,9 +129,9 @@ impl Contents {
 }
 
 /// Sets or removes the condition `Overlap`. What cannot be read changes nothing for an instance that has roles.
-pub(super) fn judge(
+pub(super) fn evaluate(
     instance: &DisasterInstance,
-    rivals: &Rivals,
+    rivals: &EarlierInstances,
     status: &mut DisasterInstanceStatus,
     now: Timestamp,
 ) {
@@ -140,14 +141,14 @@ pub(super) fn judge(
             None => vec![format!("namespace {}", words::list(&namespaces))],
             Some(both) => rivals.contents.present()?.shared(both, &namespaces),
         };
-        (!shared.is_empty()).then_some((operation::name(&rival.metadata), shared))
+        (!shared.is_empty()).then_some((meta::name(&rival.metadata), shared))
     });
     let (truth, reason, message) = match (found, &rivals.contents, rivals.instances.first()) {
         (Some((rival, shared)), ..) => (
             Truth::True,
             reason::OVERLAP,
             format!(
-                "DisasterInstance {rival} already protects {}, so this instance does not sync. Delete one of the two, or give them namespaces or labelSelectors that share nothing.",
+                "DisasterInstance {rival} already protects {}, so this instance does not sync. Delete one of the two, or give them disjoint namespaces or labelSelectors.",
                 words::list(&shared)
             ),
         ),
@@ -156,8 +157,8 @@ pub(super) fn judge(
             Truth::Unknown,
             reason::CHECK_FAILED,
             format!(
-                "DisasterInstance {} protects the same namespace. Syncs begin when the two are seen to share nothing: {why}",
-                operation::name(&rival.metadata)
+                "DisasterInstance {} protects the same namespace. Syncs wait until an overlap is ruled out: {why}.",
+                meta::name(&rival.metadata)
             ),
         ),
         _ => return conditions::remove(&mut status.conditions, condition::OVERLAP),
@@ -199,13 +200,13 @@ mod tests {
 
     #[test]
     fn a_cluster_that_cannot_be_read_holds_a_new_instance_back_and_leaves_a_working_one_alone() {
-        let rivals = Rivals {
+        let rivals = EarlierInstances {
             instances: vec![settled(instance("db", 1, "db"))],
             contents: Seen::Unknown("no answer".into()),
         };
         let said = |instance: &DisasterInstance| {
             let mut status = DisasterInstanceStatus::default();
-            judge(instance, &rivals, &mut status, Timestamp::UNIX_EPOCH);
+            evaluate(instance, &rivals, &mut status, Timestamp::UNIX_EPOCH);
             status.conditions.pop().map(|condition| condition.status)
         };
         let new = instance("web", 2, "web");

@@ -1,4 +1,4 @@
-//! What a loss of the primary cluster would cost.
+//! The recovery point and RPO of an instance.
 //!
 //! The age of the recovery point is a sawtooth: it grows until the next restore has ended. Status holds the moment and the
 //! peaks, which change once a run; the age now is left to whoever reads it.

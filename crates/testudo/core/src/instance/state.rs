@@ -1,6 +1,8 @@
 //! Which state an instance is in: the first of these that applies.
 
-use farshore_common::{conditions, words};
+use crate::queue;
+use farshore_common::meta::{name, namespace};
+use farshore_common::{Cause, Problem, conditions};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::ConfigPhase;
 use farshore_testudo_api::instance::{
@@ -9,7 +11,6 @@ use farshore_testudo_api::instance::{
 use farshore_testudo_api::operation::{OperationState, OperationType};
 
 use super::Observed;
-use crate::operation::{name, namespace, turn};
 
 pub(super) struct Verdict {
     pub state: FsmState,
@@ -36,7 +37,7 @@ fn wrong(state: FsmState, reason: &str, message: String) -> Verdict {
 
 pub(super) fn of(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
     moving(seen, status)
-        .or_else(|| left_halfway(seen, status))
+        .or_else(|| stopped_halfway(seen, status))
         // Before the config: that is never Ready while the cluster that was left is down.
         .or_else(|| active(status))
         .or_else(|| misconfigured(seen))
@@ -51,7 +52,7 @@ fn roles(status: &DisasterInstanceStatus) -> [&str; 2] {
 }
 
 fn moving(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verdict> {
-    let operation = turn::holder(&seen.instance, &seen.operations)
+    let operation = queue::holder(&seen.instance, &seen.operations)
         .filter(|op| op.state() == OperationState::Running)?;
     let state = match (operation.spec.operation_type, status.standby_lock) {
         (OperationType::Failover, _) | (OperationType::Cancel, Some(StandbyLock::Failover)) => {
@@ -61,16 +62,14 @@ fn moving(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verdict> {
         | (OperationType::Cancel, Some(StandbyLock::Undo)) => FsmState::FailingBack,
         _ => return None,
     };
-    let (namespace, name) = (namespace(&operation.metadata), name(&operation.metadata));
+    let (kind, name) = (operation.spec.operation_type, name(&operation.metadata));
     Some(fine(
         state,
-        format!(
-            "An operation is running. Look with: kubectl -n {namespace} describe disasteroperation {name}"
-        ),
+        format!("Running {kind} (DisasterOperation {name})."),
     ))
 }
 
-fn left_halfway(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verdict> {
+fn stopped_halfway(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verdict> {
     let (kind, failed, missing) = match status.standby_lock? {
         StandbyLock::Failover => (
             OperationType::Failover,
@@ -85,15 +84,15 @@ fn left_halfway(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verd
         StandbyLock::FormerPrimary => return None,
     };
     let deleted = seen.instance.current_operation().is_some()
-        && turn::holder(&seen.instance, &seen.operations).is_none();
+        && queue::holder(&seen.instance, &seen.operations).is_none();
     let (reason, how) = if deleted || status.reason.as_deref() == Some(missing) {
         (missing, "was deleted")
     } else {
-        (failed, "ended")
+        (failed, "stopped")
     };
     let [primary, secondary] = roles(status);
     let message = format!(
-        "The {kind} {how} halfway, and the application may be down. Nothing is synced until you choose: another {kind} operation runs it on cluster {secondary}, a cancel operation on {primary}."
+        "The {kind} {how} halfway. The application may be down, and syncs are stopped. To run it on {secondary}, create another {kind} operation. To run it on {primary}, create a cancel operation."
     );
     Some(wrong(FsmState::Failed, reason, message))
 }
@@ -102,7 +101,7 @@ fn active(status: &DisasterInstanceStatus) -> Option<Verdict> {
     status.standby_lock?;
     let [primary, secondary] = roles(status);
     let message = format!(
-        "The application runs on cluster {primary} without a standby. A reprotect operation copies its data to {secondary}; an undo operation returns to the data that {secondary} has."
+        "The application runs on cluster {primary} without a standby. To sync its data to {secondary}, create a reprotect operation. To return to the older data on {secondary}, create an undo operation."
     );
     // A lost cluster comes back with its workloads running: an alarm, but no surprise, and reprotect ends it.
     let drift = conditions::get(&status.conditions, condition::ROLE_DRIFT);
@@ -121,15 +120,13 @@ pub(super) fn misconfigured(seen: &Observed) -> Option<Verdict> {
             || ["", "velero", "kube-system"].contains(&namespace.as_str())
     };
     if spec.namespaces.is_empty() || spec.namespaces.iter().any(unfit) {
-        return error(reason::INVALID_SPEC, "Name each protected namespace in spec.namespaces. Patterns, velero and kube-system cannot be protected.".into());
+        return error(reason::INVALID_SPEC, "spec.namespaces must list each protected namespace by name. Patterns, velero and kube-system cannot be protected.".into());
     }
     let name = &spec.config;
     let Some(config) = &seen.config else {
         return error(
             reason::CONFIG_NOT_FOUND,
-            format!(
-                "DisasterConfig {name} does not exist. Create it, or name another in spec.config."
-            ),
+            format!("DisasterConfig {name} does not exist. Create it, or change spec.config."),
         );
     };
     let pair = (
@@ -201,7 +198,7 @@ fn by_syncs(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
         return fine(
             FsmState::Paused,
             format!(
-                "The standby on cluster {secondary} ages until a resume operation starts the schedules again."
+                "Syncs are paused, so the standby on {secondary} falls behind. To continue, create a resume operation."
             ),
         );
     }
@@ -215,11 +212,11 @@ fn by_syncs(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
             Part::Data => reason::DATA_SYNC_FAILED,
             Part::Resources => reason::RESOURCE_SYNC_FAILED,
         });
-        let message = format!(
-            "The run of {sync} that began at {} failed. The instance is Protected again when a run succeeds. Look with: {}",
-            words::moment(run.start_time.0),
-            sync.describe(namespace)
-        );
+        let cause = Cause::from(format!("{sync} failed ({reason})")).about(sync.object(namespace));
+        let problem = Problem::new("The standby is not up to date", cause);
+        let message = problem
+            .advise("The next successful sync restores protection")
+            .into();
         return wrong(FsmState::Failed, reason, message);
     }
     match seen
@@ -229,10 +226,7 @@ fn by_syncs(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
     {
         Some(sync) => fine(
             FsmState::Initializing,
-            format!(
-                "{sync} has yet to copy from cluster {primary} to {secondary}. Look with: {}",
-                sync.describe(namespace)
-            ),
+            format!("Waiting for {sync} to sync from {primary} to {secondary}."),
         ),
         None => fine(
             FsmState::Protected,

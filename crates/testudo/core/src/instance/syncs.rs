@@ -1,5 +1,6 @@
 //! The two syncs of an instance, as the instance and its operations see them.
 
+use farshore_common::ObjectRef;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::DisasterInstanceStatus;
 use farshore_testudo_api::names;
@@ -43,12 +44,16 @@ impl SyncView {
             .is_some_and(|run| run.target_cluster == cluster)
     }
 
-    /// The command that shows it.
-    pub fn describe(&self, namespace: &str) -> String {
-        format!(
-            "kubectl -n {namespace} describe {}",
-            self.to_string().to_lowercase()
-        )
+    /// A reference to it.
+    pub fn object(&self, namespace: &str) -> ObjectRef {
+        ObjectRef::new(self.kind(), namespace, &self.name)
+    }
+
+    fn kind(&self) -> &'static str {
+        match self.part {
+            Part::Data => "DataSync",
+            Part::Resources => "ResourceSync",
+        }
     }
 }
 
@@ -65,10 +70,7 @@ pub(super) fn is_current(run: &Run, instance: &DisasterInstanceStatus) -> bool {
 
 impl std::fmt::Display for SyncView {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.part {
-            Part::Data => write!(f, "DataSync {}", self.name),
-            Part::Resources => write!(f, "ResourceSync {}", self.name),
-        }
+        write!(f, "{} {}", self.kind(), self.name)
     }
 }
 

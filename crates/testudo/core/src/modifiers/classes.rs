@@ -72,7 +72,7 @@ pub(super) fn rules(
             return refuse(
                 INVALID,
                 format!(
-                    "{field}.mappings[{index}]: class {from} would become both {to} and {}; remove one pair, or give them different namespaces",
+                    "{field}.mappings[{index}]: class {from} maps to both {to} and {}; remove one pair, or give them different namespaces",
                     ends(rival, direction).1
                 ),
             );
@@ -127,7 +127,7 @@ pub fn check_classes(
         return refuse(
             reason,
             format!(
-                "{field}: the cluster of the restore has no class {missing}; create it, or change the mapping"
+                "{field}: the target cluster has no class {missing}; create it, or change the mapping"
             ),
         );
     }

@@ -51,7 +51,7 @@ pub fn rewrites(
                 .any(|other| bare(&other.source_prefix) == bare(&rewrite.source_prefix))
             {
                 return reject(&format!(
-                    "rewrites {} a second time; remove it, or set its directionPolicy",
+                    "rewrites {} twice; remove it, or set its directionPolicy",
                     rewrite.source_prefix
                 ));
             }

@@ -1,6 +1,6 @@
-//! How objects are changed on their way to the standby cluster.
+//! Resource modifiers: how a restore changes objects for the standby cluster.
 //!
-//! [`compile`] turns a restore policy and the [`system`] rules into the rules that an AppRestore shows (S3).
+//! [`compile`] turns a restore policy and the [`system`] rules into the rules that an AppRestore shows.
 //! [`for_velero`] turns those into Velero's ConfigMap. Velero restores an object *without* a rule whose patch fails, so a
 //! failed patch could start the application on the standby: the ConfigMap says the same in patches that cannot fail.
 //!
@@ -15,6 +15,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod trafficless;
+mod translate;
 mod user;
 
 pub use classes::{ClassKind, check_classes};
@@ -59,7 +60,7 @@ impl<'a> Direction<'a> {
             return refuse(
                 "DirectionResolveFailed",
                 format!(
-                    "cluster {from} is neither the source ({source}) nor the target ({target}) of the DisasterConfig; name it there again"
+                    "cluster {from} is neither the source ({source}) nor the target ({target}) of the DisasterConfig; restore the original cluster names there"
                 ),
             );
         }

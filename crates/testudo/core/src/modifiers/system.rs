@@ -1,4 +1,4 @@
-//! The rules that keep a standby a standby, as (S3) prints them.
+//! The built-in rules that keep the application from running on a standby.
 
 use std::collections::BTreeMap;
 

@@ -22,7 +22,7 @@ pub(super) fn check(policy: &RestorePolicy, protected: &[String]) -> Result<(), 
         return refuse(
             REJECTED,
             format!(
-                "{field} leaves none of the protected namespaces; change includedNamespaces or excludedNamespaces"
+                "{field} selects none of the protected namespaces; change includedNamespaces or excludedNamespaces"
             ),
         );
     }

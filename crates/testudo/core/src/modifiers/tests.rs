@@ -115,7 +115,7 @@ fn a_bad_policy_is_refused_with_the_path_of_its_field() {
         ),
         (
             native(json!({"operation": "drop", "path": "/a"})),
-            "no operation",
+            "is unknown",
         ),
         (
             native(json!({"operation": "copy", "path": "/a"})),

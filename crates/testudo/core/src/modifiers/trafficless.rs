@@ -1,11 +1,12 @@
-//! The trafficless pod in full. The rule that (S3) prints changes one container; sidecars and init containers would
+//! The trafficless pod in full. The rule that an AppRestore shows changes one container; sidecars and init containers would
 //! still run on the restored data, and anything that the pod needs and the standby lacks would keep the data away.
 
+use farshore_common::object::items;
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use serde_json::{Value, json};
 
-use super::config_map::{merging, translate};
 use super::system::{COMMAND, IMAGE, LABELS, patch, rule};
+use super::translate::{merging, translate};
 
 /// The user `nobody`.
 const NOBODY: i64 = 65534;
@@ -229,8 +230,4 @@ fn volume(old: &Value) -> Value {
         }
         None => json!({"name": old["name"], "emptyDir": {}}),
     }
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }

@@ -122,7 +122,7 @@ fn written(policy: &RestorePolicy) -> Result<(&[ModifierRule], &'static str), Re
     if !all.is_empty() && policy.use_unified_direction_resolver != Some(true) {
         return refuse(
             "ModifierFeatureDisabled",
-            format!("{list} is set; set restorePolicy.useUnifiedDirectionResolver to true as well"),
+            format!("{list} requires restorePolicy.useUnifiedDirectionResolver: true"),
         );
     }
     if all.len() > MAX_RULES {
@@ -172,7 +172,7 @@ fn check_conditions(
         .as_ref()
         .is_some_and(|r| regex::Regex::new(r).is_err())
     {
-        "resourceNameRegex is not a regular expression; correct it".into()
+        "resourceNameRegex is not a valid regular expression".into()
     } else if !conditions.namespaces.is_empty()
         && !conditions.namespaces.iter().any(|n| namespaces.contains(n))
     {
@@ -203,7 +203,7 @@ fn patches(
             return refuse(
                 REJECTED,
                 format!(
-                    "{field}: mode veleroNative needs veleroRule.patches, and takes no pair, mergePatches or strategicPatches"
+                    "{field}: mode veleroNative needs veleroRule.patches, and allows no pair, mergePatches or strategicPatches"
                 ),
             );
         }
@@ -228,7 +228,7 @@ fn patches(
             return refuse(
                 "ModifierRuleNotReversible",
                 format!(
-                    "{field}: mode reversible needs a pair whose path does not end in /-, and takes no veleroRule"
+                    "{field}: mode reversible needs a pair whose path does not end in /-, and allows no veleroRule"
                 ),
             );
         }
@@ -246,7 +246,7 @@ fn problem_of(patch: &JsonPatch) -> Option<String> {
     let operation = patch.operation.as_str();
     if !OPERATIONS.contains(&operation) {
         return Some(format!(
-            "there is no operation {operation:?}; use one of {}",
+            "operation {operation:?} is unknown; use one of {}",
             OPERATIONS.join(", ")
         ));
     }
@@ -258,7 +258,7 @@ fn problem_of(patch: &JsonPatch) -> Option<String> {
         .find(|p| !p.starts_with('/') || p.contains(['"', '\\']))
     {
         return Some(format!(
-            "{path:?} is not a JSON pointer that Velero takes; write it like /spec/replicas"
+            "{path:?} is not a JSON pointer that Velero accepts; use a path such as /spec/replicas"
         ));
     }
     let within = |path: &str, parent: &str| {

@@ -1,23 +1,23 @@
 //! PreCheck: what can be known before anything is changed.
 
-use farshore_common::text::shell;
+use farshore_common::ObjectRef;
 use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;
 use farshore_testudo_api::operation::{OperationType, reason};
 use farshore_testudo_api::restore_policy::ApplyTo;
 
-use super::step::{Outcome, Step, fail, wait};
+use super::step::{Outcome, Step, fail, wait_on};
 use crate::application::WorkloadKind;
 use crate::modifiers::{Direction, compile};
 
 impl Step<'_> {
     pub(super) fn check_failover(&self) -> Outcome {
         let (source, target) = (self.source.cluster, self.target.cluster);
-        let standby = self.reach(self.target, "The application cannot be started there.")?;
+        let standby = self.reach(self.target, "The application cannot start there.")?;
         if self.spec.force {
-            return Ok(format!("Cluster {target} answers."));
+            return Ok(format!("Cluster {target} is reachable."));
         }
         if !(self.spec.skip_final_sync && self.leaves_source_running()) {
-            self.reach(self.source, "If it is lost, fail over with spec.force: true; what was written since the last sync stays behind.")?;
+            self.reach(self.source, "If the cluster is lost, fail over with spec.force: true. Writes since the last sync will be missing.")?;
         }
         if let Some(workload) = standby.running().next()
             && !self.out.status.resumed
@@ -34,27 +34,25 @@ impl Step<'_> {
                 return fail(
                     reason::INVALID_STATE,
                     format!(
-                        "An earlier failover may have started the application on cluster {target}, so nothing can be synced there. Carry it on with spec.skipFinalSync: true, or cancel first."
+                        "An earlier failover may have started the application on cluster {target}, so a final sync is not possible. Continue with spec.skipFinalSync: true, or cancel first."
                     ),
                 );
             }
             self.check_restore_policy()?;
         }
-        Ok(format!(
-            "The application can move from cluster {source} to {target}."
-        ))
+        Ok(format!("Ready to fail over from {source} to {target}."))
     }
 
     /// A reprotect overwrites the secondary, which must not be the only cluster where the application lives.
     pub(super) fn check_reprotect(&self) -> Outcome {
         let (source, target) = (self.source.cluster, self.target.cluster);
-        let primary = self.reach(self.source, "Reprotect when it is back.")?;
-        let secondary = self.reach(self.target, "Reprotect when it is back.")?;
+        let primary = self.reach(self.source, "Reprotect when the cluster is back.")?;
+        let secondary = self.reach(self.target, "Reprotect when the cluster is back.")?;
         if secondary.runs() && !primary.runs() {
             return fail(
                 reason::INVALID_STATE,
                 format!(
-                    "The application runs on cluster {target} alone, whose data would be overwritten. Start it on {source}, or make {target} the primary with a reset operation."
+                    "The application runs only on cluster {target}, and its data would be overwritten. Start it on {source}, or make {target} the primary with a reset operation."
                 ),
             );
         }
@@ -62,10 +60,7 @@ impl Step<'_> {
         // It lags behind a cluster that has just come back.
         if !self.config()?.is_ready() {
             let name = &self.instance()?.spec.config;
-            return wait(
-                format!("DisasterConfig {name} is not Ready"),
-                format!("kubectl describe disasterconfig {}", shell(name)),
-            );
+            return wait_on(ObjectRef::new("DisasterConfig", "", name), "is not Ready");
         }
         Ok(format!(
             "Cluster {target} can become the standby of {source}."
@@ -74,7 +69,7 @@ impl Step<'_> {
 
     /// Before the target is stopped. A lost cluster may have come back empty, and a sync from it would spread that.
     pub(super) fn check_source_has_application(&self) -> Outcome<()> {
-        let stays = "The application is not stopped on the only cluster that has it.";
+        let stays = "The application keeps running on the only cluster that has it.";
         let source = self.reach(self.source, stays)?;
         let had_workloads = self
             .seen
@@ -129,7 +124,7 @@ impl Step<'_> {
             return fail(
                 reason::INVALID_STATE,
                 format!(
-                    "{workload} was scaled down by hand on cluster {}, so an undo would start nothing. Annotate each workload there with {ORIGINAL_REPLICAS}=<count>, and undo again.",
+                    "{workload} was scaled down manually on cluster {}, so an undo would start nothing. Annotate each workload there with {ORIGINAL_REPLICAS}=<count>, then undo again.",
                     self.source.cluster
                 ),
             );
@@ -160,7 +155,7 @@ impl Step<'_> {
         compiled.or_else(|refusal| {
             fail(
                 reason::STEP_FAILED,
-                format!("The instance's restorePolicy is refused. {refusal}"),
+                format!("The instance's restorePolicy is invalid. {refusal}"),
             )
         })
     }

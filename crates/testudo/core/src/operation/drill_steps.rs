@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::Seen;
-use farshore_common::text::shell;
+use farshore_common::meta::name;
+use farshore_common::{ObjectRef, Seen};
+
 use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
 use farshore_testudo_api::drill::RestoreMode;
 use farshore_testudo_api::drill::reason::{BACKUP_UNAVAILABLE, VALIDATION_FAILED};
@@ -18,8 +19,8 @@ use farshore_testudo_api::operation::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::step::{Halt, Outcome, Step, answered, fail, skip, wait};
-use super::{Action, name};
+use super::Action;
+use super::step::{Halt, Outcome, Step, fail, readable, skip, wait_on};
 use crate::instance::{SyncView, Syncs};
 use crate::sync::templates;
 
@@ -80,14 +81,16 @@ pub fn mapping(instance: &DisasterInstance, drill: &DrillConfig) -> BTreeMap<Str
 /// What the last backups let a drill restore; or a sentence that says which is missing.
 pub fn restore_mode(syncs: &Syncs) -> Result<RestoreMode, String> {
     match syncs.both().find(|sync| sync.status.last_success.is_none()) {
-        Some(sync) => Err(format!("{sync} has no backup yet. Drill when it is Ready.")),
+        Some(sync) => Err(format!(
+            "{sync} has no backup yet. Run the drill when it is Ready."
+        )),
         None if syncs.leading().part == Part::Data => Ok(RestoreMode::FullRestore),
         None => Ok(RestoreMode::ResourceOnly),
     }
 }
 
 /// Why an instance may not be drilled like this on `cluster`, which has `namespaces`.
-pub fn objection(
+pub fn validation_error(
     instance: &DisasterInstance,
     drill: &DrillConfig,
     mark: &str,
@@ -103,7 +106,7 @@ pub fn objection(
     let (primary, secondary) = instance.roles().unwrap_or_default();
     if cluster == primary {
         return Some(format!(
-            "Cluster {cluster} is the primary of {instance_name}. Name another targetCluster."
+            "Cluster {cluster} is the primary of {instance_name}. Choose another targetCluster."
         ));
     }
     if drill
@@ -117,17 +120,17 @@ pub fn objection(
     mapping(instance, drill).into_iter().find_map(|(from, to)| {
         let letters = to.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
         let why = if !letters || !(1..=63).contains(&to.len()) || to.trim_matches('-') != to {
-            "is no valid name"
+            "is not a valid name"
         } else if cluster == secondary && instance.spec.namespaces.contains(&to) {
             "holds the standby"
         } else if namespaces.iter().any(|found| name(found) == to && label_of(found) != Some(mark)) {
-            "exists and was not made by this drill"
+            "exists and was not created by this drill"
         } else if !used.insert(to.clone()) {
-            "would get two namespaces"
+            "is the target of two mappings"
         } else {
             return None;
         };
-        Some(format!("Namespace {to} on cluster {cluster} {why}. Give {from} a new namespace in namespaceMapping."))
+        Some(format!("Namespace {to} on cluster {cluster} {why}. Map {from} to a new namespace in namespaceMapping."))
     })
 }
 
@@ -198,7 +201,7 @@ impl<'a> Step<'a> {
 
     /// Restores go first: Velero would make a deleted namespace again, without the label.
     pub(super) fn clean_up(&mut self) -> Outcome {
-        let mut outcome = Ok("Nothing of the drill is left.".into());
+        let mut outcome = Ok("The drill is cleaned up.".into());
         for restore in &self.seen.drill.restores {
             let name = name(&restore.metadata);
             if restore.metadata.deletion_timestamp.is_none() {
@@ -212,12 +215,12 @@ impl<'a> Step<'a> {
         if self.seen.drill.namespaces.is_empty() {
             return fail(
                 reason::RESOURCE_NOT_FOUND,
-                "It is not known where the drill ran. Set spec.drillConfig.targetCluster.",
+                "The drill's cluster is unknown. Set spec.drillConfig.targetCluster.",
             );
         }
         let mark = mark(&self.seen.operation);
         for (cluster, namespaces) in &self.seen.drill.namespaces {
-            for namespace in answered(cluster, namespaces)?
+            for namespace in readable(cluster, namespaces)?
                 .iter()
                 .filter(|found| label_of(found) == Some(&mark))
             {
@@ -254,15 +257,12 @@ impl<'a> Step<'a> {
     }
 
     fn wait_for_restore(&self, name: &str, clause: &str) -> Outcome {
-        wait(
-            format!("AppRestore {name} {clause}"),
-            format!("kubectl -n {} describe apprestore {name}", self.namespace()),
-        )
+        wait_on(ObjectRef::new("AppRestore", self.namespace(), name), clause)
     }
 
     fn create_namespaces(&mut self) -> Outcome<()> {
         let (instance, drill, cluster) = (self.instance()?, self.drill(), self.target.cluster);
-        let namespaces = answered(
+        let namespaces = readable(
             cluster,
             self.seen
                 .drill
@@ -271,7 +271,7 @@ impl<'a> Step<'a> {
                 .unwrap_or(&Seen::Absent),
         )?;
         let mark = mark(&self.seen.operation);
-        if let Some(why) = objection(instance, &drill, &mark, cluster, namespaces) {
+        if let Some(why) = validation_error(instance, &drill, &mark, cluster, namespaces) {
             return fail(VALIDATION_FAILED, why);
         }
         let find = |namespace: &str| namespaces.iter().find(|found| name(found) == namespace);
@@ -302,13 +302,12 @@ impl<'a> Step<'a> {
             self.out
                 .actions
                 .push(Action::CreateRestore(Box::new(restore)));
-            return self.wait_for_restore(name, "has not ended");
+            return self.wait_for_restore(name, "is running");
         };
         match restore.phase() {
-            RestorePhase::Succeeded => Ok(format!(
-                "Backup {} is restored.",
-                restore.spec.backup_source
-            )),
+            RestorePhase::Succeeded => {
+                Ok(format!("Restored backup {}.", restore.spec.backup_source))
+            }
             phase if phase.has_ended() => {
                 let why = restore
                     .status
@@ -319,7 +318,7 @@ impl<'a> Step<'a> {
                     format!("AppRestore {name} is {phase}. {}", why.unwrap_or_default()),
                 )
             }
-            _ => self.wait_for_restore(name, "has not ended"),
+            _ => self.wait_for_restore(name, "is running"),
         }
     }
 
@@ -333,7 +332,7 @@ impl<'a> Step<'a> {
         let Some(point) = &sync.status.last_success else {
             return fail(
                 BACKUP_UNAVAILABLE,
-                format!("{sync} has no backup. Drill when it is Ready."),
+                format!("{sync} has no backup. Run the drill when it is Ready."),
             );
         };
         let mapping = mapping(instance, &drill);
@@ -374,12 +373,6 @@ impl<'a> Step<'a> {
 }
 
 fn wait_for_namespace<T>(cluster: &str, name: &str, done: &str) -> Outcome<T> {
-    wait(
-        format!("namespace {name} on cluster {cluster} is being {done}"),
-        format!(
-            "kubectl --context {} describe namespace {}",
-            shell(cluster),
-            shell(name)
-        ),
-    )
+    let namespace = ObjectRef::new("Namespace", "", name).on(cluster);
+    wait_on(namespace, &format!("is being {done}"))
 }

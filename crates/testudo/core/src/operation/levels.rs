@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::queue;
 use farshore_common::conditions::{self, Truth};
+use farshore_common::meta::{name, namespace, time};
 use farshore_common::{Note, words};
 use farshore_testudo_api::group::{DisasterGroup, FailPolicy, GroupPolicy};
 use farshore_testudo_api::instance::{DisasterInstance, FsmState};
@@ -14,7 +16,7 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 use serde_json::json;
 
-use super::{Action, Decision, name, namespace, scaling, time, turn, warnings};
+use super::{Action, Decision, scaling, warnings};
 use crate::group;
 
 /// What an operation on a group goes by.
@@ -41,7 +43,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         .iter()
         .find(|new| supersedes(new, operation))
     {
-        out.give_way(new, now);
+        out.supersede(new, now);
     } else if let Some(mut progress) = out.status.group_status.take() {
         advance(seen, &mut progress, &mut out, now);
         out.status.group_status = Some(progress);
@@ -55,8 +57,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 /// A cancel and a forced failover of the same second would each give way to the other: the cancel stays.
 fn supersedes(new: &DisasterOperation, running: &DisasterOperation) -> bool {
     new.spec.group_name == running.spec.group_name
-        && turn::supersedes(new, running)
-        && !(running.spec.operation_type == OperationType::Cancel && turn::supersedes(running, new))
+        && queue::supersedes(new, running)
+        && !(running.spec.operation_type == OperationType::Cancel
+            && queue::supersedes(running, new))
 }
 
 /// Whoever moves a group reads its operation, not those of the members.
@@ -107,9 +110,9 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
             namespace(&seen.operation.metadata),
             spec.group_name.as_deref().unwrap_or_default(),
         );
-        return out.fail(reason::RESOURCE_NOT_FOUND, format!("DisasterGroup {name} does not exist. Look with: kubectl -n {namespace} get disastergroups"), now);
+        return out.fail(reason::RESOURCE_NOT_FOUND, format!("DisasterGroup {name} does not exist. Run: kubectl -n {namespace} get disastergroups"), now);
     };
-    if let Some(why) = group::flaw(group).or_else(|| crossing(seen)) {
+    if let Some(why) = group::spec_error(group).or_else(|| crossing(seen)) {
         return out.fail(reason::INVALID_STATE, why, now);
     }
     let level = |(index, members): (i32, &Vec<String>)| LevelStatus {
@@ -138,7 +141,7 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
     // A cancel must reach the level at work, whatever the levels before it say.
     let stops = policy.fail_policy != Some(FailPolicy::Continue) && kind != OperationType::Cancel;
     let look = format!(
-        "Look with: kubectl -n {} get disasteroperations",
+        "Run: kubectl -n {} get disasteroperations",
         namespace(&seen.operation.metadata)
     );
     let levels = &mut progress.level_statuses;
@@ -156,14 +159,14 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
         if failed.is_empty() {
             return out.complete(
                 format!(
-                    "The {kind} has completed for all members.{warned}{}",
+                    "The {kind} completed for all members.{warned}{}",
                     passed_over(seen)
                 ),
                 now,
             );
         }
         let message = format!(
-            "The {kind} failed for {}. Members that have completed stay as they are.{warned} {look}",
+            "The {kind} failed for {}. Completed members are not rolled back.{warned} {look}",
             words::list(&failed)
         );
         return out.fail(reason::OPERATION_FAILED, message, now);
@@ -218,7 +221,7 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
     } else {
         level.state = OperationState::Running;
         out.status.message = Some(format!(
-            "Level {} waits for {}. {look}",
+            "Running level {}: {}.",
             level.index,
             words::list(&running)
         ));
@@ -242,7 +245,7 @@ fn crossing(seen: &Observed) -> Option<String> {
         Some((member, *moves.get(&(to, from))?, from, to))
     })?;
     Some(format!(
-        "Member {member} would end on cluster {to} and {other} on {from}. Move the members one by one, with spec.instanceName."
+        "Member {member} would end on cluster {to} and {other} on {from}. Fail over the members one by one with spec.instanceName."
     ))
 }
 
@@ -268,7 +271,10 @@ fn passed_over(seen: &Observed) -> String {
     if passed.is_empty() {
         return String::new();
     }
-    format!(" Nothing was done for {}.", words::list(&passed))
+    format!(
+        " Skipped, as nothing had to be done: {}.",
+        words::list(&passed)
+    )
 }
 
 /// Whether a member is where the operation would take it. So an operation that failed halfway can be repeated.
@@ -314,7 +320,7 @@ fn child(parent: &DisasterOperation, member: &str, policy: &GroupPolicy) -> Disa
         &names::child_operation(name(&parent.metadata), member),
         spec,
     );
-    child.metadata.labels = super::rehearsal::drill_of(parent).map(super::rehearsal::labelled);
+    child.metadata.labels = super::drill_steps::drill_of(parent).map(super::drill_steps::labelled);
     child
 }
 

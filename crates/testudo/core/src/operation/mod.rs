@@ -1,6 +1,6 @@
 //! What a DisasterOperation does.
 //!
-//! An operation is a list of steps ([`plan`]). A failover (S3):
+//! An operation is a list of steps ([`plan`]). A failover:
 //!
 //! | step | ends when | in |
 //! | --- | --- | --- |
@@ -17,23 +17,22 @@
 //!
 //! What makes it safe to kill the operator at any write:
 //!
-//! - One operation at a time has the [`turn`] of an instance.
+//! - One operation at a time has an instance, as its [`crate::queue`] decides.
 //! - Source and target are taken from the instance's status once, when the operation begins.
 //! - A step acts only after status shows it Running, and ends only on what it has read back.
 //! - The lock on the standby is kept by the instance, so it outlasts an operation that is deleted.
 
 mod checks;
-mod leftovers;
+pub mod drill_steps;
 pub mod levels;
 mod progress;
-pub mod rehearsal;
 mod scaling;
 mod standby;
 mod step;
 mod syncing;
 #[cfg(test)]
 mod tests;
-pub mod turn;
+mod trafficless_pods;
 mod warnings;
 
 use std::collections::BTreeMap;
@@ -46,7 +45,6 @@ use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, StepName,
 };
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 pub use progress::{decide, step_at_work};
 use serde_json::Value;
 
@@ -124,7 +122,7 @@ pub struct Observed {
     pub source: Seen<Application>,
     /// The same on the target; in a drill, its copy.
     pub target: Seen<Application>,
-    pub drill: rehearsal::Observed,
+    pub drill: drill_steps::Observed,
     pub settings: Settings,
 }
 
@@ -173,17 +171,4 @@ pub struct Decision {
     pub actions: Vec<Action>,
     pub status: DisasterOperationStatus,
     pub notes: Vec<Note>,
-}
-
-/// A moment as the API keeps it: in whole seconds.
-pub(super) fn time(now: Timestamp) -> Time {
-    Time(Timestamp::from_second(now.as_second()).unwrap_or(now))
-}
-
-pub(super) fn name(metadata: &ObjectMeta) -> &str {
-    metadata.name.as_deref().unwrap_or_default()
-}
-
-pub(super) fn namespace(metadata: &ObjectMeta) -> &str {
-    metadata.namespace.as_deref().unwrap_or_default()
 }

@@ -1,9 +1,11 @@
-//! From step to step: the beginning, deadlines, retries, the rollback and the end.
+//! The state machine of an operation: its start, timeouts, retries, the rollback and the end.
 
 use std::time::Duration;
 
+use crate::queue;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Note, words};
+use farshore_common::meta::{name, namespace, time};
+use farshore_common::{Note, Problem, words};
 use farshore_testudo_api::instance::{DisasterInstance, StandbyLock};
 use farshore_testudo_api::operation::{
     AutoCancelMode, DisasterOperation, DisasterOperationStatus, OperationState, OperationType,
@@ -12,7 +14,10 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step};
-use super::{Decision, Observed, looks_at, name, namespace, plan, rehearsal, time, turn, warnings};
+use super::{Decision, Observed, drill_steps, looks_at, plan, warnings};
+
+/// After this time, the message of a step that is still waiting adds the timeout and a command.
+const SLOW: Duration = Duration::from_mins(1);
 
 /// The step that is Running, of the operation or of its rollback.
 pub fn step_at_work(status: &DisasterOperationStatus) -> Option<&StepStatus> {
@@ -28,21 +33,22 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         return out;
     }
     if let Some(new) = superseded_by(seen) {
-        out.give_way(new, now);
+        out.supersede(new, now);
     } else if operation.state() == OperationState::Pending {
         begin(seen, &mut out, now);
-    } else if operation.spec.operation_type != OperationType::DrillCleanup && !has_turn(seen) {
-        out.fail(reason::RESOURCE_NOT_FOUND, "The DisasterInstance was deleted while the operation ran. Look at the workloads on both clusters.".into(), now);
+    } else if operation.spec.operation_type != OperationType::DrillCleanup && !holds_instance(seen)
+    {
+        out.fail(reason::RESOURCE_NOT_FOUND, "The DisasterInstance was deleted during the operation. Check the workloads on both clusters.".into(), now);
     } else {
         advance(seen, &mut out, now);
     }
     out.actions
-        .extend(rehearsal::abandoned(&seen.drill, &out.status));
+        .extend(drill_steps::abandoned(&seen.drill, &out.status));
     conditions::observed(&mut out.status.conditions, operation.metadata.generation);
     out
 }
 
-fn has_turn(seen: &Observed) -> bool {
+fn holds_instance(seen: &Observed) -> bool {
     let current = seen
         .instance
         .as_ref()
@@ -59,7 +65,7 @@ fn superseded_by(seen: &Observed) -> Option<&DisasterOperation> {
         .as_ref()
         .and_then(step_at_work)
         .map(|step| step.name);
-    if !has_turn(seen)
+    if !holds_instance(seen)
         || matches!(
             step,
             Some(StepName::SwitchRoles | StepName::ResumeSchedules)
@@ -68,7 +74,7 @@ fn superseded_by(seen: &Observed) -> Option<&DisasterOperation> {
         return None;
     }
     seen.operations.iter().find(|new| {
-        turn::supersedes(new, &seen.operation) && turn::allows(instance, new.spec.operation_type)
+        queue::supersedes(new, &seen.operation) && queue::allows(instance, new.spec.operation_type)
     })
 }
 
@@ -79,16 +85,16 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         let name = spec.instance_name.as_deref().unwrap_or_default();
         let Some(instance) = &seen.instance else {
             let namespace = namespace(&seen.operation.metadata);
-            return out.fail(reason::RESOURCE_NOT_FOUND, format!("DisasterInstance {name} does not exist. Look with: kubectl -n {namespace} get disasterinstances"), now);
+            return out.fail(reason::RESOURCE_NOT_FOUND, format!("DisasterInstance {name} does not exist. Run: kubectl -n {namespace} get disasterinstances"), now);
         };
-        if !has_turn(seen) {
-            return queue(seen, instance, out, now);
+        if !holds_instance(seen) {
+            return wait_in_queue(seen, instance, out, now);
         }
         let status = instance.status.clone().unwrap_or_default();
-        let Some((primary, secondary)) = instance.roles().filter(|_| turn::allows(&status, kind))
+        let Some((primary, secondary)) = instance.roles().filter(|_| queue::allows(&status, kind))
         else {
             let message = format!(
-                "DisasterInstance {name} is {}, which allows no {kind}. {}",
+                "Cannot {kind}: DisasterInstance {name} is {}. {}",
                 instance.state(),
                 status.message.unwrap_or_default()
             );
@@ -96,7 +102,7 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         };
         if kind == OperationType::Cancel && is_overtaken_by_undo(seen) {
             let message = format!(
-                "The undo has completed first, and syncs now overwrite cluster {secondary}. A pause operation stops further ones."
+                "The undo completed first, and syncs now overwrite cluster {secondary}. To stop further syncs, create a pause operation."
             );
             return out.fail(reason::INVALID_STATE, message, now);
         }
@@ -136,32 +142,32 @@ fn is_overtaken_by_undo(seen: &Observed) -> bool {
     })
 }
 
-fn queue(seen: &Observed, instance: &DisasterInstance, out: &mut Decision, now: Timestamp) {
+fn wait_in_queue(seen: &Observed, instance: &DisasterInstance, out: &mut Decision, now: Timestamp) {
     let operation = &seen.operation;
     let is_failover = |op: &DisasterOperation| op.spec.operation_type == OperationType::Failover;
-    let holder = turn::holder(instance, &seen.operations).filter(|holder| !holder.has_ended());
+    let holder = queue::holder(instance, &seen.operations).filter(|holder| !holder.has_ended());
     out.status.state = Some(OperationState::Pending);
     out.status.message = Some(match holder {
-        _ if turn::is_unconfirmed(&operation.spec) => {
-            "The drill begins when spec.directive.confirmed is true.".into()
+        _ if queue::is_unconfirmed(&operation.spec) => {
+            "Waiting for spec.directive.confirmed: true.".into()
         }
         // Left to wait, it would move the application just after the first was cancelled or rolled back.
         Some(holder)
             if is_failover(holder)
                 && is_failover(operation)
-                && !turn::supersedes(operation, holder) =>
+                && !queue::supersedes(operation, holder) =>
         {
             let message = format!(
-                "Failover {} is under way. Wait for it, change its switches, or create a cancel operation.",
+                "Failover {} is already running. Wait for it, change its spec, or create a cancel operation.",
                 name(&holder.metadata)
             );
             return out.fail(reason::INVALID_STATE, message, now);
         }
         Some(holder) => format!(
-            "It begins when DisasterOperation {} has ended. Delete this one to withdraw it.",
+            "Queued behind DisasterOperation {}. To withdraw this operation, delete it.",
             name(&holder.metadata)
         ),
-        None => "It waits for the instance to give it the turn.".into(),
+        None => "Queued.".into(),
     });
 }
 
@@ -193,7 +199,7 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     let Some(at_work) = step_at_work(&before) else {
         return out.fail(
             reason::OPERATION_FAILED,
-            "Its status names no running step. Create another operation.".into(),
+            "The status has no running step. Create a new operation.".into(),
             now,
         );
     };
@@ -221,11 +227,11 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     };
     let looked = looks_at(name);
     for (side, looked) in [(source, looked.0), (target, looked.1)] {
-        let silent = &mut out.status.unreachable_since;
+        let unreachable = &mut out.status.unreachable_since;
         if looked && side.seen.present().is_none() {
-            silent.entry(side.cluster.into()).or_insert(time(now));
+            unreachable.entry(side.cluster.into()).or_insert(time(now));
         } else {
-            silent.remove(side.cluster);
+            unreachable.remove(side.cluster);
         }
     }
     let spec = &seen.operation.spec;
@@ -239,31 +245,24 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
         now,
         out,
     };
+    let minutes = timeout.as_secs() / 60;
     let (state, message) = match step.run(name) {
         Ok(found) => (StepState::Completed, found),
         Err(Halt::Skip(why)) => (StepState::Skipped, why),
         Err(Halt::Fail(reason, why)) => return step_failed(seen, out, name, reason, why, now),
-        Err(Halt::Wait { by, command }) if age >= timeout => {
-            let why = format!(
-                "After {} min {by}. {}",
-                timeout.as_secs() / 60,
-                words::advice(&command)
-            );
+        Err(Halt::Wait(cause, command) | Halt::Blocked(cause, command)) if age >= timeout => {
+            let problem = Problem::new(format!("Timed out after {minutes} min"), cause);
+            let why = problem.run(command).into();
             return step_failed(seen, out, name, reason::TIMEOUT_EXCEEDED, why, now);
         }
-        Err(Halt::Wait { by, command }) => {
-            let what = format!("{name} waits since {}", words::moment(since));
-            let next = &format!("It times out at {}", words::moment(since + timeout));
-            out.status.message = Some(
-                words::Wait {
-                    what,
-                    by,
-                    since: None,
-                    next,
-                    command,
-                }
-                .to_string(),
-            );
+        Err(Halt::Wait(cause, _)) if age < SLOW => {
+            out.status.message = Some(format!("{name}: {cause}."));
+            return;
+        }
+        Err(Halt::Wait(cause, command) | Halt::Blocked(cause, command)) => {
+            let problem = Problem::new(format!("{name} is waiting"), cause)
+                .advise(format!("The step times out after {minutes} min"));
+            out.status.message = Some(problem.run(command).into());
             return;
         }
     };
@@ -289,16 +288,14 @@ fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
         status.auto_cancel_completion_time = Some(time(now));
         return out.fail(&reason, message, now);
     }
-    let mut sentences = vec![format!("The {kind} has completed.")];
+    let mut sentences = vec![format!("The {kind} completed.")];
     sentences.extend(status.steps.last().and_then(|step| step.message.clone()));
     if let Some(point) = &status.recovery_point {
         if !conditions::is_true(&status.conditions, condition::MIXED_RECOVERY_POINTS) {
-            sentences.push(format!("The data is that of {}.", words::moment(point.0)));
+            sentences.push(format!("Recovery point: {}.", words::moment(point.0)));
         }
     } else if kind == OperationType::Failover {
-        sentences.push(
-            "The volumes are not known to hold a backup as it was taken: check the data.".into(),
-        );
+        sentences.push("The volumes may not hold a complete backup. Check the data.".into());
     }
     sentences.extend(warnings::of(status).map(|warning| warning.message.clone()));
     out.complete(sentences.join(" "), now);
@@ -322,10 +319,7 @@ fn step_failed(
             .map(|s| Duration::from_secs(s.unsigned_abs().into()));
         let at = time(now + seconds.unwrap_or(seen.settings.retry_interval));
         out.notes.push(Note::warning(reason, &message));
-        out.status.message = Some(format!(
-            "It is tried again at {}: {message}",
-            words::moment(at.0)
-        ));
+        out.status.message = Some(format!("Retry {} is scheduled. {message}", retries + 1));
         out.status.retry_count = Some(retries + 1);
         out.status.next_retry_time = Some(at.clone());
         if let Some(step) = out.step_in(StepState::Running) {
@@ -403,7 +397,7 @@ impl Decision {
         self.status.state = Some(OperationState::Running);
         self.status.start_time = Some(time(now));
         self.notes
-            .push(Note::normal("Started", format!("The {kind} has begun.")));
+            .push(Note::normal("Started", format!("The {kind} started.")));
     }
 
     fn step_in(&mut self, state: StepState) -> Option<&mut StepStatus> {
@@ -423,7 +417,7 @@ impl Decision {
             step.start_time = Some(time(now));
             step.name
         });
-        self.status.message = next.map(|step| format!("{step} has begun."));
+        self.status.message = next.map(|step| format!("Starting {step}."));
         if self.status.auto_cancel_triggered {
             self.status.auto_cancel_current_step = next;
         } else {
@@ -449,9 +443,9 @@ impl Decision {
         );
     }
 
-    pub(super) fn give_way(&mut self, new: &DisasterOperation, now: Timestamp) {
+    pub(super) fn supersede(&mut self, new: &DisasterOperation, now: Timestamp) {
         let message = format!(
-            "It gave way to the {} operation {}.",
+            "Superseded by the {} operation {}.",
             new.spec.operation_type,
             name(&new.metadata)
         );

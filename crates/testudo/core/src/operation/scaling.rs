@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::meta;
+use farshore_common::text::shell;
 use farshore_common::{Note, words};
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
@@ -18,12 +20,8 @@ const FORCED_STOP: Duration = Duration::from_mins(2);
 
 /// Whether `spec.skipScaleDownSource` or its annotation is set.
 pub(super) fn skips_scale_down(operation: &DisasterOperation) -> bool {
-    let annotation = operation
-        .metadata
-        .annotations
-        .as_ref()
-        .and_then(|all| all.get(SKIP_SCALE_DOWN_SOURCE));
-    operation.spec.skip_scale_down_source || annotation.is_some_and(|value| value == "true")
+    operation.spec.skip_scale_down_source
+        || meta::annotation(&operation.metadata, SKIP_SCALE_DOWN_SOURCE) == "true"
 }
 
 impl Step<'_> {
@@ -74,11 +72,12 @@ impl Step<'_> {
             None => Ok(format!("All pods are ready on cluster {cluster}.")),
             Some(first) => wait(
                 format!(
-                    "pods of {} are not ready on cluster {cluster}",
+                    "pods of {} are not ready on {cluster}",
                     words::list_by(&unready, ToString::to_string)
                 ),
                 format!(
-                    "kubectl --context {cluster} -n {} get pods,pvc",
+                    "kubectl --context {} -n {} get pods,pvc",
+                    shell(cluster),
                     first.namespace
                 ),
             ),
@@ -142,8 +141,10 @@ impl Step<'_> {
         let stopped = self.stop(side);
         let tried = self.fencing_since(side).unwrap_or(self.age);
         match stopped {
-            Err(Halt::Wait { by, .. }) if self.gives_up_on(side, tried, FORCED_STOP) => {
-                self.leave_unfenced(side, &by)
+            Err(Halt::Wait(cause, _) | Halt::Blocked(cause, _))
+                if self.force_skips(side, tried, FORCED_STOP) =>
+            {
+                self.leave_unfenced(side, &cause.to_string())
             }
             outcome => outcome,
         }
@@ -153,13 +154,13 @@ impl Step<'_> {
         let (application, cluster) = (side.application()?, side.cluster);
         let wait_for_unmanaged = || match application.unmanaged_pods.as_slice() {
             [] => Ok(()),
-            pods => wait(
-                format!(
-                    "you must stop {} on cluster {cluster}, which can write to a volume and belongs to no workload that can be scaled down",
+            pods => {
+                let cause = format!(
+                    "you must stop {} on {cluster}, which can write to a volume and has no workload to scale down",
                     words::list(pods)
-                ),
-                side.show_pods(),
-            ),
+                );
+                Err(Halt::Blocked(cause.into(), side.show_pods()))
+            }
         };
         if self.fencing_since(side).is_none() {
             if !self.spec.force {
@@ -170,10 +171,10 @@ impl Step<'_> {
                 side,
                 Truth::False,
                 reason::STILL_RUNNING,
-                &format!("The application is being stopped on cluster {cluster}."),
+                &format!("Stopping the application on {cluster}."),
             );
             return wait(
-                format!("the application runs on cluster {cluster}"),
+                format!("stopping the application on {cluster}"),
                 side.show_pods(),
             );
         }
@@ -183,19 +184,19 @@ impl Step<'_> {
                 .running()
                 .map(|workload| (workload, workload.hold()))
                 .collect(),
-            "stopped",
+            "stopping",
         )?;
         if !application.pods.is_empty() {
             return wait(
                 format!(
-                    "cluster {cluster} still has {}",
+                    "waiting for {} to terminate on {cluster}",
                     words::list(&application.pods)
                 ),
                 side.show_pods(),
             );
         }
         wait_for_unmanaged()?;
-        let message = format!("No pod of the application is left on cluster {cluster}.");
+        let message = format!("The application has stopped on {cluster}.");
         self.set_fenced(side, Truth::True, reason::STOPPED, &message);
         Ok(message)
     }
@@ -240,7 +241,7 @@ impl Step<'_> {
             (replicas != workload.replicas || workload.original_replicas.is_some())
                 .then(|| (workload, workload.release(replicas)))
         });
-        self.patch(side, patches.collect(), "started")?;
+        self.patch(side, patches.collect(), "starting")?;
         let all = words::count(application.workloads.len(), "workload");
         Ok(format!(
             "Started {} of {all} on cluster {}.",
@@ -250,7 +251,7 @@ impl Step<'_> {
     }
 
     /// Sends the patches and waits, if there are any.
-    fn patch(&mut self, side: Side, patches: Vec<(&Workload, Value)>, done: &str) -> Outcome<()> {
+    fn patch(&mut self, side: Side, patches: Vec<(&Workload, Value)>, doing: &str) -> Outcome<()> {
         if patches.is_empty() {
             return Ok(());
         }
@@ -263,7 +264,7 @@ impl Step<'_> {
             });
         }
         wait(
-            format!("{names} must yet be {done} on cluster {}", side.cluster),
+            format!("{doing} {names} on {}", side.cluster),
             side.show_pods(),
         )
     }

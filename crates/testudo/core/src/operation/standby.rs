@@ -9,15 +9,16 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::words;
+use farshore_common::meta;
+use farshore_common::{ObjectRef, words};
 use farshore_testudo_api::app_restore::{Part, VolumeState};
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::operation::{OperationType, RoleStatus, reason};
 use farshore_testudo_api::sync::{Run, SyncState};
 use serde_json::json;
 
-use super::step::{Outcome, Step, fail, wait};
-use super::{Action, name};
+use super::Action;
+use super::step::{Outcome, Step, fail, wait_on};
 use crate::application::Application;
 
 impl Step<'_> {
@@ -42,14 +43,12 @@ impl Step<'_> {
         if instance.roles() == Some((primary, secondary)) && instance.standby_lock() == lock {
             return Ok(format!("Cluster {primary} is the primary."));
         }
-        let name = name(&instance.metadata);
-        wait(
-            format!("DisasterInstance {name} has not taken over status.roleStatus"),
-            format!(
-                "kubectl -n {} describe disasterinstance {name}",
-                self.namespace()
-            ),
-        )
+        let instance = ObjectRef::new(
+            "DisasterInstance",
+            self.namespace(),
+            meta::name(&instance.metadata),
+        );
+        wait_on(instance, "is applying status.roleStatus")
     }
 
     pub(super) fn switch_roles(&mut self) -> Outcome {
@@ -84,7 +83,7 @@ impl Step<'_> {
                 return fail(
                     reason::STANDBY_INCOMPLETE,
                     format!(
-                        "{lack}. Sync and fail over again, or start on what is there with spec.allowIncompleteStandby: true."
+                        "{lack}. Sync and fail over again, or start on the incomplete standby with spec.allowIncompleteStandby: true."
                     ),
                 );
             }
@@ -112,14 +111,14 @@ impl Step<'_> {
                 json!({"trigger": {"repair": trigger}}),
             ));
         }
-        self.wait_for(sync, "has yet to repair the half-written standby")
+        self.wait_for(sync, "is repairing the partly written standby")
     }
 
     fn lack_of_standby(&self, standby: &Application) -> Option<String> {
         let (syncs, target) = (&self.seen.syncs, self.target.cluster);
         if syncs.data.is_torn_on(target) {
             return Some(format!(
-                "{} left the volumes on cluster {target} half written and could not restore them again",
+                "{} left the volumes on cluster {target} partly written and could not repair them",
                 syncs.data
             ));
         }
@@ -141,12 +140,12 @@ impl Step<'_> {
             .find(|sync| !sync.status.last_success.as_ref().is_some_and(arrived))
         {
             return Some(format!(
-                "{sync} has not copied the whole application to cluster {target}"
+                "{sync} has not synced the complete application to cluster {target}"
             ));
         }
         let Some(record) = &self.seen.record else {
             return Some(format!(
-                "The ConfigMap in which {} records replicas is gone",
+                "The ConfigMap with the replica counts of {} is missing",
                 syncs.resources
             ));
         };
@@ -184,7 +183,7 @@ impl Step<'_> {
     /// A reset: the cluster that alone runs the application is the primary. Nothing is started or stopped.
     pub(super) fn observe_roles(&mut self) -> Outcome {
         let (source, target) = (self.source.cluster, self.target.cluster);
-        let both = "A reset must see both clusters.";
+        let both = "A reset needs both clusters.";
         let (primary, secondary) = (
             self.reach(self.source, both)?,
             self.reach(self.target, both)?,
@@ -196,11 +195,11 @@ impl Step<'_> {
         let refuse = |why: String| fail(reason::INVALID_STATE, why);
         match (primary.runs(), secondary.runs(), self.lock(), half_stopped) {
             (true, true, ..) => refuse(format!(
-                "The application runs on both {source} and {target}. Stop it on one of them and reset again."
+                "The application runs on both {source} and {target}. Stop it on one of them, then reset again."
             )),
             (false, true, ..) => self.set_roles(target, source, Some(StandbyLock::FormerPrimary)),
             (_, false, Some(_), Some(workload)) => refuse(format!(
-                "{workload} was stopped on cluster {source}. A cancel operation starts it again."
+                "{workload} was stopped on cluster {source}. To restart it, create a cancel operation."
             )),
             (_, false, lock, _) => self.set_roles(source, target, lock),
         }

@@ -1,24 +1,28 @@
-//! One look of one step at the world, and what can come of it.
+//! One evaluation of a step, and its possible outcomes.
 
 use std::time::Duration;
 
-use farshore_common::Seen;
+use farshore_common::meta::namespace;
 use farshore_common::text::shell;
+use farshore_common::{Cause, ObjectRef, Problem, Seen};
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::operation::{DisasterOperationSpec, OperationType, StepName, reason};
 use jiff::Timestamp;
 
-use super::{Decision, Observed, namespace};
+use super::{Decision, Observed};
 use crate::application::Application;
+use crate::readiness::{cluster_ref, unavailable};
 
 /// How long a step asks a cluster again before it takes it for unreachable.
-pub(super) const SILENCE: Duration = Duration::from_secs(10);
+pub(super) const UNREACHABLE_AFTER: Duration = Duration::from_secs(10);
 
 /// Why a step has not completed.
 pub(super) enum Halt {
-    /// It waits: for what, as a clause, and the command that shows it.
-    Wait { by: String, command: String },
+    /// It is making normal progress: what it waits for, and the command that shows it.
+    Wait(Cause, String),
+    /// The same, for a cause that you may have to fix.
+    Blocked(Cause, String),
     /// It is left out, as this sentence says.
     Skip(String),
     /// It cannot succeed: a reason and a sentence.
@@ -28,8 +32,13 @@ pub(super) enum Halt {
 /// A step that has completed says what it found.
 pub(super) type Outcome<T = String> = Result<T, Halt>;
 
-pub(super) fn wait<T>(by: String, command: String) -> Outcome<T> {
-    Err(Halt::Wait { by, command })
+pub(super) fn wait<T>(cause: String, command: String) -> Outcome<T> {
+    Err(Halt::Wait(cause.into(), command))
+}
+
+pub(super) fn wait_on<T>(object: ObjectRef, state: &str) -> Outcome<T> {
+    let command = object.describe_command();
+    Err(Halt::Wait(Cause::of(object, state), command))
 }
 
 pub(super) fn skip<T>(why: impl Into<String>) -> Outcome<T> {
@@ -40,17 +49,14 @@ pub(super) fn fail<T>(reason: &'static str, why: impl Into<String>) -> Outcome<T
     Err(Halt::Fail(reason, why.into()))
 }
 
-/// What was read from a cluster; a wait while it does not answer.
-pub(super) fn answered<'a, T>(cluster: &str, seen: &'a Seen<T>) -> Outcome<&'a T> {
-    seen.present().ok_or_else(|| Halt::Wait {
-        by: format!(
-            "cluster {cluster} cannot be read ({})",
-            seen.unknown().cloned().unwrap_or("not found".into())
-        ),
-        command: format!(
-            "kubectl describe clusters.testudo.softcdata.com {}",
-            shell(cluster)
-        ),
+/// What was read from a cluster; a wait while it is unreachable.
+pub(super) fn readable<'a, T>(cluster: &str, seen: &'a Seen<T>) -> Outcome<&'a T> {
+    seen.present().ok_or_else(|| {
+        let why = seen.unknown().cloned().unwrap_or("not found".into());
+        Halt::Blocked(
+            unavailable(cluster, &why),
+            cluster_ref(cluster).describe_command(),
+        )
     })
 }
 
@@ -65,11 +71,11 @@ pub(super) struct Side<'a> {
 
 impl<'a> Side<'a> {
     pub fn application(self) -> Outcome<&'a Application> {
-        answered(self.cluster, self.seen)
+        readable(self.cluster, self.seen)
     }
 
     pub fn show_pods(self) -> String {
-        format!("kubectl --context {} get pods -A", self.cluster)
+        format!("kubectl --context {} get pods -A", shell(self.cluster))
     }
 }
 
@@ -145,7 +151,7 @@ impl<'a> Step<'a> {
         let gone = || {
             Halt::Fail(
                 reason::RESOURCE_NOT_FOUND,
-                format!("DisasterConfig {name} does not exist. Create it again."),
+                format!("DisasterConfig {name} does not exist. Recreate it."),
             )
         };
         self.seen.config.as_ref().ok_or_else(gone)
@@ -154,19 +160,19 @@ impl<'a> Step<'a> {
     /// The application on a side that must answer soon; `otherwise` tells a person what to do if it does not.
     pub fn reach(&self, side: Side<'a>, otherwise: &str) -> Outcome<&'a Application> {
         match side.application() {
-            Err(Halt::Wait { by, .. }) if self.age >= 3 * SILENCE => fail(
-                reason::CLUSTER_CONNECTION_FAILED,
-                format!("The {by}. {otherwise}"),
-            ),
+            Err(Halt::Blocked(cause, _)) if self.age >= 3 * UNREACHABLE_AFTER => {
+                let problem = Problem::new("Cannot read the application", cause);
+                fail(reason::CLUSTER_CONNECTION_FAILED, problem.advise(otherwise))
+            }
             answer => answer,
         }
     }
 
-    /// Whether a forced operation has tried long enough with this side: `patience`, or less if it does not answer.
-    pub fn gives_up_on(&self, side: Side, tried: Duration, patience: Duration) -> bool {
+    /// Whether a forced operation has tried long enough with this side: `limit`, or less if it does not answer.
+    pub fn force_skips(&self, side: Side, tried: Duration, limit: Duration) -> bool {
         let enough = match self.out.status.unreachable_since.get(side.cluster) {
-            Some(since) => self.now >= since.0 + SILENCE,
-            None => tried >= patience,
+            Some(since) => self.now >= since.0 + UNREACHABLE_AFTER,
+            None => tried >= limit,
         };
         self.spec.force && !self.is_rollback() && (enough || self.age >= self.timeout)
     }

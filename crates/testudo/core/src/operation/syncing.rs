@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::Note;
+use farshore_common::{Note, Problem};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::operation::{OperationType, reason};
@@ -10,7 +10,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::Action;
-use super::step::{Halt, Outcome, Step, fail, skip, wait};
+use super::step::{Halt, Outcome, Step, fail, skip, wait_on};
 use crate::instance::SyncView;
 
 /// How long a forced failover waits for the final sync from a source that answers.
@@ -33,7 +33,7 @@ impl Step<'_> {
     }
 
     pub(super) fn wait_for<T>(&self, sync: &SyncView, clause: &str) -> Outcome<T> {
-        wait(format!("{sync} {clause}"), sync.describe(self.namespace()))
+        wait_on(sync.object(self.namespace()), clause)
     }
 
     fn set_syncs(&mut self, paused: bool, manual: Option<String>) -> Outcome<()> {
@@ -47,7 +47,7 @@ impl Step<'_> {
                 _ => continue,
             };
             self.out.actions.push(Action::PatchSync(sync.part, spec));
-            outcome = self.wait_for(sync, "is being changed");
+            outcome = self.wait_for(sync, "is being updated");
         }
         outcome
     }
@@ -60,11 +60,11 @@ impl Step<'_> {
         let Some(sync) = self.seen.syncs.both().find(is_pending) else {
             return Ok(());
         };
-        let answered = json!({"trigger": {"manual": sync.status.observed_manual}});
+        let readable = json!({"trigger": {"manual": sync.status.observed_manual}});
         self.out
             .actions
-            .push(Action::PatchSync(sync.part, answered));
-        self.wait_for(sync, "is being changed")
+            .push(Action::PatchSync(sync.part, readable));
+        self.wait_for(sync, "is being updated")
     }
 
     pub(super) fn pause_schedules(&mut self) -> Outcome {
@@ -101,7 +101,7 @@ impl Step<'_> {
         self.set_syncs(paused, sync_now.then(|| self.trigger()))?;
         if paused {
             return skip(format!(
-                "The schedules stay paused; a resume operation overwrites what cluster {} holds.",
+                "The schedules stay paused. A resume operation will overwrite the data on cluster {}.",
                 self.target.cluster
             ));
         }
@@ -123,12 +123,14 @@ impl Step<'_> {
         }
         let why = match self.source.application().and_then(|_| self.sync()) {
             Err(Halt::Fail(_, why)) => why,
-            Err(Halt::Wait { by, .. }) if self.gives_up_on(self.source, self.age, FORCED_SYNC) => {
-                format!("{by}.")
+            Err(Halt::Wait(cause, _) | Halt::Blocked(cause, _))
+                if self.force_skips(self.source, self.age, FORCED_SYNC) =>
+            {
+                format!("{cause}.")
             }
             outcome => return outcome,
         };
-        let message = format!("The forced failover goes on without a final sync: {why}");
+        let message = format!("The forced failover continues without a final sync: {why}");
         self.out.actions.clear();
         self.out
             .notes
@@ -145,8 +147,8 @@ impl Step<'_> {
         };
         let trigger = self.trigger();
         let mut outcome = Ok(format!(
-            "Cluster {} holds a new backup of {}.",
-            self.target.cluster, self.source.cluster
+            "Synced from {} to {}.",
+            self.source.cluster, self.target.cluster
         ));
         for sync in self
             .seen
@@ -158,13 +160,9 @@ impl Step<'_> {
                 Some(run) if run.succeeded() => {}
                 Some(run) => {
                     let why = run.reason.as_deref().unwrap_or_default();
-                    return fail(
-                        reason::SYNC_FAILED,
-                        format!(
-                            "{sync} failed with {why}. Look with: {}",
-                            sync.describe(self.namespace())
-                        ),
-                    );
+                    let command = sync.object(self.namespace()).describe_command();
+                    let problem = Problem::new(format!("{sync} failed"), why).run(command);
+                    return fail(reason::SYNC_FAILED, problem);
                 }
                 None => {
                     if sync.trigger.manual.as_ref() != Some(&trigger) {
@@ -173,8 +171,7 @@ impl Step<'_> {
                             json!({"trigger": {"manual": trigger}}),
                         ));
                     }
-                    outcome =
-                        self.wait_for(sync, "has not ended the run that this operation asked for");
+                    outcome = self.wait_for(sync, "is running");
                 }
             }
         }

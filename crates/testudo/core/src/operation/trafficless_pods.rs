@@ -51,7 +51,7 @@ impl Step<'_> {
             if !(force && self.age >= FORCED_WAIT) {
                 outcome = wait(
                     format!(
-                        "Pod {namespace}/{name} of AppRestore {} is still on cluster {cluster} (spec.force removes one that stays Terminating)",
+                        "Pod {namespace}/{name} of AppRestore {} still exists on {cluster} (if it stays Terminating, set spec.force)",
                         pod.restore
                     ),
                     self.target.show_pods(),

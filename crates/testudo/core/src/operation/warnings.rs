@@ -1,4 +1,4 @@
-//! What a person must know although the operation completes.
+//! Warning conditions of an operation that completes.
 
 use farshore_common::{conditions, words};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
@@ -38,7 +38,7 @@ impl Step<'_> {
             .collect();
         if !left.is_empty() {
             let message = format!(
-                "The last sync did not copy {}: save that data from cluster {} before a reprotect.",
+                "The last sync did not copy {}. Save that data from cluster {} before a reprotect.",
                 dated(&left),
                 self.source.cluster
             );
@@ -50,7 +50,7 @@ impl Step<'_> {
                 .collect();
             if !newer.is_empty() {
                 let message = format!(
-                    "The volumes are of different backups: the last whole one is of {}, and a later one replaced {}. Check that they fit together.",
+                    "The volumes come from different backups: the last complete one is from {}, and a later one replaced {}. Check that they are consistent.",
                     words::moment(point.0),
                     dated(&newer)
                 );
@@ -79,7 +79,7 @@ fn dated(volumes: &[&Volume]) -> String {
         let date = volume
             .backup_time
             .as_ref()
-            .map(|at| format!(" (data of {})", words::moment(at.0)));
+            .map(|at| format!(" (data from {})", words::moment(at.0)));
         format!(
             "PVC {}/{}{}",
             volume.namespace,

@@ -1,8 +1,9 @@
-//! A run in progress: first its backup, then its restore (S3).
+//! A run in progress: first its backup, then its restore.
 
 use std::time::Duration;
 
-use farshore_common::words::Wait;
+use farshore_common::meta;
+use farshore_common::{ObjectRef, Problem};
 use farshore_testudo_api::app_backup::{
     AppBackupSpec, BackupAction, BackupActionType, BackupState,
 };
@@ -23,7 +24,7 @@ impl Pass<'_> {
                 self.fail(
                     run,
                     RESTORE_FAILED,
-                    &format!("The name of AppRestore {name} is taken by that of another backup."),
+                    &format!("AppRestore {name} already exists for another backup."),
                 );
             }
             Some(restore) => self.follow(run, name, restore),
@@ -34,13 +35,13 @@ impl Pass<'_> {
                 self.fail(
                     run,
                     RESTORE_FAILED,
-                    &format!("AppRestore {name} was deleted before it had ended."),
+                    &format!("AppRestore {name} was deleted while it was running."),
                 );
             }
-            None if self.is_superseded(&run) => self.give_way(run),
+            None if self.is_superseded(&run) => self.supersede(run),
             None => match self.request(&mut run, name) {
-                Ok(()) => self.go_on(run),
-                Err(fault) => self.fail(run, fault.reason, &fault.message),
+                Ok(()) => self.keep_running(run),
+                Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),
             },
         }
     }
@@ -75,14 +76,14 @@ impl Pass<'_> {
         let (observed, sync) = (self.observed, &self.observed.sync);
         let name = run.backup_name.as_deref().unwrap_or_default();
         let failed = |why: &str| {
-            let look = sync.describe("appbackup", &sync.app_backup());
-            Fault::new(
-                reason::BACKUP_FAILED,
-                format!(
-                    "Backup {name} on cluster {} {why}. Look with: {look}",
-                    run.source_cluster
-                ),
-            )
+            let app = ObjectRef::new(
+                "AppBackup",
+                meta::namespace(&sync.metadata),
+                &sync.app_backup(),
+            );
+            let fact = format!("Backup {name} on cluster {} failed", run.source_cluster);
+            let problem = Problem::new(fact, why).run(app.describe_command());
+            Fault::new(reason::BACKUP_FAILED, problem.to_string())
         };
         match observed
             .backup
@@ -92,11 +93,11 @@ impl Pass<'_> {
             Some(record) => match (record.managed_status, &record.message) {
                 (BackupState::InProgress, _) => Ok(false),
                 (BackupState::Completed, _) => Ok(true),
-                (_, Some(why)) => Err(Fault::new(reason::BACKUP_FAILED, why)),
-                (_, None) => Err(failed(&format!("is {}", record.phase))),
+                (_, Some(why)) => Err(Fault::new(reason::BACKUP_FAILED, why.as_str())),
+                (_, None) => Err(failed(&format!("it is {}", record.phase))),
             },
             None if self.now >= run.start_time.0 + observed.settings.backup_unknown_max_wait => {
-                Err(failed("was never begun, or was deleted"))
+                Err(failed("it never started, or was deleted"))
             }
             None => {
                 let (instance, _) = self.parents()?;
@@ -153,36 +154,17 @@ impl Pass<'_> {
         if self.is_superseded(&run) && restore.spec.action.is_none() {
             self.out.step = Some(Step::Withdraw(name));
         }
-        self.go_on(run);
+        self.keep_running(run);
     }
 
     /// Keeps the run, and points to the object that knows the details and the deadline.
-    pub(super) fn go_on(&mut self, run: Run) {
-        let sync = &self.observed.sync;
-        let (kind, name, next) = match &run.restore_name {
-            Some(name) => (
-                "AppRestore",
-                name.clone(),
-                "It ends when the restore is verified, fails or times out",
-            ),
-            None => (
-                "AppBackup",
-                sync.app_backup(),
-                "The restore follows when the backup has completed",
-            ),
-        };
-        let wait = Wait {
-            what: format!(
-                "The run from cluster {} to {} waits for {kind} {name}",
-                run.source_cluster, run.target_cluster
-            ),
-            by: "it is in progress".into(),
-            since: Some(run.start_time.0),
-            next,
-            command: sync.describe(&kind.to_lowercase(), &name),
-        };
+    pub(super) fn keep_running(&mut self, run: Run) {
+        let backup = self.observed.sync.app_backup();
         let status = &mut self.out.status;
-        status.message = Some(wait.to_string());
+        status.message = Some(match &run.restore_name {
+            Some(name) => format!("Restoring on {} (AppRestore {name}).", run.target_cluster),
+            None => format!("Backing up {} (AppBackup {backup}).", run.source_cluster),
+        });
         status.last_restore_name = run.restore_name.clone().or(status.last_restore_name.take());
         status.run = Some(run);
     }

@@ -1,4 +1,4 @@
-//! DataSync and ResourceSync (S3): when a run starts, and its way through an AppBackup and an AppRestore.
+//! DataSync and ResourceSync: when a run starts, and its way through an AppBackup and an AppRestore.
 //!
 //! A run is in status before anything is made for it, and the names of what is made follow from it. So an operator that
 //! dies finds the same backup and the same restore again.
@@ -16,6 +16,7 @@ mod trigger;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use farshore_common::meta;
 use farshore_common::{Note, conditions};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupSpec};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreSpec, Part};
@@ -28,14 +29,14 @@ use farshore_testudo_api::sync::{
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-pub use start::Survey;
+pub use start::Inventory;
 
 use super::readiness::{Fault, Report};
 use super::settings::Settings;
 
 /// A DataSync or a ResourceSync.
 #[derive(Clone, Debug)]
-pub struct Subject {
+pub struct AnySync {
     /// Which of the two.
     pub part: Part,
     /// Its metadata.
@@ -51,7 +52,7 @@ pub struct Subject {
     excluded: Vec<String>,
 }
 
-impl From<DataSync> for Subject {
+impl From<DataSync> for AnySync {
     fn from(sync: DataSync) -> Self {
         Self {
             part: Part::Data,
@@ -67,7 +68,7 @@ impl From<DataSync> for Subject {
     }
 }
 
-impl From<ResourceSync> for Subject {
+impl From<ResourceSync> for AnySync {
     fn from(sync: ResourceSync) -> Self {
         Self {
             part: Part::Resources,
@@ -83,10 +84,10 @@ impl From<ResourceSync> for Subject {
     }
 }
 
-impl Subject {
+impl AnySync {
     /// Its name.
     pub fn name(&self) -> &str {
-        self.metadata.name.as_deref().unwrap_or_default()
+        meta::name(&self.metadata)
     }
 
     /// Its kind.
@@ -97,7 +98,7 @@ impl Subject {
         }
     }
 
-    /// The labels of what it makes (S3).
+    /// The labels of what it makes.
     pub fn labels(&self) -> BTreeMap<&'static str, String> {
         BTreeMap::from([
             (labels::ORIGIN, labels::ORIGIN_INSTANCE.into()),
@@ -125,20 +126,13 @@ impl Subject {
             Part::Resources => names::resource_restore(self.name(), &backup),
         }
     }
-
-    fn describe(&self, kind: &str, name: &str) -> String {
-        format!(
-            "kubectl -n {} describe {kind} {name}",
-            self.metadata.namespace.as_deref().unwrap_or_default()
-        )
-    }
 }
 
 /// What the decision needs.
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// The sync.
-    pub sync: Subject,
+    pub sync: AnySync,
     /// When it was looked at. What is read depends on what is due, so the decision goes by the same moment.
     pub now: Timestamp,
     /// The operator's limits.
@@ -152,11 +146,11 @@ pub struct Observed {
     /// The AppRestore of the run in progress, if that exists.
     pub restore: Option<AppRestore>,
     /// Both clusters, or why no run can begin. Read only when a run with a backup is [`Self::due`].
-    pub survey: Option<Result<Survey, Fault>>,
+    pub inventory: Option<Result<Inventory, Fault>>,
 }
 
 impl Observed {
-    /// Source and target: the instance's roles, else those of its DisasterConfig (S3).
+    /// Source and target: the instance's roles, else those of its DisasterConfig.
     pub fn direction(&self) -> Option<(&str, &str)> {
         let fallback = self
             .config
@@ -204,7 +198,7 @@ pub fn decide(observed: &Observed) -> Decision {
     let (sync, now) = (&observed.sync, observed.now);
     let mut pass = Pass {
         observed,
-        now: Timestamp::from_second(now.as_second()).unwrap_or(now),
+        now: meta::time(now).0,
         out: Decision {
             status: sync.status.clone(),
             ..Decision::default()

@@ -1,8 +1,9 @@
-//! The end of a run, and what status then says about the standby.
+//! The end of a run, and the state of the standby after it.
 
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::meta;
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{
     AppRestoreStatus, Part, RestorePhase, Volume, VolumeState,
@@ -34,7 +35,7 @@ impl Pass<'_> {
                 self.take_volumes(&run, &restore.volumes);
                 self.tear(&run);
             } else if restore.status == Some(RestorePhase::Cancelled) && self.is_superseded(&run) {
-                return self.give_way(run);
+                return self.supersede(run);
             }
             let reason = restore
                 .reason
@@ -62,7 +63,7 @@ impl Pass<'_> {
             .filter(|n| *n > 0);
         let name = names::restore(run.restore_name.as_deref().unwrap_or_default());
         self.warn(condition::RESTORE_WARNINGS, warnings.map(|n| {
-            format!("Objects on cluster {0} may be outdated; warnings of Velero: {n}. Look with: velero --kubecontext {0} restore describe {name}", run.target_cluster)
+            format!("Objects on cluster {0} may be outdated (Velero warnings: {n}). Run: velero --kubecontext {0} restore describe {name}", run.target_cluster)
         }));
     }
 
@@ -78,7 +79,7 @@ impl Pass<'_> {
         let skipped: Vec<&Volume> = volumes.iter().filter(|v| is_skipped(v)).collect();
         let lacks = |volumes: &[&Volume]| {
             format!(
-                "The backup has no data of {}. Velero reads a volume through a running pod: start one, or label the PVC velero.io/exclude-from-backup=true. Look with: kubectl --context {} -n {} get pods,pvc",
+                "The backup has no data for {}. Velero needs a running pod to read a volume. Start one, or label the PVC velero.io/exclude-from-backup=true. Run: kubectl --context {} -n {} get pods,pvc",
                 words::list_by(volumes, |volume| why_skipped(volume)),
                 run.source_cluster,
                 volumes[0].namespace
@@ -103,7 +104,7 @@ impl Pass<'_> {
             condition::STALE_FILES,
             (!stale.is_empty()).then(|| {
                 format!(
-                    "Cluster {} may hold files that the source has deleted, in {}.",
+                    "Cluster {} may still have files that were deleted on the source: {}.",
                     run.target_cluster,
                     words::list(&stale)
                 )
@@ -186,10 +187,10 @@ impl Pass<'_> {
         let sync = &self.observed.sync;
         self.out.status.torn = Some(run.clone());
         let message = format!(
-            r#"The application must not start on cluster {}: AppRestore {} wrote to its volumes and did not succeed. The next successful run mends that. Without the source, restore the backup again with: kubectl -n {} patch datasync {} --type merge -p '{{"spec":{{"trigger":{{"repair":"{}"}}}}}}'"#,
+            r#"Do not start the application on cluster {}: AppRestore {} left its volumes partly written. The next successful sync fixes this. If the source is lost, restore the same backup again. Run: kubectl -n {} patch datasync {} --type merge -p '{{"spec":{{"trigger":{{"repair":"{}"}}}}}}'"#,
             run.target_cluster,
             sync.app_restore(run),
-            sync.metadata.namespace.as_deref().unwrap_or_default(),
+            meta::namespace(&sync.metadata),
             sync.name(),
             self.now
         );
@@ -199,7 +200,7 @@ impl Pass<'_> {
     /// Ends a run that found no PVC.
     pub(super) fn skip(&mut self, run: Run) {
         let why = format!(
-            "The instance has no PVC on cluster {}: there is no data to copy.",
+            "The instance has no PVC on cluster {}, so there is no data to sync.",
             run.source_cluster
         );
         self.succeed(run, RunResult::Skipped);
@@ -210,8 +211,8 @@ impl Pass<'_> {
         // A run each minute would drown all other events.
         if self.out.status.consecutive_failures > 0 || self.out.status.last_success.is_none() {
             let news = format!(
-                "Cluster {} holds what {} had at {}.",
-                run.target_cluster, run.source_cluster, run.backup_time.0
+                "Synced from {} to {}. Recovery point: {}.",
+                run.source_cluster, run.target_cluster, run.backup_time.0
             );
             self.out.notes.push(Note::normal("Synced", news));
         }
@@ -222,8 +223,8 @@ impl Pass<'_> {
             (Some(Time(self.now)), status.history.last().cloned());
     }
 
-    pub(super) fn give_way(&mut self, run: Run) {
-        let why = "The run gave way to a failover or a repair before it had restored anything. The standby is as it was.";
+    pub(super) fn supersede(&mut self, run: Run) {
+        let why = "A failover or repair superseded the sync before it restored anything. The standby is unchanged.";
         self.out.status.next_retry_time = Some(Time(self.now));
         self.end(run, RunResult::Failed, Some((reason::SUPERSEDED, why)));
     }
@@ -235,10 +236,7 @@ impl Pass<'_> {
         status.consecutive_failures = status.consecutive_failures.saturating_add(1);
         status.next_retry_time = Some(Time(retry));
         self.out.notes.push(Note::warning(reason, why));
-        let message = format!(
-            "The run failed at {} and is repeated by {retry}, unless the sync is paused. {why}",
-            self.now
-        );
+        let message = format!("The sync failed and will be retried unless paused. {why}");
         self.end(run, RunResult::Failed, Some((reason, &message)));
     }
 
@@ -308,7 +306,7 @@ fn why_skipped(volume: &Volume) -> String {
             volume.pod.as_deref().unwrap_or_default()
         ),
         VolumeState::NotMounted => "no pod mounts it".into(),
-        _ => "Velero skipped it, as it does block and hostPath volumes".into(),
+        _ => "skipped by Velero, as are block and hostPath volumes".into(),
     };
     format!("PVC {}/{} ({why})", volume.namespace, volume.pvc)
 }

@@ -1,4 +1,4 @@
-//! Which backups and AppRestores of a sync go.
+//! Retention: which backups and AppRestores of a sync are deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use farshore_testudo_api::app_restore::AppRestore;
 use farshore_testudo_api::velero::{COMPLETED, has_ended};
 use serde_json::Value;
 
-use super::Subject;
+use super::AnySync;
 
 const DEFAULT_KEEP: usize = 7;
 
@@ -23,7 +23,7 @@ pub struct Surplus<'a> {
 /// What goes of the sync's `restores` and of its `backups`, each with its cluster. `others` are the AppRestores of drills
 /// and users: a backup stays while one of them reads it.
 pub fn surplus<'a>(
-    sync: &Subject,
+    sync: &AnySync,
     restores: &'a [AppRestore],
     backups: &'a [(String, Value)],
     others: &[AppRestore],

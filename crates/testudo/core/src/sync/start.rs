@@ -26,7 +26,7 @@ const ACCEPT_RECREATED: &str = "testudo.softcdata.com/accept-recreated";
 
 /// Both clusters before a run.
 #[derive(Clone, Debug, Default)]
-pub struct Survey {
+pub struct Inventory {
     /// Protected namespaces that the source lacks or is deleting.
     pub lost_namespaces: Vec<String>,
     /// In the protected namespaces of the source: the PVCs; for a ResourceSync that maps their classes, the Ingresses.
@@ -41,7 +41,7 @@ pub struct Survey {
     pub velero_version: Option<String>,
 }
 
-impl Survey {
+impl Inventory {
     /// Those of a DataSync's volumes that the standby has a copy of and the source no longer has.
     pub fn gone<'v>(&self, volumes: &'v [Volume]) -> impl Iterator<Item = &'v Volume> {
         volumes.iter().filter(|v| {
@@ -65,7 +65,7 @@ impl Survey {
             };
             if let Some(lost) = self.gone(volumes).find(is_needed) {
                 return Some(format!(
-                    "{who} mounts PVC {}, which the source no longer has. If that is a loss, fail over with skipFinalSync; if not, remove the volume from the workload.",
+                    "{who} mounts PVC {}, which the source no longer has. If the data was lost, fail over with skipFinalSync. Otherwise remove the volume from the workload.",
                     lost.pvc
                 ));
             }
@@ -76,7 +76,7 @@ impl Survey {
                     && label(claim, "velero.io/exclude-from-backup") != "true"
             })?;
             Some(format!(
-                "{who} mounts PVC {}, but the instance's labelSelector selects neither that nor a pod of it. Label the pod template and the PVC, or label the PVC velero.io/exclude-from-backup=true.",
+                "{who} mounts PVC {}, but the instance's labelSelector selects neither the PVC nor its pods. Label the pod template and the PVC, or label the PVC velero.io/exclude-from-backup=true.",
                 name(claim)
             ))
         })
@@ -92,7 +92,7 @@ impl Survey {
             .collect();
         long.dedup();
         (!long.is_empty()).then(|| format!(
-            "Velero on cluster {} cannot maintain BackupRepository {}, whose name has more than {LABEL_LIMIT} characters: deleted backups free no space. Upgrade Velero to 1.18.",
+            "Velero on cluster {} cannot maintain BackupRepository {}: the name exceeds {LABEL_LIMIT} characters. Deleted backups free no space. Upgrade Velero to 1.18.",
             run.source_cluster,
             words::list(&long)
         ))
@@ -149,18 +149,18 @@ impl<'a> Pass<'a> {
             backup_name: Some(names::backup(&sync.app_backup(), run.backup_time.0)),
             ..run.clone()
         };
-        if let Some(Ok(survey)) = &self.observed.survey
+        if let Some(Ok(inventory)) = &self.observed.inventory
             && sync.part == Part::Data
         {
             self.warn(
                 condition::REPOSITORY_NAME_TOO_LONG,
-                survey.unmaintained(&run),
+                inventory.unmaintained(&run),
             );
         }
         match self.has_work(&named) {
             Ok(true) => self.begin(named),
             Ok(false) => self.skip(run),
-            Err(fault) => self.fail(run, fault.reason, &fault.message),
+            Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),
         }
     }
 
@@ -205,48 +205,48 @@ impl<'a> Pass<'a> {
         (status.state, status.reason, status.next_retry_time) =
             (Some(SyncState::InProgress), None, None);
         status.last_backup_name.clone_from(&run.backup_name);
-        self.go_on(run);
+        self.keep_running(run);
     }
 
     fn has_work(&self, run: &Run) -> Result<bool, Fault> {
         let (instance, config) = self.parents()?;
         self.restore_spec(run)?;
-        let Some(survey) = &self.observed.survey else {
+        let Some(inventory) = &self.observed.inventory else {
             return Ok(true);
         };
-        let survey = survey.as_ref().map_err(Clone::clone)?;
+        let inventory = inventory.as_ref().map_err(Clone::clone)?;
         // Such a loss is a disaster, and must not become the restore point.
         let lost = |what: &str| {
             let why = format!(
-                "Cluster {} has no {what}. If that is a loss, fail over with skipFinalSync; if not, create the instance anew.",
+                "Cluster {} no longer has {what}. If the data was lost, fail over with skipFinalSync. Otherwise recreate the instance.",
                 run.source_cluster
             );
             Err(Fault::new(reason::DEPENDENCY_FAILED, why))
         };
-        if !survey.lost_namespaces.is_empty() {
+        if !inventory.lost_namespaces.is_empty() {
             return lost(&format!(
                 "namespace {}",
-                words::list(&survey.lost_namespaces)
+                words::list(&inventory.lost_namespaces)
             ));
         }
         let status = &self.observed.sync.status;
         let had_data = status.torn.is_some() || !status.volumes.is_empty();
-        let selected = survey.selected(instance);
+        let selected = inventory.selected(instance);
         if let Some(claim) = selected.iter().find(|claim| self.is_recreated(claim, run)) {
             let (cluster, namespace, name) = (&run.source_cluster, namespace(claim), name(claim));
             return Err(Fault::new(
                 reason::DEPENDENCY_FAILED,
                 format!(
-                    "PVC {namespace}/{name} was created anew on cluster {cluster}, and a sync would erase the standby's copy of the old one. If that is a loss, fail over with skipFinalSync; if not: kubectl --context {cluster} -n {namespace} annotate pvc {name} {ACCEPT_RECREATED}=true"
+                    "PVC {namespace}/{name} was recreated on cluster {cluster}. A sync would erase the old data on the standby. If the data was lost, fail over with skipFinalSync. Otherwise accept the new PVC. Run: kubectl --context {cluster} -n {namespace} annotate pvc {name} {ACCEPT_RECREATED}=true"
                 ),
             ));
         }
-        if let Some(why) = survey.missed_claim(instance, &status.volumes) {
+        if let Some(why) = inventory.missed_claim(instance, &status.volumes) {
             return Err(Fault::new(reason::DEPENDENCY_FAILED, why));
         }
         let (kind, field) = match self.observed.sync.part {
             Part::Data if selected.is_empty() && had_data => {
-                return lost("PVC of the instance any more");
+                return lost("any PVC of the instance");
             }
             Part::Data if selected.is_empty() => return Ok(false),
             Part::Data => (ClassKind::Storage, "storageClassName"),
@@ -265,7 +265,7 @@ impl<'a> Pass<'a> {
                 &config.target_cluster,
                 &run.source_cluster,
             )
-            .and_then(|direction| check_classes(policy, kind, direction, &used, &survey.classes))
+            .and_then(|direction| check_classes(policy, kind, direction, &used, &inventory.classes))
             .map_err(|refusal| Fault::new(BUILD_RESTORE_SPEC_FAILED, refusal.to_string()))?;
         }
         Ok(true)
@@ -332,7 +332,10 @@ impl<'a> Pass<'a> {
         if let Some(overlap) = own.and_then(|own| conditions::get(own, OVERLAP))
             && run.trigger != Cause::Repair
         {
-            return Err(Fault::new(reason::DEPENDENCY_FAILED, &overlap.message));
+            return Err(Fault::new(
+                reason::DEPENDENCY_FAILED,
+                overlap.message.as_str(),
+            ));
         }
         let request = templates::Request {
             part: sync.part,
@@ -340,7 +343,7 @@ impl<'a> Pass<'a> {
             config,
             point: run,
             trafficless: sync.trafficless.as_ref(),
-            // [S3] also asks for the state Initializing, which the first failure ends.
+            // Not the state Initializing: the first failure ends that.
             first: sync
                 .status
                 .last_success

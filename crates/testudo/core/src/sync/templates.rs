@@ -1,4 +1,4 @@
-//! What a sync or a drill asks Velero to back up and to restore (S3).
+//! What a sync or a drill asks Velero to back up and to restore.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::app_restore::{DATA, skeleton};
 use crate::modifiers::{self, Direction, system};
 
-/// Made anew by controllers on the other side. Copies would start pods, point at the source's, or fail to be updated.
+/// Recreated by controllers on the other side. Copies would start pods, point at the source's, or fail to be updated.
 const DERIVED: [&str; 8] = [
     "replicasets.apps",
     "replicationcontrollers",
@@ -136,7 +136,7 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         Part::Data => {
             template["includedResources"] = json!(data_resources());
             let mut rules = vec![trafficless(request.trafficless)];
-            // [S3] names the mapped namespace; Velero matches the one in the backup.
+            // Velero matches the namespace in the backup, not the mapped one.
             let rebound = if request.first { namespaces } else { &moved };
             rules.extend((!rebound.is_empty()).then(|| system::volume_name_cleanup(rebound)));
             let own = instance
@@ -190,7 +190,7 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
         source_cluster: Some(point.source_cluster.clone()),
         storage_repository: Some(point.storage_repository.clone()),
         template: serde_json::from_value(template)
-            .map_err(|why| format!("restorePolicy gives no valid Restore: {why}"))?,
+            .map_err(|why| format!("restorePolicy yields an invalid Velero Restore: {why}"))?,
         resource_modifier_rules: rules,
         image_rewrites,
         standby: Some(part),

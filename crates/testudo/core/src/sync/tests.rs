@@ -3,7 +3,7 @@ use serde_json::{Value, from_value, json};
 
 use super::*;
 
-struct World(Observed);
+struct SyncEnv(Observed);
 
 fn volumes(states: &[&str]) -> Value {
     let volume = |(n, state)| json!({"namespace": "shop", "pvc": format!("v{n}"), "state": state});
@@ -18,7 +18,7 @@ fn torn() -> Value {
     json!({"status": "PartiallyFailed", "volumesWritten": true, "volumes": volumes(&["Verified", "Failed"])})
 }
 
-impl World {
+impl SyncEnv {
     fn new() -> Self {
         Self(Observed {
             sync: DataSync::new("shop", from_value(json!({"instance": "shop"})).unwrap()).into(),
@@ -28,7 +28,7 @@ impl World {
             config: from_value(json!({"sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3"})).unwrap(),
             backup: None,
             restore: None,
-            survey: Some(Ok(Survey { objects: vec![json!({})], ..Survey::default() })),
+            inventory: Some(Ok(Inventory { objects: vec![json!({})], ..Inventory::default() })),
         })
     }
 
@@ -95,126 +95,123 @@ impl World {
 
 #[test]
 fn direction_follows_the_runtime_roles_and_falls_back_to_the_config() {
-    let mut world = World::new();
-    assert_eq!(world.run(succeeded(&[])).cluster, "west");
-    world.instance(json!({"primaryCluster": "west", "secondaryCluster": "east"}));
-    assert_eq!(world.again(succeeded(&[])).cluster, "east");
-    assert_eq!(world.0.backup.unwrap().spec.cluster, "west");
+    let mut env = SyncEnv::new();
+    assert_eq!(env.run(succeeded(&[])).cluster, "west");
+    env.instance(json!({"primaryCluster": "west", "secondaryCluster": "east"}));
+    assert_eq!(env.again(succeeded(&[])).cluster, "east");
+    assert_eq!(env.0.backup.unwrap().spec.cluster, "west");
 }
 
 #[test]
 fn a_tick_during_a_run_is_skipped_and_those_of_an_outage_are_caught_up_once() {
-    let mut world = World::new();
-    world.0.sync.trigger.schedule = Some("* * * * *".into());
-    assert_eq!(world.due(0), Some(Cause::Initial));
-    world.look();
-    assert_eq!(world.due(70), None);
-    world.run(succeeded(&[]));
-    assert_eq!((world.due(119), world.status().overruns), (None, 1));
-    assert_eq!(world.due(3630), Some(Cause::Schedule));
-    world.run(succeeded(&[]));
+    let mut env = SyncEnv::new();
+    env.0.sync.trigger.schedule = Some("* * * * *".into());
+    assert_eq!(env.due(0), Some(Cause::Initial));
+    env.look();
+    assert_eq!(env.due(70), None);
+    env.run(succeeded(&[]));
+    assert_eq!((env.due(119), env.status().overruns), (None, 1));
+    assert_eq!(env.due(3630), Some(Cause::Schedule));
+    env.run(succeeded(&[]));
     assert_eq!(
-        (world.due(3659), world.due(3660)),
+        (env.due(3659), env.due(3660)),
         (None, Some(Cause::Schedule))
     );
 }
 
 #[test]
 fn pause_stops_the_schedule_but_neither_a_running_nor_a_manual_sync() {
-    let mut world = World::new();
-    world.0.sync.trigger.schedule = Some("* * * * *".into());
-    world.look();
-    world.0.sync.paused = true;
-    world.run(succeeded(&[]));
-    assert_eq!(world.due(600), None);
-    world.ask();
-    assert_eq!(world.due(600), Some(Cause::Manual));
+    let mut env = SyncEnv::new();
+    env.0.sync.trigger.schedule = Some("* * * * *".into());
+    env.look();
+    env.0.sync.paused = true;
+    env.run(succeeded(&[]));
+    assert_eq!(env.due(600), None);
+    env.ask();
+    assert_eq!(env.due(600), Some(Cause::Manual));
 }
 
 #[test]
 fn a_manual_trigger_is_never_answered_by_a_run_that_began_before_it() {
-    let mut world = World::new();
-    world.look();
-    let stamp = world.ask();
-    let older = world.run(succeeded(&[]));
-    assert_eq!(world.status().answer_to(&stamp), None);
+    let mut env = SyncEnv::new();
+    env.look();
+    let stamp = env.ask();
+    let older = env.run(succeeded(&[]));
+    assert_eq!(env.status().answer_to(&stamp), None);
     assert_ne!(
-        world.run(succeeded(&[])).backup_source,
+        env.run(succeeded(&[])).backup_source,
         older.backup_source,
         "also within one second"
     );
-    assert!(world.status().answer_to(&stamp).unwrap().succeeded());
-    assert_eq!(world.due(9999), None);
+    assert!(env.status().answer_to(&stamp).unwrap().succeeded());
+    assert_eq!(env.due(9999), None);
 }
 
 #[test]
 fn a_trigger_that_cannot_be_read_is_reported() {
-    let mut world = World::new();
-    world.run(succeeded(&[]));
-    world.0.sync.trigger.manual = Some("now".into());
-    world.look();
+    let mut env = SyncEnv::new();
+    env.run(succeeded(&[]));
+    env.0.sync.trigger.manual = Some("now".into());
+    env.look();
     assert!(
-        world.status().run.is_none()
-            && conditions::is_true(&world.status().conditions, "InvalidTrigger")
+        env.status().run.is_none()
+            && conditions::is_true(&env.status().conditions, "InvalidTrigger")
     );
 }
 
 #[test]
 fn a_failed_first_sync_is_retried_with_back_off_and_still_clears_volume_name() {
-    let mut world = World::new();
+    let mut env = SyncEnv::new();
     for retry in [30, 90, 210] {
-        world.run(json!({"status": "Failed"}));
+        env.run(json!({"status": "Failed"}));
         assert_eq!(
-            (world.due(retry - 1), world.due(retry)),
+            (env.due(retry - 1), env.due(retry)),
             (None, Some(Cause::Retry))
         );
     }
     assert_eq!(
-        (&world.status().last_sync_time, &world.status().torn),
+        (&env.status().last_sync_time, &env.status().torn),
         (&None, &None)
     );
     let clears = |spec: AppRestoreSpec| json!(spec).to_string().contains("/spec/volumeName");
-    assert!(clears(world.run(succeeded(&[]))));
-    assert!(!clears(world.again(succeeded(&[]))));
+    assert!(clears(env.run(succeeded(&[]))));
+    assert!(!clears(env.again(succeeded(&[]))));
 }
 
 #[test]
 fn without_a_pvc_a_run_is_skipped() {
-    let mut world = World::new();
-    world.0.survey = Some(Ok(Survey::default()));
-    assert_eq!(world.look(), None);
+    let mut env = SyncEnv::new();
+    env.0.inventory = Some(Ok(Inventory::default()));
+    assert_eq!(env.look(), None);
     assert_eq!(
-        (world.status().state, world.status().history[0].status),
+        (env.status().state, env.status().history[0].status),
         (Some(SyncState::Ready), Some(RunResult::Skipped))
     );
     assert!(conditions::is_true(
-        &world.status().conditions,
+        &env.status().conditions,
         "NoDataVolumes"
     ));
 }
 
 #[test]
 fn a_locked_standby_ends_a_run_and_is_only_repaired() {
-    let mut world = World::new();
-    let broken = world.run(torn());
-    world.ask();
-    world.look();
-    world.instance(json!({"standbyLock": "Failover"}));
-    assert_eq!(world.look(), None);
-    assert_eq!(world.status().reason.as_deref(), Some("Superseded"));
-    world.ask();
-    assert_eq!(world.due(999), None);
-    world.0.sync.trigger.repair = Some("1".into());
+    let mut env = SyncEnv::new();
+    let broken = env.run(torn());
+    env.ask();
+    env.look();
+    env.instance(json!({"standbyLock": "Failover"}));
+    assert_eq!(env.look(), None);
+    assert_eq!(env.status().reason.as_deref(), Some("Superseded"));
+    env.ask();
+    assert_eq!(env.due(999), None);
+    env.0.sync.trigger.repair = Some("1".into());
     assert_eq!(
-        world
-            .run(succeeded(&["Verified", "Verified"]))
-            .backup_source,
+        env.run(succeeded(&["Verified", "Verified"])).backup_source,
         broken.backup_source
     );
-    assert_eq!(world.status().torn, None);
+    assert_eq!(env.status().torn, None);
     assert_eq!(
-        world
-            .status()
+        env.status()
             .last_success
             .as_ref()
             .unwrap()
@@ -227,23 +224,23 @@ fn a_locked_standby_ends_a_run_and_is_only_repaired() {
 
 #[test]
 fn a_repair_never_goes_to_the_primary() {
-    let mut world = World::new();
-    world.run(torn());
-    world.instance(json!({"primaryCluster": "west", "secondaryCluster": "east"}));
-    world.0.sync.trigger.repair = Some("1".into());
-    world.look();
-    assert_eq!(world.status().run, None);
+    let mut env = SyncEnv::new();
+    env.run(torn());
+    env.instance(json!({"primaryCluster": "west", "secondaryCluster": "east"}));
+    env.0.sync.trigger.repair = Some("1".into());
+    env.look();
+    assert_eq!(env.status().run, None);
 }
 
 #[test]
 fn a_torn_volume_stays_torn_while_no_backup_has_it() {
-    let mut world = World::new();
-    world.run(torn());
-    world.again(json!({"status": "Failed", "volumesWritten": true, "volumes": volumes(&["Failed", "NotMounted"])}));
+    let mut env = SyncEnv::new();
+    env.run(torn());
+    env.again(json!({"status": "Failed", "volumesWritten": true, "volumes": volumes(&["Failed", "NotMounted"])}));
     for _ in 0..2 {
-        world.again(succeeded(&["Verified", "NotMounted"]));
+        env.again(succeeded(&["Verified", "NotMounted"]));
         assert_eq!(
-            (world.status().state, world.status().torn.is_some()),
+            (env.status().state, env.status().torn.is_some()),
             (Some(SyncState::Failed), true)
         );
     }
@@ -251,7 +248,7 @@ fn a_torn_volume_stays_torn_while_no_backup_has_it() {
 
 #[test]
 fn a_volume_without_data_fails_the_run_unless_it_is_known_to_be_unused() {
-    let mut world = World::new();
+    let mut env = SyncEnv::new();
     for (states, ready) in [
         (["NotMounted", "NotMounted"], false),
         (["Verified", "NotMounted"], true),
@@ -262,15 +259,15 @@ fn a_volume_without_data_fails_the_run_unless_it_is_known_to_be_unused() {
         (["Verified", "NotMounted"], false),
         (["Verified", "NotMounted"], true),
     ] {
-        world.again(succeeded(&states));
+        env.again(succeeded(&states));
         assert_eq!(
-            world.status().state == Some(SyncState::Ready),
+            env.status().state == Some(SyncState::Ready),
             ready,
             "{states:?}"
         );
     }
     assert!(
-        conditions::get(&world.status().conditions, "VolumesSkipped")
+        conditions::get(&env.status().conditions, "VolumesSkipped")
             .unwrap()
             .message
             .contains("shop/v1")
@@ -279,8 +276,8 @@ fn a_volume_without_data_fails_the_run_unless_it_is_known_to_be_unused() {
 
 #[test]
 fn retention_spares_the_first_of_the_hour_the_restore_point_and_what_a_drill_reads() {
-    let mut world = World::new();
-    world.0.sync.keep_backups = Some(1);
+    let mut env = SyncEnv::new();
+    env.0.sync.keep_backups = Some(1);
     let failed = json!({"status": "Failed"});
     let runs = [
         succeeded(&[]),
@@ -290,7 +287,7 @@ fn retention_spares_the_first_of_the_hour_the_restore_point_and_what_a_drill_rea
         failed.clone(),
         failed,
     ]
-    .map(|end| world.again(end));
+    .map(|end| env.again(end));
     let backup = |spec: &AppRestoreSpec| {
         (
             "east".to_owned(),
@@ -299,7 +296,7 @@ fn retention_spares_the_first_of_the_hour_the_restore_point_and_what_a_drill_rea
     };
     let backups = runs.each_ref().map(backup);
     let surplus = retention::surplus(
-        &world.0.sync,
+        &env.0.sync,
         &[],
         &backups,
         &[AppRestore::new("drill", runs[1].clone())],
@@ -309,15 +306,15 @@ fn retention_spares_the_first_of_the_hour_the_restore_point_and_what_a_drill_rea
 
 #[test]
 fn a_drill_updates_and_clears_volume_name_only_when_mapped() {
-    let mut world = World::new();
-    world.run(succeeded(&[]));
+    let mut env = SyncEnv::new();
+    env.run(succeeded(&[]));
     for (to, namespaces) in [("shop", Value::Null), ("drill", json!(["shop", "drill"]))] {
         let mapping = BTreeMap::from([("shop".into(), to.into())]);
         let spec = templates::restore(&templates::Request {
             part: Part::Data,
-            instance: world.0.instance.as_ref().unwrap(),
-            config: world.0.config.as_ref().unwrap(),
-            point: &world.status().history[0],
+            instance: env.0.instance.as_ref().unwrap(),
+            config: env.0.config.as_ref().unwrap(),
+            point: &env.status().history[0],
             trafficless: None,
             first: false,
             drill: Some(templates::Drill {
@@ -338,57 +335,56 @@ fn a_drill_updates_and_clears_volume_name_only_when_mapped() {
 
 #[test]
 fn a_source_that_lost_all_its_pvcs_does_not_replace_the_restore_point() {
-    let mut world = World::new();
-    let good = world.run(succeeded(&["Verified"]));
-    world.0.survey = Some(Ok(Survey::default()));
-    world.ask();
-    world.look();
-    assert_eq!(world.status().state, Some(SyncState::Failed));
+    let mut env = SyncEnv::new();
+    let good = env.run(succeeded(&["Verified"]));
+    env.0.inventory = Some(Ok(Inventory::default()));
+    env.ask();
+    env.look();
+    assert_eq!(env.status().state, Some(SyncState::Failed));
     assert_eq!(
-        world.status().last_success.as_ref().unwrap().backup_name,
+        env.status().last_success.as_ref().unwrap().backup_name,
         Some(good.backup_source)
     );
 }
 
 #[test]
 fn a_pvc_that_was_created_anew_erases_the_standby_only_on_request() {
-    let mut world = World::new();
-    world.run(succeeded(&["Verified"]));
+    let mut env = SyncEnv::new();
+    env.run(succeeded(&["Verified"]));
     let mut claim = json!({"metadata": {"namespace": "shop", "name": "v0", "creationTimestamp": "1970-01-01T00:01:00Z"}});
-    let survey = |claim: &Value| {
-        Some(Ok(Survey {
+    let inventory = |claim: &Value| {
+        Some(Ok(Inventory {
             objects: vec![claim.clone()],
-            ..Survey::default()
+            ..Inventory::default()
         }))
     };
-    world.0.survey = survey(&claim);
+    env.0.inventory = inventory(&claim);
     for second in [100, 200] {
-        world.due(second);
-        world.ask();
-        world.look();
+        env.due(second);
+        env.ask();
+        env.look();
         assert!(
-            world
-                .status()
+            env.status()
                 .message
                 .as_ref()
                 .unwrap()
-                .contains("PVC shop/v0 was created anew")
+                .contains("PVC shop/v0 was recreated")
         );
     }
     claim["metadata"]["annotations"]["testudo.softcdata.com/accept-recreated"] = "true".into();
-    world.0.survey = survey(&claim);
-    world.again(succeeded(&["Verified"]));
-    assert_eq!(world.status().state, Some(SyncState::Ready));
+    env.0.inventory = inventory(&claim);
+    env.again(succeeded(&["Verified"]));
+    assert_eq!(env.status().state, Some(SyncState::Ready));
 }
 
 #[test]
 fn each_volume_is_dated_by_the_last_backup_that_had_it() {
-    let mut world = World::new();
-    world.run(succeeded(&["Verified", "Verified"]));
-    world.due(100);
-    world.again(succeeded(&["Verified", "PodNotRunning"]));
+    let mut env = SyncEnv::new();
+    env.run(succeeded(&["Verified", "Verified"]));
+    env.due(100);
+    env.again(succeeded(&["Verified", "PodNotRunning"]));
     let dates = [0, 1].map(|n| {
-        world.status().volumes[n]
+        env.status().volumes[n]
             .backup_time
             .as_ref()
             .unwrap()
@@ -405,26 +401,26 @@ fn a_pvc_that_is_replaced_lost_or_not_selected_fails_the_run_by_name() {
     let web =
         json!({"metadata": {"namespace": "shop", "labels": labels}, "spec": {"template": pod}});
     for (name, own, said) in [
-        ("v0", &labels, "shop/v0 was created anew"),
+        ("v0", &labels, "shop/v0 was recreated"),
         ("v1", &labels, "v0, which the source no longer has"),
         ("v0", &Value::Null, "v0, but the instance's labelSelector"),
     ] {
-        let mut world = World::new();
-        world.run(succeeded(&["Verified"]));
-        world.due(100);
-        world.again(succeeded(&["PodNotRunning"]));
-        world.0.instance.as_mut().unwrap().spec.label_selector =
+        let mut env = SyncEnv::new();
+        env.run(succeeded(&["Verified"]));
+        env.due(100);
+        env.again(succeeded(&["PodNotRunning"]));
+        env.0.instance.as_mut().unwrap().spec.label_selector =
             from_value(json!({"matchLabels": labels})).unwrap();
         let claim = json!({"metadata": {"namespace": "shop", "name": name, "labels": own, "creationTimestamp": "1970-01-01T00:01:00Z"}});
-        world.0.survey = Some(Ok(Survey {
+        env.0.inventory = Some(Ok(Inventory {
             objects: vec![claim],
             workloads: vec![web.clone()],
-            ..Survey::default()
+            ..Inventory::default()
         }));
-        world.ask();
-        world.look();
+        env.ask();
+        env.look();
         assert!(
-            world.status().message.as_ref().unwrap().contains(said),
+            env.status().message.as_ref().unwrap().contains(said),
             "{said}"
         );
     }
@@ -432,42 +428,42 @@ fn a_pvc_that_is_replaced_lost_or_not_selected_fails_the_run_by_name() {
 
 #[test]
 fn a_pvc_that_was_gone_for_some_runs_and_comes_back_erases_nothing() {
-    let mut world = World::new();
-    world.run(succeeded(&["Verified", "Verified"]));
+    let mut env = SyncEnv::new();
+    env.run(succeeded(&["Verified", "Verified"]));
     for second in [100, 200] {
-        world.due(second);
-        world.again(succeeded(&["Verified"]));
-        assert_eq!(world.status().state, Some(SyncState::Ready));
+        env.due(second);
+        env.again(succeeded(&["Verified"]));
+        assert_eq!(env.status().state, Some(SyncState::Ready));
     }
     let claim = json!({"metadata": {"namespace": "shop", "name": "v1", "creationTimestamp": "1970-01-01T00:03:00Z"}});
-    world.0.survey = Some(Ok(Survey {
+    env.0.inventory = Some(Ok(Inventory {
         objects: vec![claim],
-        ..Survey::default()
+        ..Inventory::default()
     }));
-    world.ask();
-    world.look();
-    let said = world.status().message.as_ref().unwrap();
-    assert!(said.contains("shop/v1 was created anew"), "{said}");
+    env.ask();
+    env.look();
+    let said = env.status().message.as_ref().unwrap();
+    assert!(said.contains("shop/v1 was recreated"), "{said}");
 }
 
 #[test]
 fn only_a_rule_that_the_standby_lacks_gives_a_drill_hosts_of_its_own() {
-    let mut world = World::new();
-    world.run(succeeded(&["Verified"]));
+    let mut env = SyncEnv::new();
+    env.run(succeeded(&["Verified"]));
     for (apply_to, renames) in [(json!([]), false), (json!(["drill"]), true)] {
         let patch =
             json!({"operation": "replace", "path": "/spec/rules/0/host", "value": "other.example"});
         let rule = json!({"id": "host", "mode": "veleroNative", "applyTo": apply_to,
             "conditions": {"groupResource": "ingresses.networking.k8s.io"}, "veleroRule": {"patches": [patch]}});
-        let mut instance = world.0.instance.clone().unwrap();
+        let mut instance = env.0.instance.clone().unwrap();
         instance.spec.restore_policy =
             from_value(json!({"useUnifiedDirectionResolver": true, "modifierRules": [rule]}))
                 .unwrap();
         let request = templates::Request {
             part: Part::Resources,
             instance: &instance,
-            config: world.0.config.as_ref().unwrap(),
-            point: world.status().last_success.as_ref().unwrap(),
+            config: env.0.config.as_ref().unwrap(),
+            point: env.status().last_success.as_ref().unwrap(),
             trafficless: None,
             first: false,
             drill: Some(templates::Drill {
@@ -490,14 +486,14 @@ fn a_repository_that_velero_cannot_maintain_is_named_and_the_run_goes_on() {
         (49, "v1.17.1", false),
         (50, "v1.18.0", false),
     ] {
-        let mut world = World::new();
-        world.0.survey = Some(Ok(Survey {
+        let mut env = SyncEnv::new();
+        env.0.inventory = Some(Ok(Inventory {
             objects: vec![json!({"metadata": {"namespace": "n".repeat(length)}})],
             velero_version: Some(version.into()),
-            ..Survey::default()
+            ..Inventory::default()
         }));
-        world.look();
-        let status = world.status();
+        env.look();
+        let status = env.status();
         let said = conditions::is_true(&status.conditions, condition::REPOSITORY_NAME_TOO_LONG);
         assert_eq!((said, status.state), (named, Some(SyncState::InProgress)));
     }
@@ -505,34 +501,34 @@ fn a_repository_that_velero_cannot_maintain_is_named_and_the_run_goes_on() {
 
 #[test]
 fn a_schedule_that_was_invalid_before_the_upgrade_stays_off_until_an_edit() {
-    let mut world = World::new();
-    world.0.sync.metadata.generation = Some(1);
+    let mut env = SyncEnv::new();
+    env.0.sync.metadata.generation = Some(1);
     // Leaves the condition that release 0.1.0 wrote for `@every`.
-    world.0.sync.trigger.schedule = Some("never".into());
-    world.run(succeeded(&[]));
-    world.0.sync.trigger.schedule = Some("@every 1m".into());
+    env.0.sync.trigger.schedule = Some("never".into());
+    env.run(succeeded(&[]));
+    env.0.sync.trigger.schedule = Some("@every 1m".into());
     for _ in 0..2 {
-        assert_eq!(world.due(600), None);
-        world.look();
-        let off = conditions::get(&world.status().conditions, "InvalidTrigger").unwrap();
+        assert_eq!(env.due(600), None);
+        env.look();
+        let off = conditions::get(&env.status().conditions, "InvalidTrigger").unwrap();
         assert_eq!(off.reason, "InvalidTrigger");
         assert!(off.message.contains("To turn it on"), "{}", off.message);
     }
-    world.0.sync.metadata.generation = Some(2);
-    assert_eq!(world.due(600), Some(Cause::Schedule));
+    env.0.sync.metadata.generation = Some(2);
+    assert_eq!(env.due(600), Some(Cause::Schedule));
 }
 
 #[test]
 fn an_invalid_manual_trigger_turns_no_schedule_off() {
     for schedule in ["@every 1m", "* * * * *"] {
-        let mut world = World::new();
-        world.0.sync.trigger.schedule = Some(schedule.into());
-        world.0.sync.trigger.manual = Some("now".into());
-        world.run(succeeded(&[]));
+        let mut env = SyncEnv::new();
+        env.0.sync.trigger.schedule = Some(schedule.into());
+        env.0.sync.trigger.manual = Some("now".into());
+        env.run(succeeded(&[]));
         assert!(conditions::is_true(
-            &world.status().conditions,
+            &env.status().conditions,
             "InvalidTrigger"
         ));
-        assert_eq!(world.due(600), Some(Cause::Schedule), "{schedule}");
+        assert_eq!(env.due(600), Some(Cause::Schedule), "{schedule}");
     }
 }

@@ -1,18 +1,18 @@
-//! When a run starts (S3).
+//! When a run starts.
 
 use farshore_common::conditions;
 use farshore_testudo_api::sync::Cause;
 use farshore_testudo_api::sync::condition::INVALID_TRIGGER;
 use jiff::Timestamp;
 
-use super::{Observed, Subject};
+use super::{AnySync, Observed};
 use crate::schedule::{self, Schedule};
 
 fn given(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.is_empty())
 }
 
-impl Subject {
+impl AnySync {
     fn schedule(&self) -> Option<Result<Schedule, String>> {
         let expression = given(&self.trigger.schedule)?;
         let parsed = Schedule::parse(expression, self.trigger.time_zone.as_deref());
@@ -46,7 +46,7 @@ impl Subject {
     /// Reason and message of the condition `InvalidTrigger`.
     pub(super) fn invalid_trigger(&self) -> Option<(&'static str, String)> {
         let manual = given(&self.trigger.manual).filter(|_| self.manual().is_none());
-        let manual = manual.map(|stamp| format!("trigger.manual {stamp:?} is no RFC 3339 timestamp; write the output of: date -u +%FT%TZ"));
+        let manual = manual.map(|stamp| format!("trigger.manual {stamp:?} is not an RFC 3339 timestamp. To get one, run: date -u +%FT%TZ"));
         // The usual reason would turn such a schedule off at the next reconcile.
         let reason = match self.has_new_form() && matches!(self.schedule(), Some(Ok(_))) {
             true => "InvalidManualTrigger",
@@ -81,7 +81,7 @@ impl Observed {
         given(asked).is_some() && *asked != self.sync.status.observed_repair
     }
 
-    /// The next run that nobody has to ask for. Ticks count from the end of the last run: those during it are skipped (S3),
+    /// The next run that nobody has to ask for. Ticks count from the end of the last run: those during it are skipped,
     /// and however many an outage took give one run.
     pub(super) fn next_run(&self) -> Option<(Timestamp, Cause)> {
         let status = &self.sync.status;

@@ -6,29 +6,26 @@ mod stored;
 use std::time::Duration;
 
 use farshore_common::Note;
-use farshore_testudo_api::meta::{annotations, finalizers};
+use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::{Step, decide, is_at_rest};
 use farshore_testudo_core::kinds;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::{Context, Requeue, Result, Velero};
+use crate::{Context, Requeue, Result, Velero, in_use};
 
-/// How long a deletion waits for a cluster that does not answer.
+/// How long a deletion waits for an unreachable cluster.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);
 
 pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<Requeue> {
     cx.add_finalizer(&mut restore, finalizers::COMMON).await?;
     if let Some(deleted) = &restore.metadata.deletion_timestamp {
-        let forced = restore
-            .annotations()
-            .get(annotations::FORCE_DELETE)
-            .is_some_and(|value| value == "true");
-        let impatient = forced || cx.now() >= deleted.0 + DELETION_LIMIT;
-        if impatient || is_at_rest(&restore) {
+        let forced = in_use::is_forced(&restore.metadata);
+        let overdue = forced || cx.now() >= deleted.0 + DELETION_LIMIT;
+        if overdue || is_at_rest(&restore) {
             let cleaned = act(cx, &restore, &[Step::DeleteModifiers, Step::DeleteRestore]).await;
-            if !impatient {
+            if !overdue {
                 cleaned?;
             }
             cx.remove_finalizer(&mut restore, finalizers::COMMON)

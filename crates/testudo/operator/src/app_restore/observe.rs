@@ -14,13 +14,11 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::stored::{self, Stored};
-use crate::{Context, Remote, Result, Velero};
+use crate::{Context, ClusterClient, Result, Velero};
 
 pub(super) async fn observe(cx: &Context, restore: AppRestore) -> Observed {
     let mut plan = Ok(None);
-    let target = target(cx, &restore, &mut plan)
-        .await
-        .map_err(Into::into);
+    let target = target(cx, &restore, &mut plan).await.map_err(Into::into);
     Observed {
         restore,
         settings: cx.settings(),
@@ -95,7 +93,7 @@ async fn target(
 
 async fn read_plan(
     cx: &Context,
-    cluster: &Remote,
+    cluster: &ClusterClient,
     spec: &AppRestoreSpec,
     known: Option<Value>,
 ) -> Result<Option<Plan>, Fault> {
@@ -112,7 +110,7 @@ async fn read_plan(
         .as_deref()
         .filter(|name| !name.is_empty());
     let repository = named.or_else(|| location?.strip_suffix(&format!("-{source}"))).ok_or_else(|| {
-        Fault::new(reason::BACKUP_UNAVAILABLE, "it is not known where it is stored; set spec.storageRepository and spec.sourceCluster")
+        Fault::new(reason::BACKUP_UNAVAILABLE, "the location of the backup is unknown. Set spec.storageRepository and spec.sourceCluster")
     })?;
     // The location changes at each backup sync, and would wake every restore that waits.
     let usable = cx
@@ -134,7 +132,7 @@ async fn read_plan(
 }
 
 async fn read_namespaces(
-    cluster: &Remote,
+    cluster: &ClusterClient,
     namespaces: &[String],
     claims: bool,
     target: &mut Target,
@@ -164,7 +162,7 @@ async fn read_namespaces(
 /// What earlier restores may have left: trafficless pods, and the source's PersistentVolumes.
 async fn read_leftovers(
     cx: &Context,
-    cluster: &Remote,
+    cluster: &ClusterClient,
     plan: &Plan,
     target: &mut Target,
 ) -> Result<()> {
@@ -187,7 +185,7 @@ async fn read_leftovers(
             .any(|claim| claim["spec"]["volumeName"] == name)
         {
             target
-                .namesakes
+                .same_name_volumes
                 .extend(cluster.json(kinds::PERSISTENT_VOLUME, "").get(name).await?);
         }
     }
@@ -196,7 +194,7 @@ async fn read_leftovers(
 
 /// What the target is compared with the backup by.
 async fn read_differences(
-    cluster: &Remote,
+    cluster: &ClusterClient,
     spec: &AppRestoreSpec,
     plan: &Plan,
     target: &mut Target,
@@ -232,7 +230,7 @@ async fn read_differences(
 }
 
 /// Whether any version of a group has this resource. `apis` is the cluster's list of groups.
-async fn serves(cluster: &Remote, apis: &Value, plural: &str, group: &str) -> Result<bool> {
+async fn serves(cluster: &ClusterClient, apis: &Value, plural: &str, group: &str) -> Result<bool> {
     fn named<'a>(list: &'a Value, name: &str) -> Option<&'a Value> {
         list.as_array()?.iter().find(|item| item["name"] == name)
     }
@@ -251,7 +249,7 @@ async fn serves(cluster: &Remote, apis: &Value, plural: &str, group: &str) -> Re
 }
 
 /// Whether Velero works on another Restore than this, or its node agents on a backup or the data of a snapshot.
-async fn is_busy(cluster: &Remote, restore: &str, since: Option<Timestamp>) -> Result<bool> {
+async fn is_busy(cluster: &ClusterClient, restore: &str, since: Option<Timestamp>) -> Result<bool> {
     let mut busy = false;
     let mut look = |object: Value| {
         // This look may fall between two restores.

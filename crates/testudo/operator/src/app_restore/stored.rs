@@ -28,10 +28,7 @@ impl Stored<'_> {
             .map_err(|why| self.damaged(why.into()))?;
         match backup["status"]["phase"].as_str().unwrap_or_default() {
             COMPLETED | "PartiallyFailed" => Ok(()),
-            "Failed" => Err(Fault::new(
-                reason::BACKUP_UNAVAILABLE,
-                "the backup has failed",
-            )),
+            "Failed" => Err(Fault::new(reason::BACKUP_UNAVAILABLE, "the backup failed")),
             phase => Err(Fault::new(
                 reason::BACKUP_SYNC_TIMEOUT,
                 format!("the stored backup is {phase}"),
@@ -69,7 +66,7 @@ impl Stored<'_> {
         Fault::new(
             reason::BACKUP_UNAVAILABLE,
             format!(
-                "its files in StorageRepository {} are damaged ({why})",
+                "the backup files in StorageRepository {} are corrupt ({why})",
                 self.repository
             ),
         )
@@ -86,7 +83,7 @@ pub(super) async fn results(
     let key = format!("{source}/restores/{restore}/restore-{restore}-resource-list.json.gz");
     match cx.stored(repository, &key).await {
         Seen::Present(bytes) => unzip(&bytes).map_or_else(
-            |why| Seen::Unknown(format!("{key} is damaged ({why})").into()),
+            |why| Seen::Unknown(format!("{key} is corrupt ({why})").into()),
             Seen::Present,
         ),
         Seen::Absent => Seen::Absent,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
-use farshore_testudo_core::operation::{decide, expiry, levels, rehearsal};
+use farshore_testudo_core::operation::{decide, drill_steps, expiry, levels};
 use farshore_testudo_core::schedule;
 use kube::ResourceExt;
 use serde_json::json;
@@ -34,7 +34,7 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
 
     // All that a DisasterDrill has made has one label, whichever member it is of.
     let by_label = operation.spec.operation_type == OperationType::DrillCleanup
-        && rehearsal::drill_of(&operation).is_some();
+        && drill_steps::drill_of(&operation).is_some();
     let mut decision = match &operation.spec.group_name {
         Some(group) if !by_label => levels::decide(
             &Box::pin(observe::group(cx, &operation, group)).await?,

@@ -6,7 +6,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_core::instance::Syncs;
-use farshore_testudo_core::operation::{Observed, levels, looks_at, rehearsal, step_at_work};
+use farshore_testudo_core::operation::{Observed, drill_steps, levels, looks_at, step_at_work};
 use kube::ResourceExt;
 
 use crate::application::{self, Depth};
@@ -69,7 +69,9 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         .unwrap_or_default();
     let namespaces = match &operation.spec.drill_config {
         Some(drill) if operation.spec.operation_type == OperationType::Drill => {
-            rehearsal::mapping(instance, drill).into_values().collect()
+            drill_steps::mapping(instance, drill)
+                .into_values()
+                .collect()
         }
         _ => instance.spec.namespaces.clone(),
     };
@@ -87,8 +89,8 @@ async fn drill(
     cx: &Context,
     operation: &DisasterOperation,
     instance: Option<&DisasterInstance>,
-) -> Result<rehearsal::Observed> {
-    let mut seen = rehearsal::Observed::default();
+) -> Result<drill_steps::Observed> {
+    let mut seen = drill_steps::Observed::default();
     let clusters = match operation.spec.operation_type {
         OperationType::Drill => Vec::from_iter(
             operation
@@ -101,7 +103,11 @@ async fn drill(
     };
     seen.restores = cx
         .hub()
-        .list(&format!("{}={}", labels::DRILL, rehearsal::mark(operation)))
+        .list(&format!(
+            "{}={}",
+            labels::DRILL,
+            drill_steps::mark(operation)
+        ))
         .await?;
     for cluster in clusters {
         let namespaces = application::namespaces(cx, &cluster).await;

@@ -12,7 +12,7 @@ use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::sync::SyncStatus;
 use farshore_testudo_api::{API_VERSION, AppBackup, AppRestore, names};
 use farshore_testudo_core::kinds;
-use farshore_testudo_core::sync::{Step, Subject, decide, record};
+use farshore_testudo_core::sync::{AnySync, Step, decide, record};
 use kube::ResourceExt;
 use kube::core::object::HasStatus;
 use serde_json::json;
@@ -21,9 +21,9 @@ use crate::{Context, Requeue, Result};
 
 pub(crate) async fn reconcile<K>(cx: &Context, mut object: K) -> Result<Requeue>
 where
-    K: Own + Clone + HasStatus<Status = SyncStatus> + Into<Subject>,
+    K: Own + Clone + HasStatus<Status = SyncStatus> + Into<AnySync>,
 {
-    let sync: Subject = object.clone().into();
+    let sync: AnySync = object.clone().into();
     let finalizer = match sync.part {
         Part::Data => finalizers::DATA_SYNC,
         Part::Resources => finalizers::RESOURCE_SYNC,
@@ -66,7 +66,7 @@ where
     Ok(decision.requeue.into())
 }
 
-async fn restores(cx: &Context, sync: &Subject) -> Result<Vec<AppRestore>> {
+async fn restores(cx: &Context, sync: &AnySync) -> Result<Vec<AppRestore>> {
     let own = sync.labels();
     let selector =
         [labels::OWNER_KIND, labels::OWNER_NAME].map(|key| format!("{key}={}", own[key]));
@@ -74,7 +74,7 @@ async fn restores(cx: &Context, sync: &Subject) -> Result<Vec<AppRestore>> {
 }
 
 /// Ends the restore of a deleted sync, before the garbage collector takes its backups. Returns whether none runs.
-async fn stop(cx: &Context, sync: &Subject) -> Result<bool> {
+async fn stop(cx: &Context, sync: &AnySync) -> Result<bool> {
     let mut running = restores(cx, sync).await?;
     running.retain(|restore| !restore.phase().has_ended());
     for restore in &running {
@@ -97,7 +97,7 @@ pub(crate) async fn replica_record(
     Ok(found.and_then(|found| serde_json::from_str(found["data"]["replicas"].as_str()?).ok()))
 }
 
-async fn act(cx: &Context, sync: &Subject, step: &Step) -> Result<()> {
+async fn act(cx: &Context, sync: &AnySync, step: &Step) -> Result<()> {
     let owner = json!({"apiVersion": API_VERSION, "kind": sync.kind(), "name": sync.name(), "uid": sync.metadata.uid, "controller": true});
     let metadata =
         |name: &str| json!({"name": name, "labels": sync.labels(), "ownerReferences": [owner]});

@@ -1,5 +1,6 @@
 //! Reads what the decision about a sync needs.
 
+use farshore_common::Problem;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::sync::{Cause, reason};
@@ -7,11 +8,11 @@ use farshore_testudo_api::{Cluster, DisasterConfig, DisasterInstance, StorageRep
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::Fault;
-use farshore_testudo_core::sync::{Observed, Subject, Survey};
+use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 
 use crate::{Context, Result};
 
-pub(super) async fn observe(cx: &Context, sync: Subject) -> Result<Observed> {
+pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
     let instance = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
     let mut observed = Observed {
         sync,
@@ -20,7 +21,7 @@ pub(super) async fn observe(cx: &Context, sync: Subject) -> Result<Observed> {
         config: None,
         backup: None,
         restore: None,
-        survey: None,
+        inventory: None,
         now: cx.now(),
     };
     let due = observed.due();
@@ -41,15 +42,14 @@ pub(super) async fn observe(cx: &Context, sync: Subject) -> Result<Observed> {
         && let (Some(instance), Some(config), Some(direction)) =
             (&observed.instance, &observed.config, observed.direction())
     {
-        observed.survey = Some(match not_ready(cx, config.repository(), direction).await? {
+        observed.inventory = Some(match not_ready(cx, config.repository(), direction).await? {
             Some(fault) => Err(fault),
             None => {
-                let survey = survey(cx, &observed.sync, instance, direction).await;
-                survey.map_err(|why| {
-                    Fault::new(
-                        CLUSTER_UNREACHABLE,
-                        format!("The clusters could not be read: {why}"),
-                    )
+                let inventory = inventory(cx, &observed.sync, instance, direction).await;
+                inventory.map_err(|why| {
+                    let problem = Problem::new("Cannot read the clusters", why)
+                        .run("kubectl get clusters.testudo.softcdata.com");
+                    Fault::new(CLUSTER_UNREACHABLE, problem.to_string())
                 })
             }
         });
@@ -63,8 +63,8 @@ async fn not_ready(
     (source, target): (&str, &str),
 ) -> Result<Option<Fault>> {
     let fault = |reason, what: String, why: Option<String>| {
-        let why = why.unwrap_or_else(|| "it does not exist, or has not been probed yet".into());
-        Ok(Some(Fault::new(reason, format!("{what}: {why}"))))
+        let why = why.unwrap_or_else(|| "It does not exist, or has not been probed yet.".into());
+        Ok(Some(Fault::new(reason, format!("{what}. {why}"))))
     };
     let store = cx.hub::<StorageRepository>().get(repository).await?;
     if !store.as_ref().is_some_and(StorageRepository::is_available) {
@@ -90,12 +90,12 @@ async fn not_ready(
     Ok(None)
 }
 
-async fn survey(
+async fn inventory(
     cx: &Context,
-    sync: &Subject,
+    sync: &AnySync,
     instance: &DisasterInstance,
     (source, target): (&str, &str),
-) -> Result<Survey> {
+) -> Result<Inventory> {
     let part = sync.part;
     let policy = instance.spec.restore_policy.as_ref();
     let (objects, classes, mapped) = match part {
@@ -111,34 +111,34 @@ async fn survey(
         ),
     };
     let registered = cx.hub::<Cluster>().get(source).await?;
-    let mut survey = Survey {
+    let mut inventory = Inventory {
         velero_version: registered.and_then(|cluster| cluster.status?.velero_version),
-        ..Survey::default()
+        ..Inventory::default()
     };
     let source = cx.cluster(source).await;
     for namespace in &instance.spec.namespaces {
         let found = source.json(kinds::NAMESPACE, "").get(namespace).await?;
         if found.is_none_or(|found| found["metadata"]["deletionTimestamp"].is_string()) {
-            survey.lost_namespaces.push(namespace.clone());
+            inventory.lost_namespaces.push(namespace.clone());
         }
         if part == Part::Data || mapped {
-            survey
+            inventory
                 .objects
                 .extend(source.json(objects, namespace).list("").await?);
         }
         if part == Part::Data && instance.spec.label_selector.is_some() {
-            survey
+            inventory
                 .pods
                 .extend(source.json(kinds::POD, namespace).list("").await?);
         }
     }
     if part == Part::Data
         && (instance.spec.label_selector.is_some()
-            || survey.gone(&sync.status.volumes).next().is_some())
+            || inventory.gone(&sync.status.volumes).next().is_some())
     {
         for namespace in &instance.spec.namespaces {
             for kind in WORKLOADS {
-                survey
+                inventory
                     .workloads
                     .extend(source.json(kind, namespace).list("").await?);
             }
@@ -146,10 +146,10 @@ async fn survey(
     }
     if mapped {
         let classes = cx.cluster(target).await.json(classes, "").list("").await?;
-        survey.classes = classes
+        inventory.classes = classes
             .iter()
             .filter_map(|class| class["metadata"]["name"].as_str().map(Into::into))
             .collect();
     }
-    Ok(survey)
+    Ok(inventory)
 }

@@ -3,13 +3,13 @@
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{AppRestore, names, velero};
 use farshore_testudo_core::kinds;
-use farshore_testudo_core::sync::Subject;
+use farshore_testudo_core::sync::AnySync;
 use farshore_testudo_core::sync::retention::surplus;
 use serde_json::{Value, json};
 
 use crate::{Context, Result, Velero};
 
-pub(super) async fn prune(cx: &Context, sync: &Subject) -> Result<()> {
+pub(super) async fn prune(cx: &Context, sync: &AnySync) -> Result<()> {
     let Some(run) = sync.status.history.last() else {
         return Ok(());
     };

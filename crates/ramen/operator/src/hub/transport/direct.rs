@@ -5,62 +5,60 @@ use std::collections::BTreeSet;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_common::object::{label, name, text};
 use farshore_ramen_api::meta::labels::{CLUSTER_ACCESS, CREATED_BY_RAMEN};
-use farshore_ramen_core::cluster::Unidentified;
+
+use farshore_common::{Cause, CauseKind, ObjectRef};
 use farshore_ramen_core::kinds::{self, Kind};
-use farshore_common::CauseKind;
 use farshore_runtime::frame::{Frame, Objects};
-use futures::future::BoxFuture;
+
 use serde_json::{Value, json};
 
-use super::{Line, Parcel};
+use super::{ClusterLink, RemoteObject};
 use crate::Result;
 
-pub(in crate::hub) fn kubeconfig(
-    frame: Frame,
-    cluster: String,
-) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-    Box::pin(async move {
-        let namespace = &frame.process().namespace;
-        let secret = frame
-            .local::<Value>(kinds::SECRET, namespace)
-            .require(&cluster)
-            .await
-            .map_err(|why| why.to_string())?;
-        let file = secret["data"]["kubeconfig"]
-            .as_str()
-            .and_then(|file| BASE64_STANDARD.decode(file).ok());
-        file.filter(|_| label(&secret, CLUSTER_ACCESS) == "true")
-            .ok_or_else(|| format!("Secret {namespace}/{cluster} needs the key kubeconfig and the label {CLUSTER_ACCESS}=true; add them"))
-    })
-}
-
-pub(super) async fn objects(line: &Line<'_>, parcel: &Parcel) -> Objects<Value> {
-    line.frame
-        .cluster(line.cluster)
-        .await
-        .json(parcel.kind, &parcel.namespace)
-}
-
-pub(super) async fn identity(line: &Line<'_>) -> Result<String, Unidentified> {
-    let system = line
-        .frame
-        .cluster(line.cluster)
-        .await
-        .json(kinds::NAMESPACE, "")
-        .require("kube-system")
-        .await;
-    system
-        .map(|system| text(&system["metadata"]["uid"]).into())
-        .map_err(|why| match why.0.kind == CauseKind::InvalidCertificate {
-            true => Unidentified::Certificate(why.into()),
-            false => Unidentified::Unreachable(why.into()),
+pub(in crate::hub) async fn kubeconfig(frame: &Frame, cluster: &str) -> Result<Vec<u8>, Cause> {
+    let namespace = &frame.process().namespace;
+    let secret = frame
+        .local::<Value>(kinds::SECRET, namespace)
+        .require(cluster)
+        .await?;
+    let file = secret["data"]["kubeconfig"]
+        .as_str()
+        .and_then(|file| BASE64_STANDARD.decode(file).ok());
+    file.filter(|_| label(&secret, CLUSTER_ACCESS) == "true")
+        .ok_or_else(|| {
+            let secret = ObjectRef::new("Secret", namespace, cluster);
+            let why =
+                format!("{secret} needs the key kubeconfig and the label {CLUSTER_ACCESS}=true");
+            Cause::new(CauseKind::Kubeconfig, why).about(secret)
         })
 }
 
-pub(super) async fn send(line: &Line<'_>, parcel: &Parcel, mut manifest: Value) -> Result<()> {
-    let objects = objects(line, parcel).await;
-    if parcel.kind == kinds::NAMESPACE {
-        return match objects.get(&parcel.name).await? {
+pub(super) async fn objects(link: &ClusterLink<'_>, object: &RemoteObject) -> Objects<Value> {
+    link.frame
+        .cluster(link.cluster)
+        .await
+        .json(object.kind, &object.namespace)
+}
+
+pub(super) async fn identity(link: &ClusterLink<'_>) -> Result<String, Cause> {
+    let system = link
+        .frame
+        .cluster(link.cluster)
+        .await
+        .json(kinds::NAMESPACE, "")
+        .require("kube-system")
+        .await?;
+    Ok(text(&system["metadata"]["uid"]).into())
+}
+
+pub(super) async fn send(
+    link: &ClusterLink<'_>,
+    object: &RemoteObject,
+    mut manifest: Value,
+) -> Result<()> {
+    let objects = objects(link, object).await;
+    if object.kind == kinds::NAMESPACE {
+        return match objects.get(&object.name).await? {
             Some(_) => Ok(()),
             None => objects.create(&manifest).await.map(drop),
         };
@@ -68,17 +66,21 @@ pub(super) async fn send(line: &Line<'_>, parcel: &Parcel, mut manifest: Value) 
     // An apply that leaves a field out does not clear what another manager has set, and a VRG may have been another hub's.
     for flag in ["prepareForFinalSync", "runFinalSync"]
         .iter()
-        .filter(|_| parcel.kind == kinds::VRG)
+        .filter(|_| object.kind == kinds::VRG)
     {
         manifest["spec"][flag] = json!(manifest["spec"][flag] == true);
     }
     objects.ensure(&manifest).await
 }
 
-pub(super) async fn retain(line: &Line<'_>, kind: Kind, names: &BTreeSet<String>) -> Result<()> {
+pub(super) async fn retain(
+    link: &ClusterLink<'_>,
+    kind: Kind,
+    names: &BTreeSet<String>,
+) -> Result<()> {
     // Of the other kinds the hub sends none.
     if kind == kinds::MAINTENANCE_MODE {
-        let objects = line.frame.cluster(line.cluster).await.json(kind, "");
+        let objects = link.frame.cluster(link.cluster).await.json(kind, "");
         for old in objects
             .list(&format!("{CREATED_BY_RAMEN}=true"))
             .await?

@@ -7,11 +7,11 @@ mod ocm;
 use std::collections::BTreeSet;
 
 pub(super) use direct::kubeconfig;
-use farshore_common::Seen;
+use farshore_common::meta;
+use farshore_common::{Cause, Seen};
 use farshore_ramen_api::meta::{annotations, labels};
-use farshore_ramen_core::cluster::Unidentified;
+
 use farshore_ramen_core::kinds::{self, Kind};
-use farshore_ramen_core::place;
 use farshore_runtime::frame::Frame;
 use farshore_runtime::{Process, ProcessError};
 use kube::api::ObjectMeta;
@@ -33,13 +33,13 @@ impl Transport {
             None | Some("ocm") => Ok(Self::Ocm),
             Some("direct") => Ok(Self::Direct),
             Some(other) => Err(ProcessError::new(format!(
-                "ramen-hub does not start: RAMEN_TRANSPORT is {other:?}; set the chart's value transport to ocm or direct"
+                "ramen-hub cannot start: RAMEN_TRANSPORT is {other:?}; set the chart's value transport to ocm or direct"
             ))),
         }
     }
 
-    pub fn to<'a>(self, frame: &'a Frame, cluster: &'a str) -> Line<'a> {
-        Line {
+    pub fn to<'a>(self, frame: &'a Frame, cluster: &'a str) -> ClusterLink<'a> {
+        ClusterLink {
             transport: self,
             frame,
             cluster,
@@ -48,7 +48,7 @@ impl Transport {
 }
 
 /// One object on a workload cluster.
-pub(super) struct Parcel {
+pub(super) struct RemoteObject {
     kind: Kind,
     namespace: String,
     pub name: String,
@@ -56,7 +56,7 @@ pub(super) struct Parcel {
     drpc: Option<(String, String)>,
 }
 
-impl Parcel {
+impl RemoteObject {
     pub fn class(kind: Kind, name: &str) -> Self {
         Self {
             kind,
@@ -78,7 +78,7 @@ impl Parcel {
     }
 
     pub fn namespace(drpc: &ObjectMeta, name: &str) -> Self {
-        let (namespace, owner) = place(drpc);
+        let (namespace, owner) = meta::namespace_and_name(drpc);
         Self {
             drpc: Some((namespace.into(), owner.into())),
             ..Self::class(kinds::NAMESPACE, name)
@@ -89,7 +89,7 @@ impl Parcel {
         Self {
             kind: kinds::VRG,
             namespace: namespace.into(),
-            ..Self::namespace(drpc, place(drpc).1)
+            ..Self::namespace(drpc, meta::name(drpc))
         }
     }
 
@@ -114,79 +114,79 @@ impl Parcel {
 }
 
 /// An object as a cluster shows it.
-pub(super) struct Shown {
+pub(super) struct View {
     pub seen: Seen<Value>,
     /// Whether it is unknown only because it has just been asked for.
     pub pending: bool,
 }
 
 /// The way to one cluster. What is read through it wakes the reader when it changes.
-pub(super) struct Line<'a> {
+pub(super) struct ClusterLink<'a> {
     transport: Transport,
     frame: &'a Frame,
     cluster: &'a str,
 }
 
-impl Line<'_> {
-    /// Who the cluster is. An error is a clause.
-    pub async fn identity(&self) -> Result<String, Unidentified> {
+impl ClusterLink<'_> {
+    /// The cluster's ID.
+    pub async fn identity(&self) -> Result<String, Cause> {
         match self.transport {
-            Transport::Ocm => ocm::identity(self).await.map_err(|why| Unidentified::Unreachable(why.into())),
+            Transport::Ocm => ocm::identity(self).await,
             Transport::Direct => direct::identity(self).await,
         }
     }
 
     /// The object with its status.
-    pub async fn view(&self, parcel: &Parcel) -> Shown {
+    pub async fn view(&self, object: &RemoteObject) -> View {
         match self.transport {
-            Transport::Ocm => Box::pin(ocm::view(self, parcel))
+            Transport::Ocm => Box::pin(ocm::view(self, object))
                 .await
-                .unwrap_or_else(|why| Shown {
-                    seen: Seen::Unknown(why.into()),
+                .unwrap_or_else(|why| View {
+                    seen: Seen::Unknown(why),
                     pending: false,
                 }),
-            Transport::Direct => Shown {
-                seen: direct::objects(self, parcel).await.look(&parcel.name).await,
+            Transport::Direct => View {
+                seen: direct::objects(self, object).await.look(&object.name).await,
                 pending: false,
             },
         }
     }
 
     /// What was last sent. With direct access that is what is there.
-    pub async fn sent(&self, parcel: &Parcel, shown: &Shown) -> Seen<Value> {
+    pub async fn sent(&self, object: &RemoteObject, shown: &View) -> Seen<Value> {
         match self.transport {
-            Transport::Ocm => ocm::sent(self, parcel).await,
+            Transport::Ocm => ocm::sent(self, object).await,
             Transport::Direct => shown.seen.clone(),
         }
     }
 
     /// Has the object made or changed. Labels and annotations of others stay.
-    pub async fn send(&self, parcel: &Parcel, manifest: Value) -> Result<()> {
+    pub async fn send(&self, object: &RemoteObject, manifest: Value) -> Result<()> {
         match self.transport {
-            Transport::Ocm => Box::pin(ocm::send(self, parcel, parcel.address(manifest))).await,
+            Transport::Ocm => Box::pin(ocm::send(self, object, object.address(manifest))).await,
             Transport::Direct => {
-                Box::pin(direct::send(self, parcel, parcel.address(manifest))).await
+                Box::pin(direct::send(self, object, object.address(manifest))).await
             }
         }
     }
 
     /// Has it deleted.
-    pub async fn withdraw(&self, parcel: &Parcel) -> Result<()> {
+    pub async fn withdraw(&self, object: &RemoteObject) -> Result<()> {
         match self.transport {
-            Transport::Ocm => ocm::withdraw(self, parcel).await,
+            Transport::Ocm => ocm::withdraw(self, object).await,
             Transport::Direct => {
-                direct::objects(self, parcel)
+                direct::objects(self, object)
                     .await
-                    .delete(&parcel.name)
+                    .delete(&object.name)
                     .await
             }
         }
     }
 
     /// Removes what the hub keeps for an object that is gone, or is a namespace and stays.
-    pub async fn forget(&self, parcel: &Parcel) -> Result<()> {
+    pub async fn forget(&self, object: &RemoteObject) -> Result<()> {
         match self.transport {
-            Transport::Ocm => ocm::forget(self, parcel).await,
+            Transport::Ocm => ocm::forget(self, object).await,
             Transport::Direct => Ok(()),
         }
     }
@@ -204,7 +204,9 @@ impl Line<'_> {
 pub(super) fn decoded<T: DeserializeOwned>(seen: Seen<Value>) -> Seen<T> {
     match seen.map_into(serde_json::from_value) {
         Seen::Present(Ok(object)) => Seen::Present(object),
-        Seen::Present(Err(why)) => Seen::Unknown(format!("its answer cannot be decoded: {why}").into()),
+        Seen::Present(Err(why)) => {
+            Seen::Unknown(format!("its response cannot be decoded: {why}").into())
+        }
         Seen::Absent => Seen::Absent,
         Seen::Unknown(why) => Seen::Unknown(why),
     }

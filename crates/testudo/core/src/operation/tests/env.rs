@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::queue;
+use farshore_common::meta::time;
 use farshore_common::{Seen, conditions};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
@@ -16,7 +18,7 @@ use serde_json::{Value, json};
 
 use crate::application::{Application, WorkloadKind};
 use crate::instance::{self, Syncs};
-use crate::operation::{Action, Observed, decide, looks_at, step_at_work, time, turn};
+use crate::operation::{Action, Observed, decide, looks_at, step_at_work};
 
 const MOMENT: Duration = Duration::from_secs(5);
 
@@ -28,7 +30,7 @@ pub fn object<T: DeserializeOwned>(name: &str, spec: Value) -> T {
 }
 
 #[derive(Clone)]
-pub struct World {
+pub struct OperationEnv {
     pub now: Timestamp,
     pub instance: DisasterInstance,
     pub config: DisasterConfig,
@@ -43,7 +45,7 @@ pub struct World {
     warned: bool,
 }
 
-impl World {
+impl OperationEnv {
     pub fn protected() -> Self {
         let application = |replicas: i32| {
             let web = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"replicas": replicas}});
@@ -52,7 +54,7 @@ impl World {
             application
         };
         let sync = json!({"instance": "shop"});
-        let mut world = Self {
+        let mut env = Self {
             now: "2030-01-01T00:00:00Z".parse().unwrap(),
             instance: object(
                 "shop",
@@ -74,9 +76,9 @@ impl World {
             stuck: BTreeSet::new(),
             warned: false,
         };
-        world.settle();
-        assert_eq!(world.summary(), "Protected east 3:0");
-        world
+        env.settle();
+        assert_eq!(env.summary(), "Protected east 3:0");
+        env
     }
 
     /// State, primary, and the replicas on east and west.
@@ -141,11 +143,11 @@ impl World {
     }
 
     pub fn until_step(&mut self, operation: usize, step: StepName) {
-        self.until(|world| world.status(operation).current_step == Some(step));
+        self.until(|env| env.status(operation).current_step == Some(step));
     }
 
     pub fn settle(&mut self) {
-        self.until(|world| world.operations.iter().all(DisasterOperation::has_ended));
+        self.until(|env| env.operations.iter().all(DisasterOperation::has_ended));
         (0..12).for_each(|_| self.tick());
     }
 
@@ -199,7 +201,7 @@ impl World {
         let roles = self
             .instance
             .roles()
-            .filter(|_| turn::next(&self.operations).is_none());
+            .filter(|_| queue::next(&self.operations).is_none());
         let seen = instance::Observed {
             instance: self.instance.clone(),
             config: Some(self.config.clone()),

@@ -1,12 +1,13 @@
 //! What belongs to an application, where a drill may go, and the order in a group.
 
+use farshore_common::meta::name;
 use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
-use super::world::{World, object};
+use super::env::{OperationEnv, object};
 use crate::application::{Application, WorkloadKind};
-use crate::operation::{Action, levels, name, rehearsal};
+use crate::operation::{Action, drill_steps, levels};
 
 #[test]
 fn an_application_is_what_the_selector_selects_and_what_that_makes() {
@@ -50,11 +51,11 @@ fn an_application_is_what_the_selector_selects_and_what_that_makes() {
 
 #[test]
 fn a_drill_goes_only_into_namespaces_of_its_own() {
-    let instance = World::protected().instance;
+    let instance = OperationEnv::protected().instance;
     let namespaces: Vec<_> = from_value(json!([
         {"name": "blog"},
-        {"name": "mine", "labels": rehearsal::labelled("me")},
-        {"name": "theirs", "labels": rehearsal::labelled("other")},
+        {"name": "mine", "labels": drill_steps::labelled("me")},
+        {"name": "theirs", "labels": drill_steps::labelled("other")},
     ]))
     .unwrap();
     for (cluster, to, expected) in [
@@ -63,12 +64,12 @@ fn a_drill_goes_only_into_namespaces_of_its_own() {
         ("north", "shop", "allowed"),
         ("east", "new", "is the primary"),
         ("west", "shop", "holds the standby"),
-        ("west", "blog", "not made by this drill"),
-        ("west", "theirs", "not made by this drill"),
-        ("west", "", "no valid name"),
+        ("west", "blog", "not created by this drill"),
+        ("west", "theirs", "not created by this drill"),
+        ("west", "", "not a valid name"),
     ] {
         let drill = from_value(json!({"namespaceMapping": {"shop": to}})).unwrap();
-        let said = rehearsal::objection(&instance, &drill, "me", cluster, &namespaces)
+        let said = drill_steps::validation_error(&instance, &drill, "me", cluster, &namespaces)
             .unwrap_or("allowed".into());
         assert!(said.contains(expected), "{cluster} {to}: {said}");
     }
@@ -137,10 +138,10 @@ fn a_group_neither_crosses_its_members_nor_undoes_those_that_never_moved() {
         ("failover", "db would end on cluster east and shop on west"),
         (
             "undo",
-            "Nothing was done for shop on cluster east, db on cluster west",
+            "nothing had to be done: shop on cluster east, db on cluster west",
         ),
     ] {
-        let mut paused = World::protected();
+        let mut paused = OperationEnv::protected();
         paused.run("pause", &[]);
         let mut moved = super::reversed().instance;
         moved.metadata.name = Some("db".into());
@@ -201,12 +202,12 @@ fn a_drill_that_gives_way_stops_its_own_restore() {
             json!({"cluster": "west", "backupSource": "b", "template": {}}),
         )
     };
-    let seen = rehearsal::Observed {
+    let seen = drill_steps::Observed {
         restores: vec![restore("own"), restore("of-another-member")],
         ..Default::default()
     };
     let stopped = |state: &str| {
-        rehearsal::abandoned(
+        drill_steps::abandoned(
             &seen,
             &from_value(json!({"state": state, "dataRestoreName": "own"})).unwrap(),
         )
