@@ -8,9 +8,9 @@ use http::request::Parts;
 use serde_json::Value;
 
 use crate::auth::{self, User};
+use crate::client_cert::Peer;
 use crate::error::{ApiError, ApiResult};
 use crate::meta;
-use crate::peer::Peer;
 use crate::rbac::{self, Attributes, Decision, Granted, Policy};
 use crate::request::{self, Target};
 use crate::reviews::Identity;

@@ -16,10 +16,10 @@ const LONGEST: usize = 1024;
 pub(crate) type Policies = [u64; 4];
 
 #[derive(Default)]
-pub(crate) struct Decisions(Mutex<Kept>);
+pub(crate) struct Decisions(Mutex<Cached>);
 
 #[derive(Default)]
-struct Kept {
+struct Cached {
     policies: Policies,
     by_question: BTreeMap<String, Decision>,
 }

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::auth::{Grant, User};
+use crate::builtin::crd;
+use crate::handlers::crd_lifecycle;
+use crate::meta;
 use crate::server::ApiServer;
 use crate::store::Stored;
-use crate::{crd, meta};
 
 /// Takes the place of a resource in the keys of tokens.
 const TOKENS: &str = "tokens";
@@ -65,7 +67,7 @@ impl ApiServer {
         }
         server.store.compact();
         for definition in server.store.list(crd::TABLE, None).objects {
-            crd::life::changed(server, meta::name(&definition.value));
+            crd_lifecycle::changed(server, meta::name(&definition.value));
         }
     }
 }

@@ -223,3 +223,6 @@ pub(crate) fn key(parent: &str, name: &str) -> String {
 pub(crate) fn index(parent: &str, n: usize) -> String {
     format!("{parent}[{n}]")
 }
+
+/// The path of errors that belong to no single field, as the API server prints it.
+pub(crate) const NO_PATH: &str = "<nil>";

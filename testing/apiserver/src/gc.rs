@@ -4,9 +4,9 @@
 //! One loop over the store's events. Whatever it deletes comes back as an event, so every step is small and the loop
 //! ends where the world is in order.
 
-mod authority;
 mod namespaces;
 mod owners;
+mod root_ca;
 mod secrets;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,17 +19,18 @@ use tokio::time::Instant;
 use self::owners::unblocked;
 use crate::admission::{Admission, UPPER_BOUND};
 use crate::auth::User;
-use crate::crd;
+use crate::builtin::crd;
 use crate::error::ApiResult;
+use crate::handlers::crd_lifecycle;
 use crate::handlers::delete::{self, DeleteOptions, FOREGROUND, ORPHAN, Propagation};
 use crate::handlers::write::Managed;
 use crate::meta;
 use crate::rbac;
 use crate::registry::ResourceInfo;
+use crate::request::Endpoint;
 use crate::ssa;
 use crate::state::Server;
 use crate::store::{Event, EventKind, Key, NAMESPACES, Stored};
-use crate::strategy::Endpoint;
 
 const SERVICE_ACCOUNTS: &str = "serviceaccounts";
 const EVENTS: &str = "events";
@@ -40,19 +41,19 @@ const EVENT_LIFETIME: Duration = Duration::from_secs(3600);
 const MAX_WAIT_SHIFT: u32 = 6;
 
 /// An object's place in the store.
-type Place = (Arc<str>, Key);
+type ObjectKey = (Arc<str>, Key);
 
 struct Collector {
     server: Arc<Server>,
     /// owner uid → its dependents
-    dependents: BTreeMap<String, BTreeSet<Place>>,
+    dependents: BTreeMap<String, BTreeSet<ObjectKey>>,
     /// object → uids of its owners, as indexed
-    owners: BTreeMap<Place, BTreeSet<String>>,
+    owners: BTreeMap<ObjectKey, BTreeSet<String>>,
     /// When an event that is still at this revision has outlived its use.
     fading: BTreeSet<(Instant, Key, u64)>,
     /// What webhooks refused to have changed: when to try again, and how often it was refused.
-    due: BTreeSet<(Instant, Place)>,
-    refused: BTreeMap<Place, u32>,
+    due: BTreeSet<(Instant, ObjectKey)>,
+    refused: BTreeMap<ObjectKey, u32>,
     /// namespace → why some of its content could not be deleted
     stuck: BTreeMap<String, BTreeSet<String>>,
     /// apiVersion and kind of what has just ceased to be served, while its dependents are judged
@@ -170,7 +171,7 @@ impl Collector {
         }
     }
 
-    async fn present(&mut self, place: &Place, object: &Stored, owners_changed: bool) {
+    async fn present(&mut self, place: &ObjectKey, object: &Stored, owners_changed: bool) {
         let value = &object.value;
         let deleting = meta::is_deleting(value);
         if &*place.0 == NAMESPACES {
@@ -181,7 +182,7 @@ impl Collector {
                 self.root_certificate(&place.1.name).await;
             }
         }
-        if &*place.0 == authority::MAPS && place.1.name == authority::NAME && !deleting {
+        if &*place.0 == root_ca::MAPS && place.1.name == root_ca::NAME && !deleting {
             self.root_certificate(&place.1.namespace).await;
         }
         if &*place.0 == secrets::SECRETS {
@@ -207,7 +208,7 @@ impl Collector {
         }
     }
 
-    async fn gone(&mut self, place: &Place, object: &Stored) {
+    async fn gone(&mut self, place: &ObjectKey, object: &Stored) {
         let uid = meta::uid(&object.value).to_owned();
         for dependent in self.dependents.get(&uid).cloned().unwrap_or_default() {
             self.judge(&dependent).await;
@@ -225,7 +226,7 @@ impl Collector {
                 self.finish_namespace(namespace).await;
             } else if &*place.0 == SERVICE_ACCOUNTS && place.1.name == "default" {
                 self.default_account(namespace).await;
-            } else if &*place.0 == authority::MAPS && place.1.name == authority::NAME {
+            } else if &*place.0 == root_ca::MAPS && place.1.name == root_ca::NAME {
                 self.root_certificate(namespace).await;
             }
         }
@@ -308,7 +309,7 @@ impl Collector {
     async fn delete(
         &mut self,
         who: Who,
-        place: &Place,
+        place: &ObjectKey,
         uid: &str,
         propagation: Option<Propagation>,
     ) {
@@ -348,7 +349,7 @@ impl Collector {
     async fn update(
         &mut self,
         who: Who,
-        place: &Place,
+        place: &ObjectKey,
         endpoint: Endpoint,
         change: &(dyn Fn(&mut Value) + Sync),
     ) {
@@ -376,14 +377,14 @@ impl Collector {
             .await
             .map(|_| ());
         if done.is_ok() && &*place.0 == crd::TABLE {
-            crd::life::changed(&self.server, &place.1.name);
+            crd_lifecycle::changed(&self.server, &place.1.name);
         }
         self.note(place, done);
     }
 
     /// Remembers what has to be tried again. An object that changed or went away comes back as an event; one that a
     /// webhook holds back does not.
-    fn note(&mut self, place: &Place, done: ApiResult<()>) {
+    fn note(&mut self, place: &ObjectKey, done: ApiResult<()>) {
         match done {
             Err(error) if !matches!(error.code, 404 | 409) => {
                 if let Some(why) = self.stuck.get_mut(&place.1.namespace) {
@@ -466,7 +467,7 @@ impl Collector {
     }
 
     async fn clean_crd(&mut self, name: &str) {
-        crd::life::emptied(&self.server, name);
+        crd_lifecycle::emptied(&self.server, name);
         let objects = self.server.store.list(name, None).objects;
         for object in objects.iter().filter(|o| !meta::is_deleting(&o.value)) {
             let place = (Arc::from(name), Key::of(&object.value));

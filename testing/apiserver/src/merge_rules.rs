@@ -1,6 +1,6 @@
 //! How the built-in types merge: which lists are keyed and by what, which structs are one leaf.
 //!
-//! What the types are stands in `protobuf/messages.txt`, and how they merge in `merging.txt`. Strategic merge patch and
+//! What the types are stands in `protobuf/messages.txt`, and how they merge in `merge_rules.txt`. Strategic merge patch and
 //! server-side apply differ: a container's ports are keyed by `containerPort` in the former and by `containerPort` and
 //! `protocol` in the latter.
 
@@ -9,7 +9,6 @@ use std::sync::OnceLock;
 
 use serde_json::Value;
 
-use crate::openapi;
 use crate::protobuf::table::{self, Kind};
 
 /// How a type or a field merges. Nothing is said of most.
@@ -36,7 +35,7 @@ fn merging(of: &str, field: &str) -> &'static Merging {
     static TABLE: OnceLock<BTreeMap<&str, BTreeMap<&str, Merging>>> = OnceLock::new();
     static PLAIN: OnceLock<Merging> = OnceLock::new();
     let table = TABLE.get_or_init(|| {
-        let lines = include_str!("merging.txt").lines();
+        let lines = include_str!("merge_rules.txt").lines();
         let lines = lines.filter(|l| !l.starts_with('#'));
         let mut table = BTreeMap::<_, BTreeMap<_, _>>::new();
         for ((of, field), merging) in lines.filter_map(read) {
@@ -111,7 +110,7 @@ impl Field {
 
     /// What it holds where nobody wrote it, if it is always written.
     pub fn always(&self) -> Option<Value> {
-        openapi::zero(self.field)
+        table::zero(self.field)
     }
 }
 
@@ -166,7 +165,7 @@ mod tests {
 
     #[test]
     fn every_line_tells_of_a_type_or_field_that_there_is() {
-        let lines = include_str!("merging.txt").lines();
+        let lines = include_str!("merge_rules.txt").lines();
         for line in lines.filter(|l| !l.starts_with('#')) {
             let ((owner, name), merging) = read(line).unwrap();
             assert_ne!(merging, Merging::default(), "{line}");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::hooks::places::Hooks;
+use crate::routes::Hooks;
 
 /// 2026-01-01T00:00:00Z in Unix seconds.
 const EPOCH: i64 = 1_767_225_600;

@@ -4,29 +4,12 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
+use crate::builtin::service;
 use crate::error::ApiResult;
 use crate::handlers::write::Managed;
-use crate::meta;
+use crate::request::Endpoint;
 use crate::state::Server;
 use crate::store::Key;
-use crate::strategy::Endpoint;
-
-/// The Service that stands for the server in its own cluster, and its namespace.
-const SERVICE: (&str, &str) = ("default", "kubernetes");
-
-/// The Service of the server.
-pub(crate) fn service() -> Value {
-    json!({
-        "apiVersion": "v1", "kind": "Service",
-        "metadata": {"name": SERVICE.1, "namespace": SERVICE.0, "labels": {"component": "apiserver", "provider": "kubernetes"}},
-        "spec": {"clusterIP": "10.96.0.1", "ports": [{"name": "https", "port": 443, "targetPort": 6443}]},
-    })
-}
-
-/// Whether an object tells of the server itself, which listens where it was told to: on the loopback device, too.
-pub(crate) fn is_own(object: &Value) -> bool {
-    (meta::namespace(object), meta::name(object)) == SERVICE
-}
 
 impl Server {
     /// Notes who signs the certificate, and makes the address the endpoint of the server's own Service.
@@ -49,7 +32,7 @@ impl Server {
             "subsets": [{"addresses": [{"ip": ip}], "ports": ports}],
         });
         let slice = json!({
-            "metadata": {"labels": {"kubernetes.io/service-name": SERVICE.1}},
+            "metadata": {"labels": {"kubernetes.io/service-name": service::OWN.1}},
             "addressType": family, "ports": ports,
             "endpoints": [{"addresses": [ip], "conditions": {"ready": true}}],
         });
@@ -73,8 +56,8 @@ impl Server {
         writer.manager = "kube-apiserver";
         object["kind"] = json!(resource.kind);
         object["apiVersion"] = json!(resource.api_version(&resource.storage_version));
-        object["metadata"]["name"] = json!(SERVICE.1);
-        let made = writer.create(object.clone(), SERVICE.0, Managed::Track);
+        object["metadata"]["name"] = json!(service::OWN.1);
+        let made = writer.create(object.clone(), service::OWN.0, Managed::Track);
         match made.await {
             Err(error) if error.is_already_exists() => {}
             made => return made.map(drop),
@@ -84,7 +67,7 @@ impl Server {
             new["metadata"] = old["metadata"].clone();
             Ok(new)
         };
-        let key = Key::new(SERVICE.0, SERVICE.1);
+        let key = Key::new(service::OWN.0, service::OWN.1);
         let put = writer.update(&key, Endpoint::Main, Managed::Track, &mut next);
         put.await.map(drop)
     }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::conversion::webhook::Webhook;
 use crate::names::NameRule;
 use crate::schema::Structural;
 use crate::ssa;
@@ -254,4 +253,12 @@ impl Registry {
     pub fn iter(&self) -> impl Iterator<Item = &Arc<ResourceInfo>> {
         self.resources.values()
     }
+}
+
+/// The webhook of a CRD's `spec.conversion`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Webhook {
+    pub client: Value,
+    /// The first version of ConversionReview that both sides know.
+    pub review: &'static str,
 }

@@ -125,6 +125,29 @@ pub(crate) fn decode(text: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
+/// Which endpoint an update came through.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Endpoint {
+    Main,
+    Status,
+    /// A namespace's spec.finalizers.
+    Finalize,
+    /// The decision about a certificate signing request.
+    Approval,
+}
+
+impl Endpoint {
+    /// The subresource; the main endpoint is none.
+    pub fn subresource(self) -> Option<&'static str> {
+        match self {
+            Self::Main => None,
+            Self::Status => Some("status"),
+            Self::Finalize => Some("finalize"),
+            Self::Approval => Some("approval"),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use crate::error::{ApiError, ApiResult};
 use crate::field_error::FieldError;
 use crate::rbac::{Attributes, Decision, Gone, Granted, User};
-use crate::{internal, meta};
+use crate::{go_values, meta};
 
 /// An authenticated user as the review APIs show it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -129,7 +129,7 @@ fn attributes(spec: &Value) -> Result<Attributes, FieldError> {
     match (given("resourceAttributes"), given("nonResourceAttributes")) {
         (Some(_), Some(_)) => {
             let why = "cannot be specified in combination with resourceAttributes";
-            Err(internal::non_resource_error(
+            Err(go_values::non_resource_error(
                 &spec["nonResourceAttributes"],
                 why,
             ))

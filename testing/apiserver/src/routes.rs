@@ -1,4 +1,4 @@
-//! Where webhooks answer that are not found by their configuration.
+//! Routes to webhooks, kubelets and pods that override the addresses in the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,7 @@ const LIMIT: usize = 16 * 1024 * 1024;
 pub(crate) type InProcess = BoxCloneService<Request<Full<Bytes>>, Response<Bytes>, BoxError>;
 
 #[derive(Clone)]
-pub(crate) enum Place {
+pub(crate) enum Route {
     InProcess(InProcess),
     Address(String),
 }
@@ -27,10 +27,10 @@ pub(crate) enum Place {
 /// A Service that is not here is looked up in the server: its EndpointSlices, else its Endpoints. Any other host must be
 /// an IP address or `localhost`.
 #[derive(Clone, Default)]
-pub struct Hooks(Arc<Mutex<BTreeMap<String, Place>>>);
+pub struct Hooks(Arc<Mutex<BTreeMap<String, Route>>>);
 
 impl Hooks {
-    fn places(&self) -> MutexGuard<'_, BTreeMap<String, Place>> {
+    fn routes(&self) -> MutexGuard<'_, BTreeMap<String, Route>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -52,36 +52,36 @@ impl Hooks {
                     let bytes = collect(body).await?;
                     Ok(Response::from_parts(parts, bytes))
                 });
-        self.places()
-            .insert(host.to_owned(), Place::InProcess(service.boxed_clone()));
+        self.routes()
+            .insert(host.to_owned(), Route::InProcess(service.boxed_clone()));
     }
 
     /// Calls to this host go to this `ip:port`, by TLS with the host as server name.
     pub fn address(&self, host: &str, address: &str) {
-        self.places()
-            .insert(host.to_owned(), Place::Address(address.to_owned()));
+        self.routes()
+            .insert(host.to_owned(), Route::Address(address.to_owned()));
     }
 
     /// Forgets a host.
     pub fn remove(&self, host: &str) {
-        self.places().remove(host);
+        self.routes().remove(host);
     }
 
-    pub(crate) fn find(&self, host: &str, port: u16) -> Option<Place> {
-        let places = self.places();
-        let exact = places.get(&format!("{host}:{port}"));
-        exact.or_else(|| places.get(host)).cloned()
+    pub(crate) fn find(&self, host: &str, port: u16) -> Option<Route> {
+        let routes = self.routes();
+        let exact = routes.get(&format!("{host}:{port}"));
+        exact.or_else(|| routes.get(host)).cloned()
     }
 }
 
 impl std::fmt::Debug for Hooks {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.places().keys()).finish()
+        f.debug_list().entries(self.routes().keys()).finish()
     }
 }
 
 /// The whole of an answer, up to a limit.
-pub(super) async fn collect<B>(body: B) -> Result<Bytes, BoxError>
+pub(crate) async fn collect<B>(body: B) -> Result<Bytes, BoxError>
 where
     B: Body,
     B::Error: Into<BoxError>,

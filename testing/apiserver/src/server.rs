@@ -15,7 +15,7 @@ use crate::service::ApiService;
 use crate::state::Server;
 use crate::store::EventKind;
 use crate::tls::{self, Tls};
-use crate::{gc, listening, priority, rbac};
+use crate::{builtin, gc, priority, rbac};
 
 /// Namespaces that always exist.
 const NAMESPACES: [&str; 4] = ["default", "kube-system", "kube-public", "kube-node-lease"];
@@ -57,7 +57,7 @@ impl ApiServer {
         }
         let services = server.builtin("", "services");
         let mut writer = server.writer(&services);
-        let made = at_once(writer.create(listening::service(), "default", Managed::Done));
+        let made = at_once(writer.create(builtin::service::own(), "default", Managed::Done));
         debug_assert!(
             made.is_ok(),
             "an empty store takes the server's own Service"

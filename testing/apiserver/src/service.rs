@@ -16,10 +16,10 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use tower::BoxError;
 
 use crate::body::{self, ReadError};
+use crate::client_cert::Peer;
 use crate::error::{ApiError, ApiResult};
 use crate::fault::Down;
 use crate::handlers::{self, Reply, ReplyBody};
-use crate::peer::Peer;
 use crate::state::Server;
 
 /// Body of an answer: whole, or a stream of watch events.

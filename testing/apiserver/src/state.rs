@@ -1,20 +1,20 @@
 //! What is behind a server: its store, its kinds, its clock. Who answers requests, and what runs beside them, stands on it.
 
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use jiff::Timestamp;
 use tokio::sync::Notify;
 
-use crate::allotted::counters::Counters;
+use crate::access_cache::Decisions;
 use crate::auth::{Grant, MASTERS, Tokens, User};
-use crate::decisions::Decisions;
 use crate::fault::Fault;
-use crate::hooks::places::Hooks;
 use crate::ident::Ident;
 use crate::kinds;
 use crate::log::RequestLog;
 use crate::options::Options;
 use crate::registry::{Registry, ResourceInfo};
+use crate::routes::Hooks;
 use crate::store::Store;
 
 /// Everything behind one server.
@@ -34,7 +34,7 @@ pub(crate) struct Server {
     pub hooks: Hooks,
     /// Token of the user `kubernetes-admin`.
     pub admin: String,
-    pub allotted: Counters,
+    pub allotted: ServiceCounters,
     /// The certificate (PEM) of who signs that of the server, once it listens and knows.
     pub authority: OnceLock<String>,
     /// Says that it is known now.
@@ -71,7 +71,7 @@ impl Server {
             fault: Fault::default(),
             hooks: options.hooks,
             admin,
-            allotted: Counters::default(),
+            allotted: ServiceCounters::default(),
             authority: OnceLock::new(),
             vouched: Notify::new(),
         }
@@ -110,4 +110,13 @@ impl Server {
             .expect("built-in kinds are never removed")
             .clone()
     }
+}
+
+/// How many addresses and node ports Services were given. None is reused soon.
+#[derive(Default)]
+pub(crate) struct ServiceCounters {
+    /// Held while a Service is stored.
+    pub order: Mutex<()>,
+    pub addresses: AtomicU32,
+    pub ports: AtomicU32,
 }

@@ -8,29 +8,7 @@ use crate::go_json;
 use crate::meta;
 use crate::names;
 use crate::registry::{ResourceInfo, VersionInfo};
-
-/// Which endpoint an update came through.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Endpoint {
-    Main,
-    Status,
-    /// A namespace's spec.finalizers.
-    Finalize,
-    /// The decision about a certificate signing request.
-    Approval,
-}
-
-impl Endpoint {
-    /// The subresource; the main endpoint is none.
-    pub fn subresource(self) -> Option<&'static str> {
-        match self {
-            Self::Main => None,
-            Self::Status => Some("status"),
-            Self::Finalize => Some("finalize"),
-            Self::Approval => Some("approval"),
-        }
-    }
-}
+use crate::request::Endpoint;
 
 /// Shapes a new object: server-owned metadata, no status, defaults.
 pub(crate) fn prepare_create(

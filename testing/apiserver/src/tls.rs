@@ -14,8 +14,8 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
+use crate::client_cert::Verifier;
 use crate::clock::Clock;
-use crate::peer::Verifier;
 use crate::service::ApiService;
 use crate::state::Server;
 

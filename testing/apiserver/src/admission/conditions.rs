@@ -55,13 +55,9 @@ pub(super) fn about(request: &Value) -> Question {
     }
 }
 
-/// What is wrong with an expression, if it cannot be compiled.
-pub(super) fn problem(expression: &str) -> Option<String> {
-    condition::problem(expression)
-}
-
 #[cfg(test)]
 mod tests {
+    use crate::schema::condition::problem;
     use serde_json::json;
 
     use super::*;

@@ -5,7 +5,6 @@
 //! together. Without a configuration in the store nothing here waits, or costs more than two look-ups.
 
 mod conditions;
-pub(crate) mod config;
 mod hook;
 mod policy;
 mod review;
@@ -24,11 +23,11 @@ use crate::auth::User;
 use crate::conversion;
 use crate::convert;
 use crate::error::{ApiError, ApiResult};
-use crate::hooks;
 use crate::patch;
 use crate::registry::{ResourceInfo, VersionInfo};
 use crate::state::Server;
 use crate::strategy;
+use crate::webhook_client;
 
 /// Group of the webhook configurations, which are never intercepted themselves.
 const GROUP: &str = "admissionregistration.k8s.io";
@@ -364,7 +363,7 @@ impl Attributes<'_> {
             .deadline
             .saturating_duration_since(Instant::now());
         let limit = hook.timeout.min(left);
-        let answer = hooks::post(self.server, &hook.client, &review, limit)
+        let answer = webhook_client::post(self.server, &hook.client, &review, limit)
             .await
             .map_err(|why| Failure::Calling(format!("failed to call webhook: {why}")))?;
         Answer::read(&answer, &uid, version, mutating)

@@ -2,8 +2,6 @@
 //!
 //! Rules: the Kubernetes documentation "Validating Admission Policy" and the policy plugins of kubernetes/apiserver.
 
-pub(super) mod config;
-
 use serde_json::{Value, json};
 
 use super::hook::Hook;
@@ -13,7 +11,7 @@ use crate::error::{ApiError, ApiResult};
 use crate::meta;
 use crate::schema::authorizer::{self, Question};
 use crate::schema::condition;
-use crate::schema::policy::Seen;
+use crate::schema::policy::Bindings;
 use crate::selector::Labels;
 use crate::state::Server;
 use crate::store::{Key, NAMESPACES};
@@ -159,7 +157,7 @@ impl Attributes<'_> {
                 ("params", condition::of(&parameter)),
                 ("authorizer", authorizer::of(conditions::about(&request))),
             ];
-            let seen = Seen::new(given, &variables, &may);
+            let seen = Bindings::new(given, &variables, &may);
             refusals.extend(broken(policy, &seen, strict));
         }
         Ok(refusals)
@@ -252,7 +250,7 @@ impl Attributes<'_> {
 }
 
 /// The rules of a policy that do not hold.
-fn broken(policy: &Value, seen: &Seen<'_>, strict: bool) -> Vec<Refusal> {
+fn broken(policy: &Value, seen: &Bindings<'_>, strict: bool) -> Vec<Refusal> {
     let failed = |source: &str, why: &str| {
         Refusal::from(format!("expression '{source}' resulted in error: {why}"))
     };
@@ -286,7 +284,7 @@ fn broken(policy: &Value, seen: &Seen<'_>, strict: bool) -> Vec<Refusal> {
 }
 
 /// What a broken rule says: the text that it makes, the one that it has, or itself.
-fn message(rule: &Value, seen: &Seen<'_>) -> String {
+fn message(rule: &Value, seen: &Bindings<'_>) -> String {
     let made = match text(rule, "messageExpression") {
         "" => None,
         source => seen.text(source).map(|made| made.trim().to_owned()),

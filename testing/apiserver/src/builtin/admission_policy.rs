@@ -1,4 +1,4 @@
-//! Policies and bindings themselves: what the API server fills in, and what it refuses.
+//! ValidatingAdmissionPolicies and their bindings: defaults and validation.
 //!
 //! Rules and texts: kubernetes/kubernetes, `pkg/apis/admissionregistration`.
 
@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
+use super::selectors::label_selector;
+use super::webhooks::{fallback, match_conditions_with, one_of, present, rule};
 use super::{list, text};
-use crate::admission::config::{fallback, match_conditions_with, one_of, present, rule};
-use crate::builtin::selectors::label_selector;
 use crate::field_error::FieldError;
 use crate::meta;
 use crate::names::{self, NameRule};
-use crate::schema::policy::Known;
+use crate::schema::policy::Declarations;
 
 const REASONS: [&str; 3] = ["Forbidden", "Invalid", "RequestEntityTooLarge"];
 const ACTIONS: [&str; 3] = ["Audit", "Deny", "Warn"];
@@ -73,7 +73,7 @@ pub(crate) fn policy(new: &Value) -> Vec<FieldError> {
             matched(path, resources, &mut errors);
         }
     }
-    let mut known = Known::new(present(spec, "paramKind").is_some());
+    let mut known = Declarations::new(present(spec, "paramKind").is_some());
     let mut names = BTreeSet::new();
     for (i, variable) in list(spec, "variables").iter().enumerate() {
         let path = format!("spec.variables[{i}]");

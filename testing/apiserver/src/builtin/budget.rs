@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::go::{self, Field};
-use super::{one_of, parts, selectors};
+use super::{int_or_percent, one_of, selectors};
 use crate::field_error::FieldError;
 use crate::meta;
 
@@ -22,7 +22,7 @@ pub(super) fn validate(new: &Value, errors: &mut Vec<FieldError>) {
         errors.push(go::invalid("spec", &spec, &SHAPE, why));
     }
     for field in ["minAvailable", "maxUnavailable"] {
-        parts::validate(new, &format!("spec.{field}"), false, errors);
+        int_or_percent::validate(new, &format!("spec.{field}"), false, errors);
     }
     if let Some(selector) = spec.get("selector") {
         selectors::label_selector("spec.selector", selector, errors);

@@ -10,7 +10,7 @@ use crate::go_base64;
 use crate::meta;
 use crate::names::{self, NameRule};
 use crate::registry::ResourceInfo;
-use crate::strategy::Endpoint;
+use crate::request::Endpoint;
 
 /// Where the requests are stored.
 pub(crate) const TABLE: &str = "certificatesigningrequests.certificates.k8s.io";

@@ -14,7 +14,7 @@ pub(super) fn defaults(spec: &mut Map<String, Value>) {
     fallback(spec, "successfulJobsHistoryLimit", || json!(3));
     fallback(spec, "failedJobsHistoryLimit", || json!(1));
     if let Some(template) = spec.get_mut("jobTemplate").and_then(Value::as_object_mut) {
-        workload::no_time(template);
+        super::drop_null_creation_time(template);
     }
     // What only a Job has is filled in when it is made.
     let job = spec.get_mut("jobTemplate").and_then(|j| j.get_mut("spec"));

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::go::{self, Field};
-use super::{fixed, list, one_of, text};
+use super::{immutable_kinds, list, one_of, text};
 use crate::field_error::{FieldError, FieldErrorKind};
 use crate::meta;
 
@@ -21,7 +21,7 @@ pub(super) fn validate(job: &Value, indexed: bool, errors: &mut Errors) {
         success(job, policy, indexed, errors);
     }
     if let Some(manager) = given("spec.managedBy").and_then(Value::as_str) {
-        fixed::domain_path("spec.managedBy", manager, errors);
+        immutable_kinds::domain_path("spec.managedBy", manager, errors);
     }
     for (i, rule) in list(job, "spec.podFailurePolicy.rules").iter().enumerate() {
         let single = given("spec.backoffLimitPerIndex").is_some();

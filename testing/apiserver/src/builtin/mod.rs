@@ -1,19 +1,21 @@
 //! Built-in kinds: the defaults and rules that clients and controllers rely on.
 
+mod admission_policy;
 mod affinity;
 mod budget;
 pub(crate) mod certificates;
 mod config;
 mod container;
-mod counts;
+pub(crate) mod crd;
 mod cron_job;
 mod environment;
 mod event;
-mod fixed;
-mod flows;
+mod flow_control;
 mod go;
-mod handlers;
+mod hpa;
+mod immutable_kinds;
 mod ingress;
+mod int_or_percent;
 pub(crate) mod job;
 mod job_policies;
 mod job_status;
@@ -22,24 +24,25 @@ mod mounts;
 mod namespace;
 mod network;
 mod node;
-mod parts;
 mod pod;
 mod pod_rules;
 mod pod_update;
 mod pod_volumes;
 mod pod_warnings;
+mod probes;
 mod quota;
 mod rbac;
 mod resources;
-mod scaling;
 mod security;
 pub(crate) mod selectors;
 pub(crate) mod service;
-mod service_rules;
-mod sources;
+pub(crate) mod service_rules;
+mod status_counts;
 mod statuses;
 pub(crate) mod storage;
+mod volume_sources;
 pub(crate) mod warnings;
+mod webhooks;
 mod workload;
 
 use serde_json::{Map, Value, json};
@@ -57,7 +60,7 @@ const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
 
 /// The defaults of built-in kinds that clients and controllers rely on.
 pub(crate) fn defaults(resource: &ResourceInfo, object: &mut Value) {
-    crate::shown::fill_in(resource, object);
+    crate::zero_values::fill_in(resource, object);
     match (resource.group.as_str(), resource.kind.as_str()) {
         ("", "Namespace") => {
             let name = meta::name(object).to_owned();
@@ -200,7 +203,7 @@ pub(crate) fn defaults(resource: &ResourceInfo, object: &mut Value) {
         ("flowcontrol.apiserver.k8s.io", "FlowSchema") => {
             fallback(spec(object), "matchingPrecedence", || json!(1000));
         }
-        ("flowcontrol.apiserver.k8s.io", _) => flows::level(spec(object)),
+        ("flowcontrol.apiserver.k8s.io", _) => flow_control::level(spec(object)),
         ("", "LimitRange") => limits::defaults(spec(object)),
         ("networking.k8s.io", "NetworkPolicy") => network::network_policy(spec(object)),
         ("storage.k8s.io", "CSIDriver") => {
@@ -217,8 +220,12 @@ pub(crate) fn defaults(resource: &ResourceInfo, object: &mut Value) {
                 fallback(spec, field, || value);
             }
         }
-        ("apiextensions.k8s.io", _) => crate::crd::defaults(object),
-        ("admissionregistration.k8s.io", kind) => crate::admission::config::defaults(kind, object),
+        ("apiextensions.k8s.io", _) => crd::defaults(object),
+        (
+            "admissionregistration.k8s.io",
+            "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding",
+        ) => admission_policy::defaults(object),
+        ("admissionregistration.k8s.io", kind) => webhooks::defaults(kind, object),
         _ => {}
     }
 }
@@ -295,10 +302,10 @@ pub(crate) fn validate(
     errors: &mut Vec<FieldError>,
 ) {
     let kind = (resource.group.as_str(), resource.kind.as_str());
-    counts::validate(kind, new, old, errors);
+    status_counts::validate(kind, new, old, errors);
     statuses::validate(kind, new, old, errors);
     if let Some(old) = old {
-        fixed::fields(kind, new, old, errors);
+        immutable_kinds::fields(kind, new, old, errors);
     }
     match kind {
         ("", "ConfigMap") => config::config_map(new, old, errors),
@@ -325,12 +332,12 @@ pub(crate) fn validate(
         }
         ("", "Service") => service_rules::validate(new, old, errors),
         ("scheduling.k8s.io", "PriorityClass") => crate::priority::validate(new, old, errors),
-        ("autoscaling", "HorizontalPodAutoscaler") => scaling::validate(new, old, errors),
+        ("autoscaling", "HorizontalPodAutoscaler") => hpa::validate(new, old, errors),
         ("policy", "PodDisruptionBudget") => budget::validate(new, errors),
-        ("apps", "ControllerRevision") => fixed::revision(new, errors),
+        ("apps", "ControllerRevision") => immutable_kinds::revision(new, errors),
         ("discovery.k8s.io", "EndpointSlice") => network::slice(new, old, errors),
-        ("networking.k8s.io", "IngressClass") => fixed::ingress_class(new, errors),
-        ("storage.k8s.io", "VolumeAttachment") => fixed::attachment(new, old, errors),
+        ("networking.k8s.io", "IngressClass") => immutable_kinds::ingress_class(new, errors),
+        ("storage.k8s.io", "VolumeAttachment") => immutable_kinds::attachment(new, old, errors),
         ("", "LimitRange") => limits::validate(new, errors),
         ("", "ResourceQuota") => quota::validate(new, errors),
         ("", "PodTemplate") => pod_rules::template(new.get("template"), "template", errors),
@@ -373,7 +380,7 @@ pub(crate) fn validate(
                 && old.get("roleRef") != new.get("roleRef")
             {
                 let why = "cannot change roleRef";
-                errors.push(crate::internal::role_ref_error(&new["roleRef"], why));
+                errors.push(crate::go_values::role_ref_error(&new["roleRef"], why));
             }
         }
         ("storage.k8s.io", "StorageClass") => storage::class(new, old, errors),
@@ -399,10 +406,14 @@ pub(crate) fn validate(
         ("certificates.k8s.io", _) => certificates::validate(new, old, errors),
         ("node.k8s.io", "RuntimeClass") => crate::runtime_class::validate(new, old, errors),
         ("storage.k8s.io", "CSIStorageCapacity") => storage::capacity(new, old, errors),
-        ("apiextensions.k8s.io", _) => errors.extend(crate::crd::validate(new, old)),
-        ("admissionregistration.k8s.io", kind) => {
-            errors.extend(crate::admission::config::validate(kind, new, old))
+        ("apiextensions.k8s.io", _) => errors.extend(crd::validate(new, old)),
+        ("admissionregistration.k8s.io", "ValidatingAdmissionPolicy") => {
+            errors.extend(admission_policy::policy(new))
         }
+        ("admissionregistration.k8s.io", "ValidatingAdmissionPolicyBinding") => {
+            errors.extend(admission_policy::binding(new))
+        }
+        ("admissionregistration.k8s.io", _) => errors.extend(webhooks::validate(new, old)),
         _ => {}
     }
 }
@@ -497,5 +508,13 @@ fn one_of(path: &str, value: &str, supported: &[&str], errors: &mut Vec<FieldErr
     } else if !supported.contains(&value) {
         let supported: Vec<String> = supported.iter().map(|s| (*s).to_owned()).collect();
         errors.push(FieldError::not_supported(path, json!(value), &supported));
+    }
+}
+
+/// Go clients send `creationTimestamp: null` in templates.
+fn drop_null_creation_time(template: &mut Map<String, Value>) {
+    let metadata = template.get_mut("metadata").and_then(Value::as_object_mut);
+    if let Some(metadata) = metadata {
+        metadata.retain(|field, value| field != "creationTimestamp" || !value.is_null());
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{list, one_of, security, sources, text};
+use super::{list, one_of, security, text, volume_sources};
 use crate::field_error::FieldError;
 
 type Errors = Vec<FieldError>;
@@ -42,8 +42,8 @@ pub(super) fn validate(container: &Value, at: &str, volumes: &BTreeSet<&str>, er
         }
         // Kubernetes does not say which of the mounts it is.
         let at = format!("{at}.volumeMounts");
-        sources::inside(part, &format!("{at}.subPath"), errors);
-        sources::inside(computed, &format!("{at}.subPathExpr"), errors);
+        volume_sources::inside(part, &format!("{at}.subPath"), errors);
+        volume_sources::inside(computed, &format!("{at}.subPathExpr"), errors);
         propagation(mount, container, &at, errors);
     }
 }

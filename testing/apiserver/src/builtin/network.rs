@@ -6,7 +6,6 @@ use serde_json::{Map, Value, json};
 
 use super::{container, fallback, list, one_of, protocols, selectors, text};
 use crate::field_error::FieldError;
-use crate::listening;
 use crate::meta;
 use crate::names;
 
@@ -283,7 +282,7 @@ pub(super) fn endpoints(object: &Value, errors: &mut Errors) {
                 let ip = text(address, "ip");
                 let path = format!("subsets[{i}].{field}[{j}].ip");
                 let parsed = ip.parse::<IpAddr>().ok();
-                let own = listening::is_own(object);
+                let own = super::service::is_own(object);
                 let parsed = parsed.filter(|ip| !(own && ip.is_loopback()));
                 if let Some(why) = parsed.and_then(special) {
                     errors.push(FieldError::invalid(path.clone(), json!(ip), why));

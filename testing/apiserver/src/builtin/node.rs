@@ -9,7 +9,7 @@ use crate::field_error::{FieldError, FieldErrorKind};
 use crate::meta;
 
 pub(super) fn defaults(spec: &mut Map<String, Value>) {
-    crate::shown::in_step(spec, "podCIDR", "podCIDRs", None);
+    crate::zero_values::in_step(spec, "podCIDR", "podCIDRs", None);
 }
 
 /// What a node can give is by default all that it has.

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{fallback, protocols, workload};
+use super::{fallback, protocols};
 use crate::quantity;
 
 fn host_path(source: &mut Map<String, Value>) {
@@ -48,7 +48,7 @@ fn volume(volume: &mut Map<String, Value>) {
         .get_mut("ephemeral")
         .and_then(|e| e.get_mut("volumeClaimTemplate")?.as_object_mut());
     if let Some(template) = claim {
-        workload::no_time(template);
+        super::drop_null_creation_time(template);
         if let Some(spec) = template.get_mut("spec").and_then(Value::as_object_mut) {
             fallback(spec, "volumeMode", || json!("Filesystem"));
         }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{affinity, container, handlers, list, network, one_of, pod_volumes, security, text};
+use super::{affinity, container, list, network, one_of, pod_volumes, probes, security, text};
 use crate::field_error::FieldError;
 use crate::meta;
 use crate::names;
@@ -41,9 +41,9 @@ pub(super) fn spec(spec: &Value, path: &str, errors: &mut Errors) {
             let at = format!("{path}.{kind}[{i}]");
             container::validate(container, &at, (spec, &volumes), errors);
             if kind == "initContainers" && text(container, "restartPolicy") != "Always" {
-                handlers::none(container, &at, errors);
+                probes::none(container, &at, errors);
             } else {
-                handlers::validate(container, &at, grace, errors);
+                probes::validate(container, &at, grace, errors);
             }
             let name = text(container, "name");
             if !name.is_empty() && names.contains(&name) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{environment, list, sources, storage, text};
+use super::{environment, list, storage, text, volume_sources};
 use crate::field_error::FieldError;
 use crate::names::{self, NameRule};
 use crate::quantity;
@@ -74,7 +74,7 @@ pub(super) fn validate<'v>(spec: &'v Value, path: &str, errors: &mut Errors) -> 
             let why = "may not specify more than 1 volume type";
             errors.push(FieldError::forbidden(format!("{at}.{source}"), why));
         }
-        sources::validate(volume, &at, errors);
+        volume_sources::validate(volume, &at, errors);
         source(volume, &at, errors);
         if errors.len() == before {
             good.insert(name);
@@ -166,7 +166,7 @@ fn files(kind: &str, source: &Value, at: &str, errors: &mut Errors) {
         if path.is_empty() {
             errors.push(FieldError::required(here.clone(), ""));
         }
-        sources::inside(path, &here, errors);
+        volume_sources::inside(path, &here, errors);
     }
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{list, text, warnings};
+use super::{list, text};
 use crate::meta;
+use crate::quantity;
 
-type Told = Vec<String>;
+type Warnings = Vec<String>;
 
 /// Labels of nodes that have another name now, since when, and that name.
 const LABELS: [(&str, &str, &str); 5] = [
@@ -68,7 +69,7 @@ const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
 /// About a pod, or a template whose fields have `at` before them.
-pub(super) fn of(pod: &Value, at: &str, told: &mut Told) {
+pub(super) fn of(pod: &Value, at: &str, told: &mut Warnings) {
     let nothing = Value::Null;
     let spec = pod.get("spec").unwrap_or(&nothing);
     let path = format!("{at}spec");
@@ -83,7 +84,7 @@ pub(super) fn of(pod: &Value, at: &str, told: &mut Told) {
         told.extend(old.map(|(kind, why)| format!("{path}.{kind}: {why}")));
         if let Some(claim) = volume.pointer("/ephemeral/volumeClaimTemplate") {
             let path = format!("{path}.ephemeral.volumeClaimTemplate.spec");
-            warnings::claim(claim, &path, told);
+            self::claim(claim, &path, told);
         }
     }
     for (field, name) in [("hostAliases", "ip"), ("imagePullSecrets", "name")] {
@@ -116,7 +117,7 @@ fn renamed(label: &str) -> Option<String> {
 }
 
 /// Labels of nodes that pods are scheduled by.
-fn nodes(spec: &Value, path: &str, told: &mut Told) {
+fn nodes(spec: &Value, path: &str, told: &mut Warnings) {
     let selector = spec.get("nodeSelector").and_then(Value::as_object);
     for label in selector.into_iter().flat_map(|s| s.keys()) {
         let why = renamed(label);
@@ -149,7 +150,7 @@ fn nodes(spec: &Value, path: &str, told: &mut Told) {
 }
 
 /// Other pods that pods are scheduled by.
-fn pods(spec: &Value, path: &str, told: &mut Told) {
+fn pods(spec: &Value, path: &str, told: &mut Warnings) {
     for kind in ["podAffinity", "podAntiAffinity"] {
         let at = format!("affinity.{kind}");
         for (i, term) in list(spec, &format!("{at}.{REQUIRED}")).iter().enumerate() {
@@ -165,7 +166,7 @@ fn pods(spec: &Value, path: &str, told: &mut Told) {
     }
 }
 
-fn unselective(of: &Value, at: &str, told: &mut Told) {
+fn unselective(of: &Value, at: &str, told: &mut Warnings) {
     if of["labelSelector"].is_null() {
         told.push(format!(
             "{at}.labelSelector: a null labelSelector results in matching no pod"
@@ -174,7 +175,7 @@ fn unselective(of: &Value, at: &str, told: &mut Told) {
 }
 
 /// What was an annotation before it was a field.
-fn annotations(pod: &Value, spec: &Value, at: &str, told: &mut Told) {
+fn annotations(pod: &Value, spec: &Value, at: &str, told: &mut Warnings) {
     const SECCOMP: &str = "non-functional in v1.27+; use the \"seccompProfile\" field instead";
     let given = |name: &str| meta::get(pod, "annotations").is_some_and(|a| a.get(name).is_some());
     let mut tell = |name: &str, why: &str| {
@@ -197,12 +198,12 @@ fn annotations(pod: &Value, spec: &Value, at: &str, told: &mut Told) {
     }
 }
 
-fn container(container: &Value, path: &str, told: &mut Told) {
+fn container(container: &Value, path: &str, told: &mut Warnings) {
     for field in ["limits", "requests"] {
         for resource in ["memory", "ephemeral-storage"] {
             let amount = container.pointer(&format!("/resources/{field}/{resource}"));
             let path = format!("{path}.resources.{field}[{resource}]");
-            warnings::fraction(amount, &path, told);
+            fraction(amount, &path, told);
         }
     }
     let variables = list(container, "env");
@@ -220,7 +221,12 @@ fn container(container: &Value, path: &str, told: &mut Told) {
 }
 
 /// A port beside those of the pod that came before it.
-fn port<'v>(port: &'v Value, path: String, before: &mut Vec<(String, &'v Value)>, told: &mut Told) {
+fn port<'v>(
+    port: &'v Value,
+    path: String,
+    before: &mut Vec<(String, &'v Value)>,
+    told: &mut Warnings,
+) {
     let number = |port: &Value, field: &str| port.get(field).and_then(Value::as_i64).unwrap_or(0);
     let inside = |port| (number(port, "containerPort"), text(port, "protocol"));
     let outside = |port| (number(port, "hostPort"), text(port, "hostIP"));
@@ -247,4 +253,22 @@ fn port<'v>(port: &'v Value, path: String, before: &mut Vec<(String, &'v Value)>
         told.push(format!("{path}: {how} port definition with {other_path}"));
     }
     before.push((path, port));
+}
+
+/// A claim whose spec is at `path`.
+pub(super) fn claim(claim: &Value, path: &str, told: &mut Vec<String>) {
+    for field in ["requests", "limits"] {
+        let amount = claim.pointer(&format!("/spec/resources/{field}/storage"));
+        fraction(amount, &format!("{path}.resources.{field}[storage]"), told);
+    }
+}
+
+/// There are no parts of bytes.
+pub(super) fn fraction(amount: Option<&Value>, path: &str, told: &mut Vec<String>) {
+    let amount = amount.and_then(Value::as_str).unwrap_or_default();
+    if quantity::nanos(amount).is_some_and(|n| n % 1_000_000_000 != 0) {
+        told.push(format!(
+            "{path}: fractional byte value {amount:?} is invalid, must be an integer"
+        ));
+    }
 }

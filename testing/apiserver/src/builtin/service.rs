@@ -4,6 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::{fallback, list, text};
 use crate::field_error::FieldError;
+use crate::meta;
 
 /// Seconds for which a client that sticks to a pod does so.
 const AFFINITY: i64 = 10_800;
@@ -287,104 +288,19 @@ pub(crate) fn drop_of_other_type(new: &mut Value, old: &Value) {
     }
 }
 
-/// Settles of which families the addresses of a Service are. The server has those of IPv4.
-pub(crate) fn families(new: &mut Value, old: Option<&Value>) -> Vec<FieldError> {
-    let old = old.and_then(|o| o.get("spec"));
-    let Some(spec) = new.get_mut("spec").filter(|s| s.is_object()) else {
-        return Vec::new();
-    };
-    if text(spec, "type") == "ExternalName" {
-        return Vec::new();
-    }
-    let count = |spec: &Value| {
-        (
-            list(spec, "clusterIPs").len(),
-            list(spec, "ipFamilies").len(),
-        )
-    };
-    let prefers = |spec: &Value| text(spec, "ipFamilyPolicy") == "PreferDualStack";
-    if old.is_some_and(|old| prefers(old) && prefers(spec) && count(old) == count(spec)) {
-        return Vec::new();
-    }
-    let selects = spec.get("selector").and_then(Value::as_object);
-    let alone = text(spec, "clusterIP") == HEADLESS && selects.is_none_or(Map::is_empty);
-    if text(spec, "ipFamilyPolicy").is_empty() {
-        let before = old.map(|o| text(o, "ipFamilyPolicy")).unwrap_or_default();
-        spec["ipFamilyPolicy"] = match before {
-            "" if alone => json!("RequireDualStack"),
-            "" => json!("SingleStack"),
-            before => json!(before),
-        };
-    }
-    let mut errors = Vec::new();
-    super::service_rules::addresses(spec, &mut errors);
-    if !errors.is_empty() {
-        return errors;
-    }
-    let policy = text(spec, "ipFamilyPolicy").to_owned();
-    let single = policy == "SingleStack";
-    let refuse = |path: &str, value: &str, why: &str| FieldError::invalid(path, json!(value), why);
-    if single {
-        for (field, what) in [("clusterIPs", "cluster IPs"), ("ipFamilies", "IP families")] {
-            if list(spec, field).len() == 2 {
-                let same = old.is_some_and(|old| old.get(field) == spec.get(field));
-                match spec.get_mut(field).and_then(Value::as_array_mut) {
-                    Some(both) if same => both.truncate(1),
-                    _ => errors.push(refuse(
-                        "spec.ipFamilyPolicy",
-                        &policy,
-                        &format!(
-                            "must be 'RequireDualStack' or 'PreferDualStack' when multiple {what} are specified"
-                        ),
-                    )),
-                }
-            }
-        }
-    }
-    if !errors.is_empty() {
-        return errors;
-    }
-    let mut families: Vec<String> = list(spec, "ipFamilies")
-        .iter()
-        .filter_map(Value::as_str)
-        .map(str::to_owned)
-        .collect();
-    if alone {
-        if families.is_empty() {
-            families.push("IPv4".into());
-        }
-        if families.len() == 1 && !single {
-            let other = if families[0] == "IPv4" {
-                "IPv6"
-            } else {
-                "IPv4"
-            };
-            families.push(other.into());
-        }
-        spec["ipFamilies"] = json!(families);
-        return Vec::new();
-    }
-    if policy == "RequireDualStack" {
-        let why = "this cluster is not configured for dual-stack services";
-        errors.push(refuse("spec.ipFamilyPolicy", &policy, why));
-    }
-    for (i, family) in families.iter().enumerate().filter(|(_, f)| *f != "IPv4") {
-        let path = format!("spec.ipFamilies[{i}]");
-        errors.push(refuse(&path, family, "not configured on this cluster"));
-    }
-    for (i, address) in list(spec, "clusterIPs")
-        .iter()
-        .enumerate()
-        .skip(families.len())
-    {
-        if address.as_str().is_some_and(|a| a.contains(':')) {
-            let path = format!("spec.clusterIPs[{i}]");
-            let why = "IPv6 is not configured on this cluster";
-            errors.push(FieldError::invalid(path, spec["clusterIPs"].clone(), why));
-        }
-    }
-    if errors.is_empty() && families.is_empty() {
-        spec["ipFamilies"] = json!(["IPv4"]);
-    }
-    errors
+/// The Service that stands for the server in its own cluster, and its namespace.
+pub(crate) const OWN: (&str, &str) = ("default", "kubernetes");
+
+/// The Service of the server.
+pub(crate) fn own() -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Service",
+        "metadata": {"name": OWN.1, "namespace": OWN.0, "labels": {"component": "apiserver", "provider": "kubernetes"}},
+        "spec": {"clusterIP": "10.96.0.1", "ports": [{"name": "https", "port": 443, "targetPort": 6443}]},
+    })
+}
+
+/// Whether an object tells of the server itself, which listens where it was told to: on the loopback device, too.
+pub(crate) fn is_own(object: &Value) -> bool {
+    (meta::namespace(object), meta::name(object)) == OWN
 }

@@ -1,4 +1,4 @@
-//! What controllers and kubelets may say in the status of an object, apart from what it [counts](super::counts).
+//! What controllers and kubelets may say in the status of an object, apart from what it [counts](super::status_counts).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

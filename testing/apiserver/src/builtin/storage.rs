@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{compared, immutable, list, one_of, sources, text};
+use super::{compared, immutable, list, one_of, text, volume_sources};
 use crate::field_error::FieldError;
 use crate::meta;
 use crate::names;
@@ -97,13 +97,13 @@ fn valid_volume(new: &Value, errors: &mut Vec<FieldError>) {
     }
     let nothing = Value::Null;
     let spec = new.get("spec").unwrap_or(&nothing);
-    sources::validate(spec, "spec", errors);
+    volume_sources::validate(spec, "spec", errors);
     if given.contains(&"csi") {
-        sources::persistent_csi(&spec["csi"], "spec.csi", errors);
+        volume_sources::persistent_csi(&spec["csi"], "spec.csi", errors);
     }
     if given.contains(&"local") {
         let path = "spec.local.path";
-        sources::no_way_up(&meta::field_text(new, path), path, errors);
+        volume_sources::no_way_up(&meta::field_text(new, path), path, errors);
     }
     if given.contains(&"local") && !new["spec"]["nodeAffinity"].is_object() {
         let why = "Local volume requires node affinity";
@@ -185,7 +185,7 @@ pub(super) fn claim_templates(spec: &mut Map<String, Value>) {
         if let Some(spec) = template.get_mut("spec").and_then(Value::as_object_mut) {
             super::fallback(spec, "volumeMode", || json!("Filesystem"));
         }
-        super::workload::no_time(template);
+        super::drop_null_creation_time(template);
         if let Some(status) = template.get_mut("status").and_then(Value::as_object_mut) {
             super::fallback(status, "phase", || json!("Pending"));
         }

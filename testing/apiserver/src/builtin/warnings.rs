@@ -6,7 +6,6 @@ use serde_json::Value;
 
 use super::{ingress, list, network, pod_warnings};
 use crate::meta;
-use crate::quantity;
 use crate::registry::ResourceInfo;
 
 /// Warnings about an object that was created, or whose specification was changed.
@@ -23,7 +22,7 @@ pub(crate) fn of(resource: &ResourceInfo, new: &Value, old: Option<&Value>) -> V
         }
         ("", "PersistentVolumeClaim") => {
             old_class(new, &mut told);
-            claim(new, "spec", &mut told);
+            pod_warnings::claim(new, "spec", &mut told);
             return told;
         }
         ("networking.k8s.io", "Ingress") if old.is_none() => {
@@ -43,7 +42,7 @@ pub(crate) fn of(resource: &ResourceInfo, new: &Value, old: Option<&Value>) -> V
     }
     for (i, template) in list(new, "spec.volumeClaimTemplates").iter().enumerate() {
         let path = format!("spec.volumeClaimTemplates[{i}].spec");
-        claim(template, &path, &mut told);
+        pod_warnings::claim(template, &path, &mut told);
     }
     match template {
         "" => pod_warnings::of(new, "", &mut told),
@@ -98,24 +97,6 @@ fn old_class(object: &Value, told: &mut Vec<String>) {
     if meta::get(object, "annotations").is_some_and(|a| a.get(CLASS).is_some()) {
         told.push(format!(
             "metadata.annotations[{CLASS}]: deprecated since v1.8; use \"storageClassName\" attribute instead"
-        ));
-    }
-}
-
-/// A claim whose spec is at `path`.
-pub(super) fn claim(claim: &Value, path: &str, told: &mut Vec<String>) {
-    for field in ["requests", "limits"] {
-        let amount = claim.pointer(&format!("/spec/resources/{field}/storage"));
-        fraction(amount, &format!("{path}.resources.{field}[storage]"), told);
-    }
-}
-
-/// There are no parts of bytes.
-pub(super) fn fraction(amount: Option<&Value>, path: &str, told: &mut Vec<String>) {
-    let amount = amount.and_then(Value::as_str).unwrap_or_default();
-    if quantity::nanos(amount).is_some_and(|n| n % 1_000_000_000 != 0) {
-        told.push(format!(
-            "{path}: fractional byte value {amount:?} is invalid, must be an integer"
         ));
     }
 }

@@ -1,4 +1,4 @@
-//! The configurations themselves: what the API server fills in, and what it refuses.
+//! Webhook configurations: their defaults and validation.
 //!
 //! Rules and texts: kubernetes/kubernetes, `pkg/apis/admissionregistration`.
 
@@ -8,11 +8,12 @@ use http::Uri;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde_json::{Map, Value, json};
 
-use super::{conditions, policy};
-use crate::builtin::selectors::label_selector;
+use super::selectors::label_selector;
+use super::{list, text};
 use crate::field_error::{FieldError, FieldErrorKind};
 use crate::names::NameRule;
 use crate::names::{name_problem, qualified_problem};
+use crate::schema::condition;
 
 const REVIEW_VERSIONS: [&str; 2] = ["v1", "v1beta1"];
 const NO_SIDE_EFFECTS: [&str; 2] = ["None", "NoneOnDryRun"];
@@ -24,24 +25,12 @@ fn webhooks(configuration: &Value) -> &[Value] {
     list(configuration, "webhooks")
 }
 
-fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
-    let list = value.get(field).and_then(Value::as_array);
-    list.map_or(&[], Vec::as_slice)
-}
-
-fn text<'a>(value: &'a Value, field: &str) -> &'a str {
-    value.get(field).and_then(Value::as_str).unwrap_or("")
-}
-
 pub(super) fn present<'a>(value: &'a Value, field: &str) -> Option<&'a Value> {
     value.get(field).filter(|v| !v.is_null())
 }
 
 /// Fills in what a configuration leaves out.
 pub(crate) fn defaults(kind: &str, configuration: &mut Value) {
-    if kind.starts_with("ValidatingAdmissionPolicy") {
-        return policy::config::defaults(configuration);
-    }
     let hooks = configuration
         .get_mut("webhooks")
         .and_then(Value::as_array_mut);
@@ -76,12 +65,7 @@ pub(super) fn fallback(map: &mut Map<String, Value>, field: &str, value: Value) 
 }
 
 /// Checks a configuration. What the old one broke already may stay broken.
-pub(crate) fn validate(kind: &str, new: &Value, old: Option<&Value>) -> Vec<FieldError> {
-    match kind {
-        "ValidatingAdmissionPolicy" => return policy::config::policy(new),
-        "ValidatingAdmissionPolicyBinding" => return policy::config::binding(new),
-        _ => {}
-    }
+pub(crate) fn validate(new: &Value, old: Option<&Value>) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let all_old =
         |keeps: &dyn Fn(&Value) -> bool| old.is_none_or(|o| webhooks(o).iter().all(keeps));
@@ -462,7 +446,7 @@ fn service(path: &str, service: &Value, errors: &mut Vec<FieldError>) {
 }
 
 fn match_conditions(path: &str, given: &[Value], errors: &mut Vec<FieldError>) {
-    match_conditions_with(path, given, &conditions::problem, errors);
+    match_conditions_with(path, given, &condition::problem, errors);
 }
 
 /// The rules of conditions; `problem` says what is wrong with an expression.
@@ -514,8 +498,6 @@ pub(super) fn match_conditions_with(
 mod tests {
     use super::*;
 
-    const HOOKS: &str = "ValidatingWebhookConfiguration";
-
     fn good() -> Value {
         json!({
             "name": "a.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
@@ -527,7 +509,7 @@ mod tests {
     fn problems(change: Value) -> String {
         let mut hook = good();
         crate::patch::merge(&mut hook, &change);
-        let errors = validate(HOOKS, &json!({"webhooks": [hook]}), None);
+        let errors = validate(&json!({"webhooks": [hook]}), None);
         let messages: Vec<String> = errors.iter().map(FieldError::message).collect();
         messages.join("; ")
     }
@@ -546,7 +528,7 @@ mod tests {
         }
         assert_eq!(hook["rules"][0]["scope"], "*");
         assert_eq!(hook["clientConfig"]["service"]["port"], 443);
-        assert!(validate(HOOKS, &config, None).is_empty());
+        assert!(validate(&config, None).is_empty());
     }
 
     #[test]
@@ -604,7 +586,7 @@ mod tests {
         let mut hook = good();
         hook["rules"][0]["operations"] = json!(["GET"]);
         hook["rules"][0]["resources"] = json!(["*/*", "pods"]);
-        let errors = validate(HOOKS, &json!({"webhooks": [hook, good()]}), None);
+        let errors = validate(&json!({"webhooks": [hook, good()]}), None);
         let messages: Vec<String> = errors.iter().map(FieldError::message).collect();
         assert_eq!(
             messages,
@@ -621,7 +603,7 @@ mod tests {
         let mut hook = good();
         hook["sideEffects"] = json!("Unknown");
         let config = json!({"webhooks": [hook]});
-        assert!(!validate(HOOKS, &config, None).is_empty());
-        assert!(validate(HOOKS, &config, Some(&config)).is_empty());
+        assert!(!validate(&config, None).is_empty());
+        assert!(validate(&config, Some(&config)).is_empty());
     }
 }

@@ -4,8 +4,8 @@ use serde_json::{Map, Value, json};
 
 use super::go::{self, Field};
 use super::{
-    compared, fallback, immutable, list, not_negative, one_of, parts, pod, pod_rules, selectors,
-    storage,
+    compared, fallback, immutable, int_or_percent, list, not_negative, one_of, pod, pod_rules,
+    selectors, storage,
 };
 use crate::field_error::FieldError;
 use crate::meta;
@@ -58,19 +58,11 @@ pub(super) fn labels_of_template(object: &mut Value) {
     }
 }
 
-/// What is no object yet was not created, which clients in Go say as null.
-pub(super) fn no_time(template: &mut Map<String, Value>) {
-    let metadata = template.get_mut("metadata").and_then(Value::as_object_mut);
-    if let Some(metadata) = metadata {
-        metadata.retain(|field, value| field != "creationTimestamp" || !value.is_null());
-    }
-}
-
 pub(super) fn template(workload: &mut Map<String, Value>, restart: &str) {
     let Some(template) = workload.get_mut("template").and_then(Value::as_object_mut) else {
         return;
     };
-    no_time(template);
+    super::drop_null_creation_time(template);
     if let Some(spec) = template.get_mut("spec").and_then(Value::as_object_mut) {
         if restart == "Always" {
             fallback(spec, "restartPolicy", || json!(restart));
@@ -249,9 +241,10 @@ fn daemons(new: &Value, errors: &mut Vec<FieldError>) {
         "RollingUpdate" => {
             let path = format!("{path}.rollingUpdate");
             for field in ["maxUnavailable", "maxSurge"] {
-                parts::validate(new, &format!("{path}.{field}"), false, errors);
+                int_or_percent::validate(new, &format!("{path}.{field}"), false, errors);
             }
-            let none = |field: &str| parts::is_zero(meta::field(new, &format!("{path}.{field}")));
+            let none =
+                |field: &str| int_or_percent::is_zero(meta::field(new, &format!("{path}.{field}")));
             match (none("maxUnavailable"), none("maxSurge")) {
                 (true, true) => {
                     let why = "cannot be 0 when maxSurge is 0";
@@ -307,11 +300,11 @@ pub(super) fn strategy(object: &Value, errors: &mut Vec<FieldError>) {
     }
     // More may be made for a while than there will be.
     for (field, beyond) in [("maxUnavailable", false), ("maxSurge", true)] {
-        parts::validate(object, &format!("{path}.{field}"), beyond, errors);
+        int_or_percent::validate(object, &format!("{path}.{field}"), beyond, errors);
     }
     if ["maxUnavailable", "maxSurge"]
         .iter()
-        .all(|f| parts::is_zero(rolling.get(*f)))
+        .all(|f| int_or_percent::is_zero(rolling.get(*f)))
     {
         let none = rolling.get("maxUnavailable").cloned().unwrap_or_default();
         let why = "may not be 0 when `maxSurge` is 0";

@@ -4,8 +4,6 @@
 //! is sent, a list in one review. Labels and annotations may change in a conversion; the rest of the metadata is kept.
 //! What comes back is pruned by the schema of its version, and gets no defaults: those of the stored version are there.
 
-pub(crate) mod webhook;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,12 +12,12 @@ use serde_json::Value;
 
 use crate::convert;
 use crate::error::{ApiError, ApiResult};
-use crate::hooks;
 use crate::meta;
 use crate::registry::{ResourceInfo, VersionInfo};
 use crate::ssa::{Unconverted, Versions};
 use crate::state::Server;
 use crate::store::Stored;
+use crate::webhook_client;
 
 /// How long a conversion may take.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -163,7 +161,7 @@ async fn convert(
             objects: pending.iter().map(|i| &objects[*i]).collect(),
         },
     };
-    let answer = hooks::post(server, &webhook.client, &review, LIMIT).await;
+    let answer = webhook_client::post(server, &webhook.client, &review, LIMIT).await;
     let answer = answer.and_then(|a| converted(a, &uid, webhook.review));
     let answer = answer.map_err(|why| failed(format!("failed: {why}")))?;
     if answer.len() != pending.len() {

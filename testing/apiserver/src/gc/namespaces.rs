@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::{Collector, Who};
 use crate::handlers::delete::Propagation;
 use crate::meta;
+use crate::request::Endpoint;
 use crate::store::{Key, NAMESPACES, Stored};
-use crate::strategy::Endpoint;
 
 const DISCOVERY_FAILURE: &str = "NamespaceDeletionDiscoveryFailure";
 const PARSING_FAILURE: &str = "NamespaceDeletionGroupVersionParsingFailure";

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{Collector, Place, Who, drop_finalizer};
-use crate::crd;
+use super::{Collector, ObjectKey, Who, drop_finalizer};
+use crate::builtin::crd;
 use crate::handlers::delete::{FOREGROUND, ORPHAN, Propagation};
 use crate::meta;
+use crate::request::Endpoint;
 use crate::store::Key;
-use crate::strategy::Endpoint;
 
 enum Owner {
     Solid,
     /// Being deleted in the foreground: waits for its dependents.
-    Foreground(Place),
+    Foreground(ObjectKey),
     Absent,
     /// Of a kind this server does not serve (yet): nothing can be said about it.
     Unknown,
@@ -60,7 +60,7 @@ impl Collector {
             return;
         }
         let kind = |o: &Value| (o["apiVersion"].clone(), o["kind"].clone());
-        let places: Vec<Place> = self.owners.keys().cloned().collect();
+        let places: Vec<ObjectKey> = self.owners.keys().cloned().collect();
         for place in places {
             let stored = self.server.store.get(&place.0, &place.1);
             let owned = stored.is_some_and(|s| {
@@ -73,7 +73,7 @@ impl Collector {
         }
     }
 
-    pub(super) fn index(&mut self, place: &Place, object: Option<&Value>) {
+    pub(super) fn index(&mut self, place: &ObjectKey, object: Option<&Value>) {
         for uid in self.owners.remove(place).unwrap_or_default() {
             if let Some(set) = self.dependents.get_mut(&uid) {
                 set.remove(place);
@@ -138,7 +138,7 @@ impl Collector {
     }
 
     /// Deletes an object whose owners are gone or going; drops references to owners that are gone while others stay.
-    pub(super) async fn judge(&mut self, place: &Place) {
+    pub(super) async fn judge(&mut self, place: &ObjectKey) {
         let Some(stored) = self.server.store.get(&place.0, &place.1) else {
             return;
         };
@@ -194,19 +194,19 @@ impl Collector {
         }
     }
 
-    fn waits_for_dependents(&self, place: &Place) -> bool {
+    fn waits_for_dependents(&self, place: &ObjectKey) -> bool {
         let stored = self.server.store.get(&place.0, &place.1);
         stored.is_some_and(|s| in_foreground(&s.value))
     }
 
     /// A deletion in the foreground: dependents first; the owner goes when none is left that blocks it.
-    pub(super) async fn foreground(&mut self, place: &Place, owner: &Value) {
+    pub(super) async fn foreground(&mut self, place: &ObjectKey, owner: &Value) {
         let uid = meta::uid(owner).to_owned();
         let dependents = self.dependents.get(&uid).cloned().unwrap_or_default();
         for dependent in &dependents {
             self.judge(dependent).await;
         }
-        let blocks = |place: &Place| {
+        let blocks = |place: &ObjectKey| {
             let stored = self.server.store.get(&place.0, &place.1);
             stored.is_some_and(|s| {
                 meta::owners(&s.value)
@@ -222,7 +222,7 @@ impl Collector {
     }
 
     /// A deletion that leaves its dependents behind, without a reference to it.
-    pub(super) async fn orphan(&mut self, place: &Place, owner: &Value) {
+    pub(super) async fn orphan(&mut self, place: &ObjectKey, owner: &Value) {
         let uid = meta::uid(owner).to_owned();
         let dead = BTreeSet::from([uid.clone()]);
         for dependent in self.dependents.get(&uid).cloned().unwrap_or_default() {

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{Collector, Place, Who, secrets};
+use super::{Collector, ObjectKey, Who, secrets};
 use crate::meta;
+use crate::request::Endpoint;
 use crate::store::{Key, NAMESPACES};
-use crate::strategy::Endpoint;
 
 pub(super) const MAPS: &str = "configmaps";
 pub(super) const NAME: &str = "kube-root-ca.crt";
@@ -33,7 +33,7 @@ impl Collector {
             return;
         };
         let data = json!({"ca.crt": authority});
-        let place: Place = (Arc::from(MAPS), Key::new(namespace, NAME));
+        let place: ObjectKey = (Arc::from(MAPS), Key::new(namespace, NAME));
         match server.store.get(MAPS, &place.1) {
             Some(map) if map.value.get("data") == Some(&data) => {}
             Some(_) => {

@@ -6,12 +6,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::{Collector, Place, SERVICE_ACCOUNTS, Who};
+use super::{Collector, ObjectKey, SERVICE_ACCOUNTS, Who};
 use crate::auth::{Bound, Grant, User};
 use crate::jwt;
 use crate::meta;
+use crate::request::Endpoint;
 use crate::store::Key;
-use crate::strategy::Endpoint;
 
 pub(super) const SECRETS: &str = "secrets";
 const KIND: &str = "kubernetes.io/service-account-token";
@@ -26,7 +26,7 @@ fn annotation<'a>(object: &'a Value, key: &str) -> &'a str {
 
 impl Collector {
     /// Brings a Secret that is to hold a token in line with its account.
-    pub(super) async fn token_secret(&mut self, place: &Place, secret: &Value) {
+    pub(super) async fn token_secret(&mut self, place: &ObjectKey, secret: &Value) {
         if secret.get("type").is_none_or(|t| t != KIND) || meta::is_deleting(secret) {
             return;
         }

@@ -2,15 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::fitting::in_namespace;
 use super::modify::{Write, check_kind, may_create, nameless, reply, run, unknown};
-use super::write::{Managed, Unknown};
+use super::write::{Managed, Unknown, in_namespace};
 use super::{Call, Reply, write};
 use crate::body::Strict;
 use crate::error::{ApiError, ApiResult};
 use crate::registry::{ResourceInfo, VersionInfo};
+use crate::request::Endpoint;
 use crate::store::Key;
-use crate::strategy::Endpoint;
 use crate::{body, conversion, go_json, meta, openapi, ssa};
 
 pub(super) async fn apply(call: &mut Call, endpoint: Endpoint) -> ApiResult<Reply> {

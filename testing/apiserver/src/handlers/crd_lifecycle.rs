@@ -5,23 +5,15 @@ use std::sync::PoisonError;
 
 use serde_json::{Value, json};
 
-use super::{
+use super::write::{Managed, Writer, at_once};
+use crate::builtin::crd::{
     GROUP, PLURAL, TABLE, is_established, is_true, names, resource, storage_version, text,
 };
-use crate::handlers::write::{Managed, Writer, at_once};
 use crate::meta;
 use crate::registry::ResourceInfo;
+use crate::request::Endpoint;
 use crate::state::Server;
 use crate::store::Key;
-use crate::strategy::Endpoint;
-
-/// Whether the CRD of that name is being deleted.
-pub(crate) fn is_terminating(server: &Server, name: &str) -> bool {
-    server
-        .store
-        .get(TABLE, &Key::new("", name))
-        .is_some_and(|crd| meta::is_deleting(&crd.value))
-}
 
 /// Notes that the objects of a CRD are being deleted.
 pub(crate) fn emptied(server: &Server, name: &str) {

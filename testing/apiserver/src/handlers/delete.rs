@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::crd_lifecycle;
 use super::write;
 use crate::admission::{Admission, Attributes, Operation};
+use crate::builtin::crd;
 use crate::conversion;
 use crate::convert;
-use crate::crd;
 use crate::error::{ApiError, ApiResult};
 use crate::meta;
 use crate::registry::{ResourceInfo, VersionInfo};
@@ -217,7 +218,7 @@ pub(crate) async fn delete(
         match committed {
             Ok(object) if gone => {
                 if resource.table == crd::TABLE && !options.dry_run {
-                    crd::life::changed(server, &key.name);
+                    crd_lifecycle::changed(server, &key.name);
                 }
                 return Ok(Deleted::Gone(object));
             }

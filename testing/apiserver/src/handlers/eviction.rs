@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 
 use super::delete::{self, DeleteOptions, Deleted};
 use super::write::Managed;
-use super::{Call, Reply, read, subresource};
+use super::{Call, Reply, read, subresource_body};
 use crate::admission::{Kind, Operation};
 use crate::error::{ApiError, ApiResult};
 use crate::meta;
+use crate::request::Endpoint;
 use crate::selector::Labels;
 use crate::store::Key;
-use crate::strategy::Endpoint;
 
 const BUDGETS: &str = "poddisruptionbudgets.policy";
 /// Evictions that a budget may have allowed and its controller has not seen yet.
@@ -18,9 +18,9 @@ const MOST_UNSEEN: usize = 2000;
 
 /// Evicts a pod, unless its budget says that it must stay.
 pub(super) async fn evict(call: &mut Call) -> ApiResult<Reply> {
-    let mut eviction = subresource::decode(call, "policy", "Eviction")?;
+    let mut eviction = subresource_body::decode(call, "policy", "Eviction")?;
     let kind = Kind::of("policy", "v1", "Eviction");
-    subresource::admit(call, kind, Operation::Create, &mut eviction).await?;
+    subresource_body::admit(call, kind, Operation::Create, &mut eviction).await?;
     if meta::name(&eviction) != call.target.name {
         return Err(ApiError::bad_request(
             "name in URL does not match name in Eviction object",
@@ -63,7 +63,7 @@ pub(super) async fn evict(call: &mut Call) -> ApiResult<Reply> {
         Ok(Deleted::Waiting(_, changed)) => call.changed = changed,
         Err(error) => return refused(error, spared),
     }
-    Ok(subresource::accepted(201))
+    Ok(subresource_body::accepted(201))
 }
 
 /// An eviction that collided with another write. A pod that its budget `spared` for not being ready may be so by now.

@@ -7,8 +7,8 @@ use tower::ServiceExt;
 
 use super::{Call, Reply, ReplyBody, read};
 use crate::error::{ApiError, ApiResult};
-use crate::hooks::places::Place;
 use crate::meta;
+use crate::routes::Route;
 
 const KUBELET_PORT: u16 = 10250;
 /// What the kubelet is told of the query.
@@ -25,7 +25,7 @@ const OPTIONS: [&str; 6] = [
 pub(super) async fn get(call: &Call) -> ApiResult<Reply> {
     let pod = read::find(call)?;
     let node = meta::field_text(&pod.value, "spec.nodeName");
-    let Some(Place::InProcess(kubelet)) = call.server.hooks.find(&node, KUBELET_PORT) else {
+    let Some(Route::InProcess(kubelet)) = call.server.hooks.find(&node, KUBELET_PORT) else {
         return Err(ApiError::not_implemented("log"));
     };
     let (namespace, name) = (&call.target.namespace, &call.target.name);

@@ -1,22 +1,25 @@
 //! From a request to a reply: authentication, routing, authorization, dispatch, request log.
 
-mod admitted;
 mod apply;
+pub(crate) mod crd_lifecycle;
 pub(crate) mod delete;
 mod delete_requests;
-mod earlier;
 mod eviction;
-mod fitting;
-pub(crate) mod granting;
 mod logs;
 mod modify;
 mod nonresource;
 mod options;
+mod patch;
 mod proxy;
 mod read;
+mod removed_versions;
 mod subresource;
+mod subresource_body;
 mod watch;
 pub(crate) mod write;
+mod write_admission;
+mod write_decoding;
+mod write_escalation;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,12 +35,12 @@ use tower::BoxError;
 use crate::admission::{Admission, Attributes, Kind, Operation, UPPER_BOUND};
 use crate::auth::User;
 use crate::body::{self, Strict};
+use crate::client_cert::Peer;
 use crate::error::{ApiError, ApiResult};
 use crate::log::LogEntry;
 use crate::negotiate::{self, Form};
-use crate::peer::Peer;
 use crate::registry::{Registry, ResourceInfo, VersionInfo};
-use crate::request::{Query, Target};
+use crate::request::{Endpoint, Query, Target};
 use crate::state::Server;
 use crate::table::IncludeObject;
 use crate::{access, meta, table};
@@ -515,8 +518,8 @@ async fn main_endpoint(call: &mut Call, verb: &str) -> ApiResult<Reply> {
         "list" => read::list(call).await,
         "watch" => watch::watch(call).await,
         "create" => Box::pin(modify::create(call)).await,
-        "update" => Box::pin(modify::replace(call, crate::strategy::Endpoint::Main)).await,
-        "patch" => Box::pin(modify::patch(call, crate::strategy::Endpoint::Main)).await,
+        "update" => Box::pin(modify::replace(call, Endpoint::Main)).await,
+        "patch" => Box::pin(patch::answer(call, Endpoint::Main)).await,
         "delete" => Box::pin(delete_requests::one(call)).await,
         "deletecollection" => Box::pin(delete_requests::collection(call)).await,
         _ => Err(ApiError::method_not_allowed()),

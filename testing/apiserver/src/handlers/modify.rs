@@ -1,20 +1,20 @@
-//! create, update and patch requests.
+//! create and update requests, and what they share with patches.
 
 use serde_json::{Value, json};
 
-use super::fitting::in_namespace;
-use super::granting::Asker;
-use super::write::{Managed, Next, Unknown, Writer, Written};
-use super::{Call, Reply, apply, earlier, fitting, read};
+use super::crd_lifecycle;
+use super::write::{Managed, Next, Requester, Unknown, Writer, Written, in_namespace};
+use super::{Call, Reply, read, removed_versions, write_decoding};
 use crate::admission::Admission;
 use crate::body::Strict;
+use crate::builtin::crd;
 use crate::error::{ApiError, ApiResult};
 use crate::field_error::FieldError;
 use crate::registry::ResourceInfo;
+use crate::request::Endpoint;
 use crate::state::Server;
 use crate::store::Key;
-use crate::strategy::Endpoint;
-use crate::{access, body, crd, duplicates, go_json, meta, negotiate, openapi, patch, protobuf};
+use crate::{access, body, meta, negotiate, openapi};
 
 /// Decodes the body as one object of the call's kind, filling in kind and apiVersion where they are left out.
 pub(crate) fn decode(call: &mut Call) -> ApiResult<Value> {
@@ -25,7 +25,12 @@ pub(crate) fn decode(call: &mut Call) -> ApiResult<Value> {
 }
 
 /// Why an object of another kind than the call's cannot be read.
-fn not_this_kind(server: &Server, resource: &ResourceInfo, version: &str, kind: &str) -> String {
+pub(super) fn not_this_kind(
+    server: &Server,
+    resource: &ResourceInfo,
+    version: &str,
+    kind: &str,
+) -> String {
     let short = version.rsplit('/').next().unwrap_or_default();
     let (group, _) = version.rsplit_once('/').unwrap_or_default();
     let package = |group: &str| match group.split('.').next() {
@@ -50,7 +55,7 @@ fn not_this_kind(server: &Server, resource: &ResourceInfo, version: &str, kind: 
 }
 
 /// The fields of an object but for some.
-fn fields_of(object: &Value, known: &[&str]) -> Vec<String> {
+pub(super) fn fields_of(object: &Value, known: &[&str]) -> Vec<String> {
     let fields = object.as_object().into_iter().flat_map(|o| o.keys());
     fields
         .filter(|f| !known.contains(&f.as_str()))
@@ -120,7 +125,8 @@ pub(super) fn check_kind(call: &mut Call, object: &mut Value) -> ApiResult<()> {
     let (group, short) = version.rsplit_once('/').unwrap_or(("", &version));
     let known = || {
         let registry = call.server.registry();
-        registry.by_kind(group, short, &kind).is_some() || earlier::is_known(&version, &kind)
+        registry.by_kind(group, short, &kind).is_some()
+            || removed_versions::is_known(&version, &kind)
     };
     if version != wanted && !call.resource.is_custom() && !known() {
         let why = not_this_kind(&call.server, &call.resource, &version, &kind);
@@ -141,7 +147,8 @@ pub(super) fn check_kind(call: &mut Call, object: &mut Value) -> ApiResult<()> {
                     openapi::prune(group, short, &kind, &mut object.clone()).unwrap_or_default()
                 }
             };
-            call.warnings.extend(fitting::unknown_fields(&dropped));
+            call.warnings
+                .extend(write_decoding::unknown_fields(&dropped));
         }
         return Err(ApiError::bad_request(format!(
             "the API version in the data ({version}) does not match the expected API version ({wanted})"
@@ -153,7 +160,7 @@ pub(super) fn check_kind(call: &mut Call, object: &mut Value) -> ApiResult<()> {
 }
 
 /// Whether an object does not have a text in this field.
-fn is_blank(object: &Value, field: &str) -> bool {
+pub(super) fn is_blank(object: &Value, field: &str) -> bool {
     let value = object.get(field);
     value.is_none_or(|v| v.is_null() || v == "")
 }
@@ -166,7 +173,7 @@ pub(super) fn nameless(name: &str) -> ApiError {
 }
 
 /// Why an object that does not say its kind cannot be read, where the resource does not tell.
-fn kindless(sent: &str) -> String {
+pub(super) fn kindless(sent: &str) -> String {
     format!("Object 'Kind' is missing in '{sent}'")
 }
 
@@ -236,7 +243,7 @@ pub(crate) async fn run_admitted(
         patch_text: call.patch_text.clone(),
         warnings: Vec::new(),
         admission,
-        asker: Some(Asker {
+        requester: Some(Requester {
             user: &call.user,
             name: &call.target.name,
         }),
@@ -259,7 +266,7 @@ pub(crate) async fn run_admitted(
     let written = written?;
     call.changed |= written.changed;
     if written.changed && resource.table == crd::TABLE {
-        crd::life::changed(&server, meta::name(&written.object.value));
+        crd_lifecycle::changed(&server, meta::name(&written.object.value));
     }
     Ok(written)
 }
@@ -352,196 +359,4 @@ pub(crate) async fn replace(call: &mut Call, endpoint: Endpoint) -> ApiResult<Re
     };
     let written = run(call, false, write).await?;
     reply(call, 200, &written).await
-}
-
-/// Custom resources have no Go types, by which a strategic merge patch goes.
-pub(super) const NO_PATCH_OF_CUSTOM: &str = "the body of the request was in an unknown format - accepted media types include: application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml";
-
-pub(crate) async fn patch(call: &mut Call, endpoint: Endpoint) -> ApiResult<Reply> {
-    let kind = negotiate::content_type(&call.headers);
-    if kind == "application/apply-patch+yaml" {
-        return apply::apply(call, endpoint).await;
-    }
-    let known = [
-        "application/json-patch+json",
-        "application/merge-patch+json",
-    ];
-    if call.resource.is_custom() && !known.contains(&kind.as_str()) {
-        return Err(ApiError::unsupported_media_type(NO_PATCH_OF_CUSTOM));
-    }
-    // Who patches nothing hears of that first.
-    read::find(call)?;
-    let checked = unknown(call, true) != Unknown::Ignore;
-    let refused = matches!(unknown(call, true), Unknown::Refuse { .. });
-    let body = match kind.as_str() {
-        "application/json-patch+json" if checked => {
-            patch::decode_operations(&call.body).map_err(|why| undecodable(&why))?
-        }
-        "application/json-patch+json" => body::json(&call.body)?,
-        "application/merge-patch+json" if checked && call.body.trim_ascii() != b"null" => {
-            patch::decode_object(&call.body).map_err(|why| undecodable(&why))?
-        }
-        "application/merge-patch+json" => {
-            body::json(&call.body).map_err(|_| ApiError::bad_request("Invalid JSON Patch"))?
-        }
-        "application/strategic-merge-patch+json" => {
-            patch::decode_object(&call.body).map_err(ApiError::bad_request)?
-        }
-        _ => {
-            return Err(ApiError::unsupported_media_type("415: Unsupported Media Type").generic());
-        }
-    };
-    if kind == "application/merge-patch+json" && body.is_null() {
-        return Err(ApiError::bad_request("Invalid JSON Patch"));
-    }
-    if checked && kind == "application/json-patch+json" {
-        call.strict.operations = patch::odd_operations(&body, &duplicates::in_json(&call.body));
-    } else if checked {
-        call.strict.json = duplicates::in_json(&call.body);
-    }
-    if kind == "application/strategic-merge-patch+json" {
-        call.patch_text = Some(patch::go_text(&body));
-    }
-    let key = Key::new(&call.target.namespace, &call.target.name);
-    let api_version = call.resource.api_version(&call.version().name);
-    let of = protobuf::table::root_name(&api_version, &call.resource.kind).unwrap_or_default();
-    let (server, resource) = (call.server.clone(), call.resource.clone());
-    // What nobody could read of an object without a version.
-    let mut unread = Vec::new();
-    let mut next = |old: &Value| -> ApiResult<Value> {
-        let mut new = old.clone();
-        let done = match kind.as_str() {
-            "application/json-patch+json" => patch::json_patch(&mut new, &body),
-            "application/merge-patch+json" => {
-                patch::merge(&mut new, &body);
-                Ok(())
-            }
-            _ => {
-                let done = patch::strategic(&mut new, &body, of);
-                for field in ["kind", "apiVersion"] {
-                    let found = match &body[field] {
-                        Value::Number(_) => "int64",
-                        Value::Bool(_) => "bool",
-                        Value::Array(_) => "slice",
-                        Value::Object(_) => "map",
-                        _ => continue,
-                    };
-                    let why = format!("cannot convert {found} to string");
-                    return Err(ApiError::invalid_patch_text(&patch::go_text(&body), &why));
-                }
-                // The server knows the type of the object and does not read it from the patch.
-                for field in ["kind", "apiVersion"] {
-                    if let Some(own) = old.get(field) {
-                        new[field] = own.clone();
-                    }
-                }
-                done
-            }
-        };
-        done.map_err(patch_error)?;
-        if !new.is_object() {
-            let why = body::no_object(&new);
-            let why = format!("couldn't get version/kind; json parse error: {why}");
-            return Err(ApiError::invalid_patch(&new, &why));
-        }
-        if new
-            .get("metadata")
-            .is_some_and(|m| !m.is_object() && !m.is_null())
-        {
-            // Its type is refused first.
-            return Ok(new);
-        }
-        for field in ["apiVersion", "kind"] {
-            let value = new.get(field).filter(|v| !v.is_null() && !v.is_string());
-            if let Some(value) = value {
-                let whose = format!("struct field .{field}");
-                let why = go_json::wrong_type(value, &whose, "string");
-                let why = format!("couldn't get version/kind; json parse error: {why}");
-                return Err(ApiError::invalid_patch(&new, &why));
-            }
-        }
-        let version = new
-            .get("apiVersion")
-            .and_then(Value::as_str)
-            .unwrap_or_default();
-        if version.matches('/').count() > 1 {
-            let why = format!("unexpected GroupVersion string: {version}");
-            return Err(ApiError::invalid_patch(&new, &why));
-        }
-        if is_blank(&new, "kind") {
-            if resource.is_custom() {
-                return Err(ApiError::invalid_patch(&new, &kindless(&new.to_string())));
-            }
-            new["kind"] = json!(resource.kind);
-        }
-        in_namespace(&new, meta::namespace(old))?;
-        meta::carry(old, &mut new, "namespace");
-        let unversioned = is_blank(&new, "apiVersion");
-        if unversioned && !resource.is_custom() && checked {
-            unread = fitting::unknown_fields(&fields_of(&new, &["apiVersion", "kind"]));
-            if refused {
-                let why = format!("strict decoding error: {}", unread.join(", "));
-                unread.clear();
-                return Err(ApiError::invalid_patch(&new, &why));
-            }
-        }
-        if meta::name(&new).is_empty() || unversioned && !resource.is_custom() {
-            return Err(nameless(meta::name(old)));
-        }
-        let version = meta::field_text(&new, "apiVersion");
-        if new.get("kind") == old.get("kind") && earlier::is_same(&version, &resource.kind) {
-            new["apiVersion"] = old["apiVersion"].clone();
-        }
-        let fields = ["kind", "apiVersion"];
-        // The writer refuses what does not say its version.
-        let told = &fields[..if unversioned { 1 } else { 2 }];
-        if told.iter().any(|f| new.get(f) != old.get(f)) {
-            let text = |field: &str| new.get(field).and_then(Value::as_str).unwrap_or_default();
-            let (version, kind) = (text("apiVersion"), text("kind"));
-            let (group, short) = version.rsplit_once('/').unwrap_or(("", version));
-            // It is read as what it says it is before anybody asks whether it may be that.
-            let why = openapi::type_problem(group, short, kind, &new)
-                .unwrap_or_else(|| not_this_kind(&server, &resource, version, kind));
-            return Err(ApiError::invalid_patch(&new, &why));
-        }
-        if meta::name(&new) != meta::name(old) {
-            return Err(ApiError::bad_request(format!(
-                "the name of the object ({}) does not match the name on the URL ({})",
-                meta::name(&new),
-                meta::name(old)
-            )));
-        }
-        Ok(new)
-    };
-    let write = Write::Update {
-        key: &key,
-        endpoint,
-        managed: Managed::Track,
-        next: &mut next,
-    };
-    let written = run(call, true, write).await;
-    call.warnings.extend(unread);
-    reply(call, 200, &written?).await
-}
-
-fn undecodable(why: &str) -> ApiError {
-    ApiError::bad_request(format!("error decoding patch: {why}"))
-}
-
-fn patch_error(error: patch::PatchError) -> ApiError {
-    match error.code() {
-        400 => ApiError::bad_request(error.message),
-        500 => ApiError::new(500, "", error.message),
-        413 => ApiError::new(
-            413,
-            "RequestEntityTooLarge",
-            format!("Request entity too large: {}", error.message),
-        ),
-        code => ApiError::new(
-            code,
-            "Invalid",
-            "the server rejected our request due to an error in our request",
-        )
-        .generic(),
-    }
 }

@@ -7,8 +7,8 @@ use tower::ServiceExt;
 
 use super::{Call, Reply, ReplyBody};
 use crate::error::{ApiError, ApiResult};
-use crate::hooks::places::Place;
 use crate::meta;
+use crate::routes::Route;
 use crate::store::Key;
 
 /// Passes a request on.
@@ -31,7 +31,7 @@ pub(super) async fn pass(call: &Call) -> ApiResult<Reply> {
         let why = format!("error trying to reach service: dial tcp {address}:{port}: {why}");
         ApiError::new(503, "ServiceUnavailable", why)
     };
-    let Some(Place::InProcess(service)) = call.server.hooks.find(&address, port) else {
+    let Some(Route::InProcess(service)) = call.server.hooks.find(&address, port) else {
         return Err(beyond("connect: connection refused"));
     };
     let path = format!("http://{address}:{port}/{}", call.target.beyond);

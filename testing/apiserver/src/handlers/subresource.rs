@@ -6,10 +6,10 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::apply;
-use super::fitting::in_namespace;
 use super::modify::{self, Write};
-use super::write::{Managed, Unknown};
-use super::{Call, Reply, eviction, fitting, logs, proxy, read};
+use super::subresource_body::{accepted, admit, decode};
+use super::write::{Managed, Unknown, in_namespace};
+use super::{Call, Reply, eviction, logs, proxy, read, write_decoding};
 use crate::admission::{Kind, Operation};
 use crate::auth::{Bound, Grant, User};
 use crate::conversion;
@@ -20,9 +20,9 @@ use crate::jwt;
 use crate::meta;
 use crate::openapi;
 use crate::registry::{ResourceInfo, ScalePaths};
+use crate::request::Endpoint;
 use crate::selector::{Labels, Test};
 use crate::store::{Key, Stored};
-use crate::strategy::Endpoint;
 use crate::{access, body, negotiate, patch, reviews, ssa};
 
 /// Media type of server-side apply.
@@ -70,10 +70,10 @@ pub(crate) async fn answer(call: &mut Call, verb: &str) -> ApiResult<Reply> {
     match (name.as_str(), verb) {
         ("status", "get") => read::get(call).await,
         ("status", "update") => modify::replace(call, Endpoint::Status).await,
-        ("status", "patch") => modify::patch(call, Endpoint::Status).await,
+        ("status", "patch") => super::patch::answer(call, Endpoint::Status).await,
         ("approval", "get") => read::get(call).await,
         ("approval", "update") => modify::replace(call, Endpoint::Approval).await,
-        ("approval", "patch") => modify::patch(call, Endpoint::Approval).await,
+        ("approval", "patch") => super::patch::answer(call, Endpoint::Approval).await,
         ("finalize", _) => modify::replace(call, Endpoint::Finalize).await,
         ("scale", _) => match &subresource.scale {
             Some(paths) => scale(call, verb, paths).await,
@@ -100,41 +100,6 @@ fn connection(subresource: &str) -> Option<(&'static str, &'static [&'static str
         "proxy" => Some(("PodProxyOptions", &["path"])),
         _ => None,
     }
-}
-
-/// The object of a subresource, which says of what kind it is, whether the client did or not.
-pub(super) fn decode(call: &Call, group: &str, kind: &str) -> ApiResult<Value> {
-    let mut object = body::decode(&negotiate::content_type(&call.headers), &call.body)?;
-    openapi::prune(group, "v1", kind, &mut object);
-    if let Some(fields) = object.as_object_mut() {
-        let version = format!("{group}/v1");
-        let version = version.trim_start_matches('/');
-        fields.entry("apiVersion").or_insert(version.into());
-        fields.entry("kind").or_insert(kind.into());
-    }
-    Ok(object)
-}
-
-/// Has the object of a subresource admitted.
-pub(super) async fn admit(
-    call: &mut Call,
-    kind: Kind,
-    operation: Operation,
-    object: &mut Value,
-) -> ApiResult<()> {
-    let namespace = &call.target.namespace;
-    if operation == Operation::Create && !namespace.is_empty() {
-        in_namespace(object, namespace)?;
-        meta::set(object, "namespace", json!(namespace));
-    }
-    let admission = call.admission();
-    let mut warnings = Vec::new();
-    let admitted = call
-        .attributes(&admission, kind, operation)
-        .admit(object, None, &mut warnings)
-        .await;
-    call.warnings.extend(warnings);
-    admitted
 }
 
 /// Notes who wrote an object that is answered and not stored.
@@ -213,7 +178,9 @@ async fn scale(call: &mut Call, verb: &str, paths: &ScalePaths) -> ApiResult<Rep
         return Err(ApiError::new(500, "", why));
     }
     if custom && content == "application/strategic-merge-patch+json" {
-        return Err(ApiError::unsupported_media_type(modify::NO_PATCH_OF_CUSTOM));
+        return Err(ApiError::unsupported_media_type(
+            super::patch::NO_PATCH_OF_CUSTOM,
+        ));
     }
     let key = Key::new(&call.target.namespace, &call.target.name);
     let path = paths.spec_replicas.clone();
@@ -239,7 +206,7 @@ async fn scale(call: &mut Call, verb: &str, paths: &ScalePaths) -> ApiResult<Rep
         }
         let mut known = wanted.clone();
         let dropped = openapi::prune("autoscaling", "v1", "Scale", &mut known).unwrap_or_default();
-        let told = fitting::unknown_fields(&dropped);
+        let told = write_decoding::unknown_fields(&dropped);
         match modify::unknown(call, verb == "patch") {
             _ if told.is_empty() => {}
             Unknown::Ignore => {}
@@ -640,13 +607,6 @@ fn told_of(call: &Call, bound: Option<&Bound>) -> Vec<jwt::Named> {
         about.push(("node", name, uid.unwrap_or_default()));
     }
     about
-}
-
-pub(super) fn accepted(code: u16) -> Reply {
-    Reply::json(
-        code,
-        &json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": code}),
-    )
 }
 
 /// Puts a pod on a node; only once.

@@ -8,24 +8,24 @@ use std::sync::Arc;
 use futures::FutureExt;
 use serde_json::{Map, Value, json};
 
-use super::fitting::in_namespace;
-use super::granting::Asker;
 use crate::admission::{Admission, Attributes, Operation};
+use crate::auth::User;
 use crate::body::Strict;
+use crate::builtin::crd;
 use crate::builtin::{certificates, service, storage, warnings};
 use crate::conversion;
 use crate::convert;
-use crate::crd;
 use crate::error::{ApiError, ApiResult};
 use crate::field_error::FieldError;
 use crate::go_json;
 use crate::meta;
 use crate::names;
 use crate::registry::{ResourceInfo, VersionInfo};
+use crate::request::Endpoint;
 use crate::ssa;
 use crate::state::Server;
 use crate::store::{Change, CommitError, Key, NAMESPACES, Stored};
-use crate::strategy::{self, Endpoint};
+use crate::strategy;
 
 /// What to do about fields that the schema does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl Server {
             patch_text: None,
             warnings: Vec::new(),
             admission: None,
-            asker: None,
+            requester: None,
         }
     }
 }
@@ -93,7 +93,7 @@ pub(crate) struct Writer<'a> {
     /// Who has the write admitted; `None` for what the server does by itself.
     pub admission: Option<Admission>,
     /// Who has to have the rights that the write gives; `None` for what the server does by itself.
-    pub asker: Option<Asker<'a>>,
+    pub requester: Option<Requester<'a>>,
 }
 
 /// What a write came to.
@@ -136,8 +136,7 @@ impl Writer<'_> {
                 "resourceVersion should not be set on objects to be created",
             ));
         }
-        if self.resource.is_custom() && crd::life::is_terminating(self.server, &self.resource.table)
-        {
+        if self.resource.is_custom() && crd::is_terminating(self.server, &self.resource.table) {
             let why = "create not allowed while custom resource definition is terminating";
             return Err(ApiError::forbidden(self.resource, meta::name(&object), why));
         }
@@ -348,7 +347,7 @@ impl Writer<'_> {
         let home = Key::new("", &key.namespace);
         let homeless =
             !key.namespace.is_empty() && self.server.store.get(NAMESPACES, &home).is_none();
-        if homeless && self.asker.is_some() {
+        if homeless && self.requester.is_some() {
             let namespaces = self.server.namespaces();
             return Err(ApiError::not_found(&namespaces, &key.namespace));
         }
@@ -566,8 +565,8 @@ impl Writer<'_> {
 
     /// Says in a new object who asked for it, where its kind has a place for that.
     pub(super) fn sign(&self, object: &mut Value) {
-        if let Some(asker) = &self.asker {
-            certificates::asked_by(self.resource, asker.user, object);
+        if let Some(requester) = &self.requester {
+            certificates::asked_by(self.resource, requester.user, object);
         }
     }
 
@@ -766,4 +765,23 @@ fn timeless(new: &Value, old: &Value) -> bool {
     let rest = |of: &Map<String, Value>| of.keys().filter(|k| *k != "time").count();
     let mut fields = new.iter().filter(|(field, _)| *field != "time");
     rest(new) == rest(old) && fields.all(|(field, value)| old.get(field) == Some(value))
+}
+
+/// Refuses an object that says it is in another namespace than its request.
+pub(super) fn in_namespace(object: &Value, namespace: &str) -> ApiResult<()> {
+    let sent = meta::namespace(object);
+    if sent.is_empty() || sent == namespace {
+        return Ok(());
+    }
+    Err(ApiError::bad_request(
+        "the namespace of the provided object does not match the namespace sent on the request",
+    ))
+}
+
+/// Who asks for a write.
+#[derive(Clone, Copy)]
+pub(crate) struct Requester<'a> {
+    pub user: &'a User,
+    /// The name in the path of the request, "" where it names none.
+    pub name: &'a str,
 }

@@ -2,12 +2,11 @@
 
 use serde_json::Value;
 
-use super::fitting::in_namespace;
-use super::write::{Managed, Unknown, Writer};
+use super::write::{Managed, Unknown, Writer, in_namespace};
 use crate::admission::{Admission, Attributes, Operation};
+use crate::admission_plugins;
 use crate::error::{ApiError, ApiResult};
 use crate::meta;
-use crate::settle;
 use crate::ssa;
 use crate::store::{Change, CommitError, Key};
 use crate::strategy;
@@ -65,7 +64,7 @@ impl Writer<'_> {
         let mut seen = sent.clone();
         strategy::wipe_system_fields(&mut seen);
         strategy::defaults(self.resource, self.version, &mut seen);
-        if settle::before_webhooks(self.resource) {
+        if admission_plugins::before_webhooks(self.resource) {
             seen["spec"] = prepared["spec"].clone();
         }
         meta::carry(&prepared, &mut seen, "managedFields");

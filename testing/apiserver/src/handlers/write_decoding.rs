@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::write::{Unknown, Writer};
 use crate::duplicates::Duplicates;
 use crate::error::{ApiError, ApiResult};
-use crate::{go_json, meta, names, openapi, schema};
+use crate::{go_json, names, openapi, schema};
 
 fn unknown_field(path: &str) -> String {
     format!("unknown field \"{path}\"")
@@ -15,17 +15,6 @@ fn unknown_field(path: &str) -> String {
 /// How field validation tells of fields that it does not know.
 pub(super) fn unknown_fields(paths: &[String]) -> Vec<String> {
     paths.iter().map(|path| unknown_field(path)).collect()
-}
-
-/// Refuses an object that says it is in another namespace than its request.
-pub(super) fn in_namespace(object: &Value, namespace: &str) -> ApiResult<()> {
-    let sent = meta::namespace(object);
-    if sent.is_empty() || sent == namespace {
-        return Ok(());
-    }
-    Err(ApiError::bad_request(
-        "the namespace of the provided object does not match the namespace sent on the request",
-    ))
 }
 
 impl Writer<'_> {

@@ -4,7 +4,6 @@ use serde_json::Value;
 
 use super::write::Writer;
 use crate::access;
-use crate::auth::User;
 use crate::error::{ApiError, ApiResult};
 use crate::rbac::Attributes;
 use crate::rbac::escalation::{self, Refusal};
@@ -12,20 +11,14 @@ use crate::rbac::escalation::{self, Refusal};
 /// The API group of roles and bindings.
 const RBAC: &str = "rbac.authorization.k8s.io";
 
-/// Who asks for a write.
-#[derive(Clone, Copy)]
-pub(crate) struct Asker<'a> {
-    pub user: &'a User,
-    /// The name in the path of the request, "" where it names none.
-    pub name: &'a str,
-}
-
 impl Writer<'_> {
     /// Whether what is written gives rights, and who asks has to have them.
     pub(super) fn grants(&self) -> bool {
         self.server.rbac
             && self.resource.group == RBAC
-            && self.asker.is_some_and(|asker| !asker.user.is_master())
+            && self
+                .requester
+                .is_some_and(|requester| !requester.user.is_master())
     }
 
     /// Refuses a role or binding that gives more than its writer has, unless they are trusted with that by the verb
@@ -37,13 +30,13 @@ impl Writer<'_> {
         namespace: &str,
         name: &str,
     ) -> ApiResult<()> {
-        let Some(asker) = self.asker else {
+        let Some(requester) = self.requester else {
             return Ok(());
         };
         if old.is_some_and(|old| escalation::only_lets_go(new, old)) {
             return Ok(());
         }
-        let user = access::subject(asker.user);
+        let user = access::subject(requester.user);
         let trusted = |verb: &str, group: &str, resource: &str, name: &str| {
             let attributes = Attributes {
                 verb: verb.into(),
@@ -58,7 +51,7 @@ impl Writer<'_> {
         let plural = self.resource.plural.as_str();
         let verdict = match plural {
             "roles" | "clusterroles" => {
-                if trusted("escalate", RBAC, plural, asker.name) {
+                if trusted("escalate", RBAC, plural, requester.name) {
                     return Ok(());
                 }
                 access::with_policy(self.server, |policy| {

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::types::Type;
+use crate::merge_rules;
 use crate::protobuf::table;
-use crate::ssa::{BuiltinField, builtin_field, expected};
+use crate::ssa::expected;
 
 /// All problems as one sentence; `None` if there are none, or if nothing is known of the kind.
 pub fn applied_problem(group: &str, version: &str, kind: &str, object: &Value) -> Option<String> {
@@ -60,8 +61,9 @@ impl Walk {
                         }
                         return;
                     };
-                    let field = builtin_field(owner, name);
-                    let merges = |f: &BuiltinField| f.merging.set || !f.merging.keys.is_empty();
+                    let field = merge_rules::field(owner, name);
+                    let merges =
+                        |f: &merge_rules::Field| f.merging.set || !f.merging.keys.is_empty();
                     self.below(
                         || format!(".{name}"),
                         |walk| match (field.filter(merges), sub) {
@@ -88,7 +90,7 @@ impl Walk {
     }
 
     /// The items of a list that merges item by item.
-    fn items(&mut self, of: &Type, items: &[Value], list: BuiltinField) {
+    fn items(&mut self, of: &Type, items: &[Value], list: merge_rules::Field) {
         let Some(known) = of.items() else {
             return;
         };

@@ -20,7 +20,7 @@ use schemars::JsonSchema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use crate::ssa::builtin_field;
+use crate::merge_rules;
 
 /// Where references point to.
 pub(super) const REFERENCE: &str = "#/components/schemas/";
@@ -172,7 +172,8 @@ fn mark_lists(name: &str, schema: &mut Value) {
     let owner = name.rsplit('.').next().unwrap_or_default();
     let properties = schema.get_mut("properties").and_then(Value::as_object_mut);
     for (property, schema) in properties.into_iter().flatten() {
-        let (Some(field), Some(schema)) = (builtin_field(owner, property), schema.as_object_mut())
+        let (Some(field), Some(schema)) =
+            (merge_rules::field(owner, property), schema.as_object_mut())
         else {
             continue;
         };

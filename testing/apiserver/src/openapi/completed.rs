@@ -1,9 +1,9 @@
 //! What an object of a Go type shows even where nobody wrote it: structures, times, and all fields that are not left out when
 //! they are zero. Empty lists are left out.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use crate::protobuf::table::{self, Field, Kind, Shape};
+use crate::protobuf::table::{self, Kind, Shape};
 
 /// Adds the fields of a built-in kind that are always there. An empty list in such a field is told from null until it is
 /// stored.
@@ -27,7 +27,7 @@ fn message(shape: &Shape, map: &mut Map<String, Value>, stored: bool) {
         if field.list && (stored || !field.keep_zero) && map.get(field.name).is_some_and(is_empty) {
             map.remove(field.name);
         }
-        if let Some(zero) = zero(field)
+        if let Some(zero) = table::zero(field)
             && !map.contains_key(field.name)
         {
             map.insert(field.name.to_owned(), zero);
@@ -47,29 +47,6 @@ fn message(shape: &Shape, map: &mut Map<String, Value>, stored: bool) {
             Value::Object(map) => message(inner, map, stored),
             _ => {}
         }
-    }
-}
-
-/// What stands in a field that nobody wrote; `None` if it is left out.
-pub fn zero(field: &Field) -> Option<Value> {
-    if field.optional {
-        return None;
-    }
-    if field.list || field.map {
-        return field.keep_zero.then_some(Value::Null);
-    }
-    let kept = |zero: Value| field.keep_zero.then_some(zero);
-    match field.kind {
-        // The one time that is left out when it is zero.
-        Kind::Time if field.name == "creationTimestamp" => None,
-        Kind::Time | Kind::MicroTime => Some(Value::Null),
-        Kind::Message(_) => Some(json!({})),
-        Kind::Quantity => Some(json!("0")),
-        Kind::IntOrString => Some(json!(0)),
-        Kind::String | Kind::Bytes => kept(json!("")),
-        Kind::Int => kept(json!(0)),
-        Kind::Bool => kept(json!(false)),
-        Kind::Raw | Kind::Strings | Kind::Json => None,
     }
 }
 

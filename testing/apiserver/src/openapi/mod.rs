@@ -22,7 +22,7 @@ use crate::discovery;
 use crate::registry::{Origin, ResourceInfo};
 
 pub use applied::applied_problem;
-pub use completed::{complete, zero};
+pub use completed::complete;
 pub use decoded::{prune, type_problem};
 pub use recoded::recode;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use super::{PatchError, PatchErrorKind, go_text};
-use crate::ssa::builtin_field;
+use crate::merge_rules;
 
 const DIRECTIVE: &str = "$patch";
 const RETAIN_KEYS: &str = "$retainKeys";
@@ -61,7 +61,7 @@ enum ListRule {
 
 /// The rule and the type of a field's value or items.
 fn field_rule(owner: &'static str, name: &str) -> (ListRule, &'static str) {
-    let field = builtin_field(owner, name);
+    let field = merge_rules::field(owner, name);
     let rule = match field.and_then(|f| f.merging.patch_key) {
         None => ListRule::Replace,
         Some("") => ListRule::Scalars,
@@ -106,7 +106,7 @@ fn merge_objects(
                 continue;
             }
             (Some(Value::Object(_)), Value::Object(new))
-                if builtin_field(owner, name).is_some_and(|f| f.merging.replace) =>
+                if merge_rules::field(owner, name).is_some_and(|f| f.merging.replace) =>
             {
                 Value::Object(replacement(new))
             }

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use serde_json::{Value, json};
+
 /// One message.
 #[derive(Debug)]
 pub struct Shape {
@@ -215,6 +217,29 @@ pub fn root_name(api_version: &str, kind: &str) -> Option<&'static str> {
         _ => &[],
     };
     kinds.iter().find(|k| **k == kind).copied()
+}
+
+/// What stands in a field that nobody wrote; `None` if it is left out.
+pub fn zero(field: &Field) -> Option<Value> {
+    if field.optional {
+        return None;
+    }
+    if field.list || field.map {
+        return field.keep_zero.then_some(Value::Null);
+    }
+    let kept = |zero: Value| field.keep_zero.then_some(zero);
+    match field.kind {
+        // The one time that is left out when it is zero.
+        Kind::Time if field.name == "creationTimestamp" => None,
+        Kind::Time | Kind::MicroTime => Some(Value::Null),
+        Kind::Message(_) => Some(json!({})),
+        Kind::Quantity => Some(json!("0")),
+        Kind::IntOrString => Some(json!(0)),
+        Kind::String | Kind::Bytes => kept(json!("")),
+        Kind::Int => kept(json!(0)),
+        Kind::Bool => kept(json!(false)),
+        Kind::Raw | Kind::Strings | Kind::Json => None,
+    }
 }
 
 #[cfg(test)]

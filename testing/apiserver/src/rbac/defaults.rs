@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use serde_json::{Value, json};
 
 use super::aggregate::rules_to_write;
-use super::parts;
+use super::component_roles;
 
 /// The ClusterRoles and ClusterRoleBindings that every cluster has: what everybody may do, and
 /// `cluster-admin`, `admin`, `edit`, `view` and those of a cluster's parts for others to bind. A new server stores them;
@@ -59,7 +59,7 @@ fn build_default_objects() -> Vec<Value> {
         {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]},
         {"verbs": ["*"], "nonResourceURLs": ["*"]},
     ]);
-    let parts = parts::roles().into_iter();
+    let parts = component_roles::roles().into_iter();
     let parts = parts.map(|(name, rules)| cluster_role(name, Value::Array(rules), &[]));
     let mut objects = vec![
         cluster_role("cluster-admin", everything, &[]),

@@ -4,9 +4,9 @@
 //! roles and bindings.
 
 mod aggregate;
+mod component_roles;
 mod defaults;
 pub mod escalation;
-mod parts;
 #[cfg(test)]
 mod tests;
 

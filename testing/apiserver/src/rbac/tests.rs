@@ -268,7 +268,7 @@ fn what_a_default_role_gains_the_wider_ones_gain_too() {
 #[test]
 fn each_part_of_a_cluster_has_its_role_and_nobody_has_it_unasked() {
     let roles = defaults("ClusterRole");
-    for (name, _) in parts::roles() {
+    for (name, _) in component_roles::roles() {
         assert!(
             roles.iter().any(|r| r["metadata"]["name"] == name),
             "{name}"

@@ -5,8 +5,8 @@
 use serde_json::{Map, Value, json};
 
 use super::node::Node;
-use super::{cel, meta, prune, validate};
-use crate::field_error::{FieldError, aggregate, child, key};
+use super::{meta, prune, rules, validate};
+use crate::field_error::{FieldError, NO_PATH, aggregate, child, key};
 
 /// Where a schema is in the resource around it.
 #[derive(Clone)]
@@ -84,11 +84,11 @@ fn one(path: &str, node: &Node, default: &Value, place: &Place<'_>, errors: &mut
         validate::check(node, default, None, "", &mut problems);
     }
     if problems.is_empty() && node.ruled {
-        problems = cel::check(node, default, None, false).errors;
+        problems = rules::check(node, default, None, false).errors;
     }
     for problem in problems {
         errors.push(match problem.path.as_str() {
-            validate::NO_PATH => FieldError {
+            NO_PATH => FieldError {
                 path: path.to_owned(),
                 ..problem
             },

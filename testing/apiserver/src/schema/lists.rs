@@ -47,7 +47,7 @@ pub(crate) fn unchanged(node: &Node, old: &Value, new: &Value) -> bool {
                 })
         }
         (Value::Array(before), Value::Array(after)) if node.list_type == ListType::Map => {
-            let earlier = Earlier::of(node, Some(old));
+            let earlier = OldItems::of(node, Some(old));
             let same = |new| {
                 let known = node.items.as_deref().zip(earlier.item(new));
                 known.is_some_and(|(known, old)| unchanged(known, old, new))
@@ -59,12 +59,12 @@ pub(crate) fn unchanged(node: &Node, old: &Value, new: &Value) -> bool {
 }
 
 /// The items that a list had before. Only lists of type `map` tell which item was which.
-pub(crate) struct Earlier<'a> {
+pub(crate) struct OldItems<'a> {
     node: &'a Node,
     by_key: BTreeMap<String, &'a Value>,
 }
 
-impl<'a> Earlier<'a> {
+impl<'a> OldItems<'a> {
     pub fn of(node: &'a Node, old: Option<&'a Value>) -> Self {
         let old = old.filter(|_| node.list_type == ListType::Map);
         let items = old.and_then(Value::as_array).into_iter().flatten();

@@ -6,6 +6,7 @@ mod default;
 mod defaults;
 pub(crate) mod expression;
 pub(crate) mod formats;
+mod json;
 mod lists;
 mod meta;
 mod node;
@@ -13,6 +14,7 @@ mod openapi;
 mod path;
 mod pattern;
 mod prune;
+mod rules;
 mod structural;
 mod validate;
 
@@ -25,7 +27,7 @@ pub(crate) use cel::{authorizer, condition, policy};
 pub(crate) use meta::problem as metadata_problem;
 pub(crate) use path::field_path;
 
-use crate::field_error::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind, NO_PATH};
 use node::Node;
 
 /// Where the API server reports problems of the schema of a CRD whose versions share one schema.
@@ -149,13 +151,13 @@ impl Structural {
         if self.root.ruled {
             if errors.iter().any(blocks_rules) {
                 errors.push(FieldError::invalid(
-                    validate::NO_PATH,
+                    NO_PATH,
                     Value::Null,
                     "some validation rules were not checked because the object was invalid; \
                      correct the existing errors to complete validation",
                 ));
             } else {
-                errors.extend(cel::check(&self.root, new, old, self.settled).errors);
+                errors.extend(rules::check(&self.root, new, old, self.settled).errors);
             }
         }
         errors
@@ -165,7 +167,7 @@ impl Structural {
     pub fn kept(&self, new: &Value, old: &Value) -> Vec<FieldError> {
         match self.settled {
             true => Vec::new(),
-            false => cel::check(&self.root, new, Some(old), false).kept,
+            false => rules::check(&self.root, new, Some(old), false).kept,
         }
     }
 }

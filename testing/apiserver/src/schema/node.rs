@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use regex::Regex;
 use serde_json::{Number, Value};
 
+use super::json::{list, object};
 use super::pattern;
 use crate::go_json;
 
@@ -192,16 +193,6 @@ impl Values {
                 .map(|n| Box::new(Node::below(n))),
         }
     }
-}
-
-/// The entries of a JSON object; none if it is absent or something else.
-pub(crate) fn object(value: Option<&Value>) -> impl Iterator<Item = (&String, &Value)> {
-    value.and_then(Value::as_object).into_iter().flatten()
-}
-
-/// The items of a JSON array; none if it is absent or something else.
-pub(crate) fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
-    value.and_then(Value::as_array).into_iter().flatten()
 }
 
 fn strings(value: Option<&Value>) -> Vec<String> {

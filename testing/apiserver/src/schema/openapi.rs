@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use super::node::{list, object};
+use super::json::{list, object};
 use crate::field_error::{FieldError, FieldErrorKind, child, index, key};
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::node::{list, object};
+use super::json::{list, object};
 use super::pattern;
 use crate::field_error::{FieldError, child, index, key};
 

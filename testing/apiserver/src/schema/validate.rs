@@ -4,13 +4,10 @@ use std::cmp::Ordering;
 
 use serde_json::{Number, Value};
 
-use super::lists::{Earlier, unchanged};
+use super::lists::{OldItems, unchanged};
 use super::node::{Node, Values};
-use crate::field_error::{FieldError, FieldErrorKind, child, index};
+use crate::field_error::{FieldError, FieldErrorKind, NO_PATH, child, index};
 use crate::go_json::is_integer;
-
-/// The path of errors that belong to no single field, as the API server prints it.
-pub(crate) const NO_PATH: &str = "<nil>";
 
 /// Validates a value. With `old`, parts that did not change may stay invalid (ratcheting).
 pub(crate) fn check(
@@ -184,7 +181,7 @@ fn array(
 ) {
     let count = items.len() as u64;
     if let Some(known) = node.items.as_deref() {
-        let earlier = Earlier::of(node, old);
+        let earlier = OldItems::of(node, old);
         for (n, item) in items.iter().enumerate() {
             check(known, item, earlier.item(item), &index(path, n), errors);
         }

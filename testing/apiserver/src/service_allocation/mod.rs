@@ -1,7 +1,5 @@
 //! What the server gives Services: addresses inside the cluster, and ports on its nodes.
 
-pub(crate) mod counters;
-
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
@@ -9,7 +7,7 @@ use std::sync::{MutexGuard, PoisonError};
 
 use serde_json::{Value, json};
 
-use crate::builtin::service;
+use crate::builtin::{service, service_rules};
 use crate::error::{ApiError, ApiResult};
 use crate::field_error::FieldError;
 use crate::meta;
@@ -64,7 +62,7 @@ impl Server {
         if old.is_none() {
             service::one_address(new, None);
         }
-        let mut problems = service::families(new, old);
+        let mut problems = service_rules::families(new, old);
         let own = old.and_then(|o| o.get("spec")).cloned().unwrap_or_default();
         let taken = Taken::by_others(self, &Key::of(new));
         if problems.is_empty() {

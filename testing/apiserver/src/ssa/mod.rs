@@ -6,7 +6,6 @@
 //! Each entry of `managedFields` names fields as its own version does. Where a webhook converts, it
 //! is compared in that version; elsewhere versions differ in nothing but their name.
 
-mod builtin;
 mod fieldset;
 mod managers;
 mod shape;
@@ -20,10 +19,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
-use crate::patch;
+use crate::{merge_rules, patch};
 use serde_json::{Map, Value, json};
 
-pub(crate) use builtin::{Field as BuiltinField, field as builtin_field};
 use fieldset::{PathElement, Set, path_text};
 use managers::{Entry, ManagerId, Managers};
 use shape::Shape;
@@ -537,7 +535,7 @@ fn ignored(subresource: Option<&str>, api_version: &str, kind: &str, versions: &
     let metadata = |name| vec![field("metadata"), field(name)];
     let status = |name| vec![field("status"), field(name)];
     match (subresource, kind) {
-        (part, "CertificateSigningRequest") if builtin::is_builtin(api_version) => {
+        (part, "CertificateSigningRequest") if merge_rules::is_builtin(api_version) => {
             let reset = match part {
                 Some("status") => status("conditions"),
                 Some("approval") => status("certificate"),
@@ -546,17 +544,17 @@ fn ignored(subresource: Option<&str>, api_version: &str, kind: &str, versions: &
             Set::of([vec![field("spec")], reset])
         }
         // Reviews are all that is sent, and nothing of them is kept.
-        (None, kind) if builtin::is_builtin(api_version) && !kind.ends_with("Review") => {
+        (None, kind) if merge_rules::is_builtin(api_version) && !kind.ends_with("Review") => {
             Set::of([vec![field("status")]])
         }
         (None, _) if versions.status_apart => Set::of([vec![field("status")]]),
         (Some("status"), "CustomResourceDefinition") => {
             Set::of([vec![field("spec")], vec![field("metadata")]])
         }
-        (Some("status"), "Deployment") if builtin::is_builtin(api_version) => {
+        (Some("status"), "Deployment") if merge_rules::is_builtin(api_version) => {
             Set::of([vec![field("spec")], metadata("labels")])
         }
-        (Some("status"), "Pod") if builtin::is_builtin(api_version) => {
+        (Some("status"), "Pod") if merge_rules::is_builtin(api_version) => {
             Set::of([vec![field("spec")], metadata("ownerReferences")])
         }
         (Some("status"), _) => Set::of([vec![field("spec")]]),
@@ -566,7 +564,7 @@ fn ignored(subresource: Option<&str>, api_version: &str, kind: &str, versions: &
 
 /// What of the applied object takes effect.
 fn configuration(applied: &Value, subresource: Option<&str>, api_version: &str) -> Value {
-    let builtin = builtin::is_builtin(api_version);
+    let builtin = merge_rules::is_builtin(api_version);
     let mut config = Map::new();
     for (name, value) in applied.as_object().into_iter().flatten() {
         let identity = matches!(name.as_str(), "apiVersion" | "kind");

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::builtin;
+use crate::merge_rules;
 use crate::protobuf::table;
 
 /// The shape of one value, from a structural schema, from the table of built-in kinds, or deduced
@@ -16,7 +16,7 @@ pub enum Shape<'s> {
     /// A built-in type; "" for one of which nothing is known.
     Builtin(&'static str),
     /// A list field of such a type.
-    BuiltinList(builtin::Field),
+    BuiltinList(merge_rules::Field),
     /// Nothing is known: objects are granular maps, lists are atomic.
     Deduced,
     /// One leaf, whatever is inside.
@@ -50,7 +50,7 @@ pub struct Child<'s> {
 impl<'s> Shape<'s> {
     /// The shape of a whole object. Built-in kinds use the built-in table, whatever schema is given.
     pub fn of_object(api_version: &str, kind: &str, schema: Option<&'s Value>) -> Shape<'s> {
-        if builtin::is_builtin(api_version) {
+        if merge_rules::is_builtin(api_version) {
             return Shape::Builtin(table::root_name(api_version, kind).unwrap_or_default());
         }
         match schema {
@@ -111,7 +111,7 @@ impl<'s> Shape<'s> {
                 }
             }
             Shape::Builtin(owner) => {
-                let Some(field) = builtin::field(owner, name) else {
+                let Some(field) = merge_rules::field(owner, name) else {
                     return child(Shape::Builtin(""), true, false);
                 };
                 let shape = match () {
@@ -164,7 +164,7 @@ impl<'s> Shape<'s> {
             }
             Shape::BuiltinList(field) => {
                 let keys = field.merging.keys.iter();
-                keys.map(|k| (*k, builtin::key_default(k))).collect()
+                keys.map(|k| (*k, merge_rules::key_default(k))).collect()
             }
             _ => Vec::new(),
         }

@@ -3,7 +3,6 @@
 //! Webhooks that live in this process are registered in [`Hooks`]; everything else is reached as on a real cluster, by
 //! TLS over TCP. Error texts are those of a Go client, because operators search for them.
 
-pub(crate) mod places;
 mod tls;
 
 use std::fmt::Write as _;
@@ -21,7 +20,7 @@ use crate::meta;
 use crate::state::Server;
 use crate::store::Key;
 
-use places::{Place, collect};
+use crate::routes::{Route, collect};
 
 /// Label that ties an EndpointSlice to its Service.
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -121,10 +120,10 @@ async fn exchange(
     .body(body)
     .map_err(|e| e.to_string())?;
     let address = match server.hooks.find(&to.host, to.port) {
-        Some(Place::InProcess(service)) => {
+        Some(Route::InProcess(service)) => {
             return service.oneshot(request).await.map_err(|e| e.to_string());
         }
-        Some(Place::Address(address)) => address,
+        Some(Route::Address(address)) => address,
         None => address(server, to)?,
     };
     tls::send(server, &address, &to.host, &to.roots, request).await

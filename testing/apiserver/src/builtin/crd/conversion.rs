@@ -2,20 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::admission::config;
+use crate::builtin::webhooks;
 use crate::field_error::FieldError;
 use crate::meta;
 use crate::names;
+use crate::registry::Webhook;
 
 const REVIEW_VERSIONS: [&str; 2] = ["v1", "v1beta1"];
-
-/// The webhook of a CRD's `spec.conversion`.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Webhook {
-    pub client: Value,
-    /// The first version of ConversionReview that both sides know.
-    pub review: &'static str,
-}
 
 impl Webhook {
     /// Of a stored CRD; `None` where objects convert by their name alone.
@@ -73,9 +66,9 @@ pub(crate) fn validate(crd: &Value, certified: bool, errors: &mut Vec<FieldError
                 "required when strategy is set to Webhook",
             )),
             Some(client) => {
-                config::client(&client_path, client, errors);
+                webhooks::client(&client_path, client, errors);
                 if certified {
-                    config::certificates(&client_path, client, errors);
+                    webhooks::certificates(&client_path, client, errors);
                 }
             }
         }
@@ -118,6 +111,6 @@ fn review_versions(path: &str, versions: &[Value], errors: &mut Vec<FieldError>)
 pub(crate) fn has_good_certificates(crd: &Value) -> bool {
     let client = meta::field(crd, "spec.conversion.webhook.clientConfig");
     let mut errors = Vec::new();
-    config::certificates("", client.unwrap_or(&Value::Null), &mut errors);
+    webhooks::certificates("", client.unwrap_or(&Value::Null), &mut errors);
     errors.is_empty()
 }

@@ -1,32 +1,33 @@
 //! CustomResourceDefinitions: validation, conditions, and the registry entries made from them.
 
-pub(crate) mod life;
-mod names;
+mod conversion;
+pub(crate) mod names;
 mod rules;
 
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::conversion::webhook::{self, Webhook};
 use crate::field_error::FieldError;
 use crate::kinds;
 use crate::meta;
 use crate::names::NameRule;
-use crate::registry::{Origin, ResourceInfo, ScalePaths, Traits, VersionInfo};
+use crate::registry::{Origin, ResourceInfo, ScalePaths, Traits, VersionInfo, Webhook};
 use crate::schema::Structural;
+use crate::state::Server;
+use crate::store::Key;
 use crate::table;
 
 pub(crate) use rules::validate;
 
 /// Table of CRDs in the store.
 pub(crate) const TABLE: &str = "customresourcedefinitions.apiextensions.k8s.io";
-const GROUP: &str = "apiextensions.k8s.io";
-const PLURAL: &str = "customresourcedefinitions";
+pub(crate) const GROUP: &str = "apiextensions.k8s.io";
+pub(crate) const PLURAL: &str = "customresourcedefinitions";
 /// Finalizer that holds a CRD until its objects are gone.
 pub(crate) const CLEANUP: &str = "customresourcecleanup.apiextensions.k8s.io";
 
-fn text<'a>(object: &'a Value, path: &str) -> &'a str {
+pub(crate) fn text<'a>(object: &'a Value, path: &str) -> &'a str {
     meta::field(object, path)
         .and_then(Value::as_str)
         .unwrap_or("")
@@ -53,7 +54,7 @@ fn versions(crd: &Value) -> &[Value] {
         .map_or(&[], Vec::as_slice)
 }
 
-fn storage_version(crd: &Value) -> &str {
+pub(crate) fn storage_version(crd: &Value) -> &str {
     versions(crd)
         .iter()
         .find(|v| v["storage"] == true)
@@ -76,7 +77,7 @@ pub(crate) fn defaults(crd: &mut Value) {
     if meta::field(crd, "spec.conversion").is_none_or(Value::is_null) {
         meta::set_field(crd, "spec.conversion", json!({"strategy": "None"}));
     }
-    webhook::defaults(crd);
+    conversion::defaults(crd);
     if meta::field(crd, "status.acceptedNames").is_none_or(Value::is_null) {
         meta::set_field(
             crd,
@@ -158,7 +159,7 @@ pub(crate) fn mark_deleting(crd: &mut Value, now: &str) {
     );
 }
 
-fn is_true(crd: &Value, kind: &str) -> bool {
+pub(crate) fn is_true(crd: &Value, kind: &str) -> bool {
     let conditions = meta::field(crd, "status.conditions").and_then(Value::as_array);
     conditions.is_some_and(|l| l.iter().any(|c| c["type"] == kind && c["status"] == "True"))
 }
@@ -180,7 +181,7 @@ pub(crate) fn served_kinds(crd: &Value) -> Vec<(Value, Value)> {
 }
 
 /// The registry entry of a CRD, by the names it was given.
-fn resource(crd: &Value) -> Result<ResourceInfo, Vec<FieldError>> {
+pub(crate) fn resource(crd: &Value) -> Result<ResourceInfo, Vec<FieldError>> {
     let (mut served, mut unserved) = (Vec::new(), Vec::new());
     for version in versions(crd) {
         let info = self::version(crd, version)?;
@@ -299,6 +300,14 @@ fn version_order(name: &str) -> (u8, u64, u64) {
         Some((stage, major, minor))
     };
     parse().unwrap_or((0, 0, 0))
+}
+
+/// Whether the CRD of that name is being deleted.
+pub(crate) fn is_terminating(server: &Server, name: &str) -> bool {
+    server
+        .store
+        .get(TABLE, &Key::new("", name))
+        .is_some_and(|crd| meta::is_deleting(&crd.value))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::state::Server;
 use crate::store::Stored;
 
 /// The names of `status.acceptedNames`, and what is in the way of the others that the CRD asks for: reason and message.
-pub(super) fn accepted(server: &Server, crd: &Value) -> (Value, Option<(&'static str, String)>) {
+pub(crate) fn accepted(server: &Server, crd: &Value) -> (Value, Option<(&'static str, String)>) {
     let group = text(crd, "spec.group");
     let (mut resources, mut kinds) = (BTreeSet::new(), BTreeSet::new());
     for other in of_group(server, group) {
@@ -109,7 +109,7 @@ fn list(names: &mut Value, field: &str, list: Vec<String>) {
 }
 
 /// The CRDs of a group.
-pub(super) fn of_group(server: &Server, group: &str) -> Vec<Arc<Stored>> {
+pub(crate) fn of_group(server: &Server, group: &str) -> Vec<Arc<Stored>> {
     let mut crds = server.store.list(TABLE, None).objects;
     crds.retain(|c| text(&c.value, "spec.group") == group);
     crds

@@ -10,10 +10,9 @@ use std::collections::BTreeSet;
 use http::Uri;
 use serde_json::{Value, json};
 
-use super::{flag_of, strings, text, versions};
-use crate::conversion::webhook;
+use super::{conversion, flag_of, strings, text, versions};
 use crate::field_error::{FieldError, FieldErrorKind};
-use crate::internal;
+use crate::go_values;
 use crate::meta;
 use crate::names;
 use crate::schema;
@@ -146,9 +145,9 @@ fn spec(crd: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>) {
     names_of("spec.names", crd, errors);
     // What could not be used from the start may stay as it is.
     let certified = old.is_some_and(|old| {
-        super::is_true(old, "Established") && webhook::has_good_certificates(old)
+        super::is_true(old, "Established") && conversion::has_good_certificates(old)
     });
-    webhook::validate(crd, certified, errors);
+    conversion::validate(crd, certified, errors);
 }
 
 /// A part of a version, and where it is said to stand: at the top if all versions have it alike.
@@ -220,7 +219,7 @@ fn each_version(crd: &Value, errors: &mut Vec<FieldError>) {
         deprecation(&path, version, errors);
     }
     if !unique {
-        internal::versions_error(
+        go_values::versions_error(
             &all_versions(&all),
             "must contain unique version names",
             errors,
@@ -228,7 +227,7 @@ fn each_version(crd: &Value, errors: &mut Vec<FieldError>) {
     }
     if all.versions.iter().filter(|v| v["storage"] == true).count() != 1 {
         let why = "must have exactly one version marked as storage version";
-        internal::versions_error(&all_versions(&all), why, errors);
+        go_values::versions_error(&all_versions(&all), why, errors);
     }
     if all.shared("schema") && !all.shared("selectableFields") {
         let why = "may only be set when `version.schema.openAPIV3Schema` is not included";
@@ -353,7 +352,7 @@ fn beside_status(path: &str, schema: &Value, errors: &mut Vec<FieldError>) {
         let names = BESIDE_STATUS.map(|(name, _)| name).join(" ");
         let why = format!(
             "{}: only [{names}] fields are allowed at the root of the schema if the status subresource is enabled",
-            internal::schema(schema)
+            go_values::schema(schema)
         );
         errors.push(FieldError::new(path, FieldErrorKind::Invalid, None, why));
     }

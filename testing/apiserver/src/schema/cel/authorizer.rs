@@ -7,8 +7,8 @@ use std::sync::Arc;
 use kube_cel::cel::Value as Cel;
 use kube_cel::cel::objects::Opaque;
 
+use super::failure::Failure;
 use super::types::Type;
-use super::value::Failure;
 
 /// The variable, and the part of it that stands for the request that is being admitted.
 pub(super) const VARIABLE: &str = "authorizer";

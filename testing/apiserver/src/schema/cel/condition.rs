@@ -8,8 +8,8 @@ use kube_cel::cel::objects::{Key, Map};
 use serde_json::Value;
 
 use super::authorizer::{self, Ask};
+use super::failure::Failure;
 use super::types::{Object, Type};
-use super::value::Failure;
 use super::{check, evaluate};
 
 /// What is wrong with a condition before it is ever evaluated.

@@ -21,7 +21,7 @@ pub(super) struct Part {
 
 /// What a call costs beyond its operands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Price {
+pub(super) enum CostFormula {
     /// One.
     Unit,
     /// A tenth of the characters of the first operand.
@@ -70,7 +70,7 @@ pub(super) enum Price {
     Authorizer,
 }
 
-impl Price {
+impl CostFormula {
     pub fn read(word: &str) -> Self {
         match word {
             "text" => Self::Text,

@@ -12,11 +12,11 @@ use kube_cel::cel::objects::{Key, Map};
 
 use super::authorizer::{self, Ask};
 use super::expand::INSERT;
+use super::failure::Failure;
 use super::functions;
 use super::operators::{self, Kind, items, none, opened, some};
-use super::policy;
 use super::standard;
-use super::value::{Failure, MOST};
+use super::value::MOST;
 
 type Outcome = Result<Cel, Failure>;
 
@@ -124,7 +124,7 @@ impl Evaluation<'_> {
         if let Some(found) = authorizer::field(&operand, &select.field) {
             return Ok(found);
         }
-        if let Some(found) = policy::variable(&operand, &select.field) {
+        if let Some(found) = operators::variable(&operand, &select.field) {
             return match select.test {
                 true => Ok(Cel::Bool(true)),
                 false => found,

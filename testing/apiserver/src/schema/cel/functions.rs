@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use kube_cel::cel::common::ast::{Expr, SelectExpr};
 
-use super::cost::Price;
-use super::types::Type;
+use super::cost::CostFormula;
+use super::types::{QUALIFIED, Type};
 
 /// One form of a function.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub(super) struct Overload {
     pub member: bool,
     pub takes: Vec<Type>,
     pub gives: Type,
-    pub price: Price,
+    pub price: CostFormula,
 }
 
 /// `receiver::name(arguments) result price`. Sources: the CEL specification's standard definitions, and the libraries that
@@ -283,18 +283,6 @@ pub(super) const TYPES: [&str; 11] = [
     "uint",
 ];
 
-/// Those whose names have dots.
-pub(super) const QUALIFIED: [&str; 8] = [
-    "google.protobuf.Duration",
-    "google.protobuf.Timestamp",
-    "kubernetes.Format",
-    "kubernetes.Quantity",
-    "kubernetes.Semver",
-    "kubernetes.URL",
-    "net.CIDR",
-    "net.IP",
-];
-
 /// The type that a selection names, if it does.
 pub(super) fn qualified_type(select: &SelectExpr) -> Option<&'static str> {
     fn is(expression: &Expr, name: &str) -> bool {
@@ -359,7 +347,7 @@ fn signature(line: &str) -> (String, Overload) {
     takes.extend(parts(&rest[1..close]).into_iter().map(read));
     let mut words = rest[close + 1..].split_whitespace();
     let gives = read(words.next().unwrap_or_default());
-    let price = Price::read(words.next().unwrap_or_default());
+    let price = CostFormula::read(words.next().unwrap_or_default());
     let overload = Overload {
         member: receiver.is_some(),
         takes,

@@ -1,8 +1,5 @@
 //! Rules in CEL (`x-kubernetes-validations`), parsed with the cel crate, evaluated here with the functions of kube-cel,
 //! one level at a time.
-//!
-//! The levels are walked here and not by kube-cel, because `oldSelf` has to be correlated as the
-//! API server does it: by key in lists of type `map`, and not at all in other lists.
 
 pub(crate) mod authorizer;
 mod check;
@@ -10,6 +7,7 @@ pub(crate) mod condition;
 mod cost;
 mod evaluate;
 mod expand;
+mod failure;
 mod functions;
 mod operators;
 pub(crate) mod policy;
@@ -24,11 +22,10 @@ use kube_cel::cel::Value as Cel;
 use kube_cel::cel::parser::Expression;
 use serde_json::{Map, Value, json};
 
+use self::failure::Failure;
 use self::types::Type;
-use self::value::Failure;
-use super::lists::{Earlier, unchanged};
-use super::node::{Additional, Node, list, object};
-use crate::field_error::{FieldError, FieldErrorKind, child, index, key};
+use super::json::{list, object};
+use crate::field_error::{FieldError, FieldErrorKind, NO_PATH, child, index, key};
 
 /// The largest estimate for one rule, times the number of values that it can be about.
 const MOST_PER_RULE: u64 = 10_000_000;
@@ -164,104 +161,36 @@ fn types(schema: &Value) -> Value {
 
 /// What the rules of a schema have against an object.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct Violations {
     pub errors: Vec<FieldError>,
     /// What does not hold of parts that are as they were: nobody is refused for that.
     pub kept: Vec<FieldError>,
 }
 
-/// Evaluates all rules on a whole object. `settled`: whether the old one has passed them.
-pub(crate) fn check(node: &Node, value: &Value, old: Option<&Value>, settled: bool) -> Found {
-    let mut found = Found::default();
-    let whole = old.map(|old| (node, old, value));
-    let before = Before {
-        old,
-        whole,
-        settled,
-    };
-    walk(node, value, before, true, "", &mut found);
-    found
+/// What a value was before a write.
+pub(super) struct Previous<'a> {
+    pub value: Option<&'a Value>,
+    /// Whether the old object has passed the rules.
+    pub settled: bool,
+    /// Whether the value is unchanged.
+    pub same: &'a dyn Fn() -> bool,
 }
 
-/// What a part of an object was before a write.
-#[derive(Clone, Copy)]
-struct Before<'a> {
-    old: Option<&'a Value>,
-    /// The least part around it of which is known what it was, and what it is.
-    whole: Option<(&'a Node, &'a Value, &'a Value)>,
-    settled: bool,
-}
-
-impl<'a> Before<'a> {
-    /// Of a part of this, that was `old`.
-    fn of(self, old: Option<&'a Value>, node: &'a Node, new: &'a Value) -> Self {
-        let whole = old.map(|old| (node, old, new)).or(self.whole);
-        Self { old, whole, ..self }
-    }
-
-    /// Whether the part is as it was.
-    fn same(self) -> bool {
-        self.whole
-            .is_some_and(|(node, old, new)| unchanged(node, old, new))
-    }
-}
-
-fn walk<'a>(
-    node: &'a Node,
-    value: &'a Value,
-    before: Before<'a>,
-    root: bool,
-    path: &str,
-    found: &mut Found,
-) {
-    if value.is_null() || !node.ruled {
-        return;
-    }
-    let old = before.old.filter(|o| !o.is_null());
-    let before = Before { old, ..before };
-    if let Some(rules) = &node.rules {
-        evaluate(rules, value, before, root || node.embedded, path, found);
-    }
-    match value {
-        Value::Object(map) => {
-            for (name, sub) in map {
-                let (known, here) = match (node.properties.get(name), &node.additional) {
-                    (Some(known), _) => (known, child(path, name)),
-                    (None, Additional::Schema(known)) => (&**known, key(path, name)),
-                    _ => continue,
-                };
-                let before = before.of(old.and_then(|o| o.get(name)), known, sub);
-                walk(known, sub, before, false, &here, found);
-            }
-        }
-        Value::Array(items) => {
-            let Some(known) = node.items.as_deref() else {
-                return;
-            };
-            let earlier = Earlier::of(node, old);
-            for (n, item) in items.iter().enumerate() {
-                let before = before.of(earlier.item(item), known, item);
-                walk(known, item, before, false, &index(path, n), found);
-            }
-        }
-        _ => {}
-    }
-}
-
-fn evaluate(
+/// Evaluates the rules of one level.
+pub(super) fn evaluate(
     rules: &Rules,
     value: &Value,
-    before: Before<'_>,
+    before: Previous<'_>,
     resource: bool,
     path: &str,
-    found: &mut Found,
+    found: &mut Violations,
 ) {
-    let old = before.old;
-    let passed = before.settled && before.same();
+    let old = before.value;
+    let passed = before.settled && (before.same)();
     if passed && rules.rules.iter().all(|rule| !rule.transition) {
         return;
     }
-    let Found { errors, kept } = found;
+    let Violations { errors, kept } = found;
     let seen = |value: &Value| match resource {
         true => value::of(&rules.schema, &visible(value)),
         false => value::of(&rules.schema, value),
@@ -326,7 +255,7 @@ fn evaluate(
         let message = message.filter(usable);
         let message = message.unwrap_or_else(|| rule.message.clone());
         let error = field_error(rules, Some(rule), message, path);
-        match !rule.transition && before.same() {
+        match !rule.transition && (before.same)() {
             true => kept.push(error),
             false => errors.push(error),
         }
@@ -366,7 +295,7 @@ fn field_error(rules: &Rules, rule: Option<&Rule>, detail: String, path: &str) -
     let error = error.under(path);
     match error.path.is_empty() {
         true => FieldError {
-            path: super::validate::NO_PATH.to_string(),
+            path: NO_PATH.to_string(),
             ..error
         },
         false => error,
@@ -547,7 +476,7 @@ fn check_rule(
     let text = |name: &str| rule.get(name).and_then(Value::as_str).unwrap_or_default();
     let optional = rule.get("optionalOldSelf") == Some(&Value::Bool(true));
     let invalid = |field: &str, why: String| {
-        let detail = format!("{}: {why}", crate::internal::rule(rule));
+        let detail = format!("{}: {why}", crate::go_values::rule(rule));
         FieldError::new(child(path, field), FieldErrorKind::Invalid, None, detail)
     };
     let source = text("rule").trim();

@@ -1,12 +1,12 @@
 //! Values that the cel crate does not have (types, lists that are sets or maps), and the operators that know them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use kube_cel::cel::Value as Cel;
 use kube_cel::cel::objects::{Key, Map, Opaque, OptionalValue};
 
-use super::value::{Failure, failure};
+use super::failure::{Failure, failure};
 
 type Outcome = Result<Cel, Failure>;
 
@@ -280,4 +280,25 @@ pub(super) fn type_of(value: &Cel) -> String {
         Cel::Opaque(opaque) => return opaque.runtime_type_name().to_owned(),
     };
     name.to_owned()
+}
+
+/// The variables of a policy; reading a variable that has no value fails as its expression did.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Variables(pub BTreeMap<String, Result<Cel, Failure>>);
+
+impl Eq for Variables {}
+
+impl Opaque for Variables {
+    fn runtime_type_name(&self) -> &str {
+        "kubernetes.variables"
+    }
+}
+
+/// A variable of a policy; `None` where the value is another.
+pub(super) fn variable(value: &Cel, name: &str) -> Option<Result<Cel, Failure>> {
+    let Cel::Opaque(opaque) = value else {
+        return None;
+    };
+    let variables = opaque.downcast_ref::<Variables>()?;
+    variables.0.get(name).cloned()
 }

@@ -4,22 +4,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kube_cel::cel::Value as Cel;
-use kube_cel::cel::objects::Opaque;
 
 use super::authorizer::Ask;
 use super::condition;
+use super::failure::Failure;
+use super::operators::Variables;
 use super::types::{Object, Type};
-use super::value::Failure;
 
 const VARIABLES: &str = "variables";
 
 /// What expressions may refer to, while a policy is checked.
-pub(crate) struct Known {
+pub(crate) struct Declarations {
     others: Vec<(&'static str, Type)>,
     variables: BTreeMap<String, Type>,
 }
 
-impl Known {
+impl Declarations {
     /// `parameters`: whether the policy has any.
     pub fn new(parameters: bool) -> Self {
         let mut others = condition::variables().to_vec();
@@ -69,35 +69,14 @@ impl Known {
     }
 }
 
-/// What has been worked out; reading a variable that has no value fails as its expression did.
-#[derive(Debug, Default, PartialEq)]
-struct Variables(BTreeMap<String, Result<Cel, Failure>>);
-
-impl Eq for Variables {}
-
-impl Opaque for Variables {
-    fn runtime_type_name(&self) -> &str {
-        "kubernetes.variables"
-    }
-}
-
-/// A variable of a policy; `None` where the value is another.
-pub(super) fn variable(value: &Cel, name: &str) -> Option<Result<Cel, Failure>> {
-    let Cel::Opaque(opaque) = value else {
-        return None;
-    };
-    let variables = opaque.downcast_ref::<Variables>()?;
-    variables.0.get(name).cloned()
-}
-
 /// The values that the expressions of a policy see for one request.
-pub(crate) struct Seen<'a> {
+pub(crate) struct Bindings<'a> {
     others: Vec<(&'static str, Cel)>,
     variables: Arc<Variables>,
     ask: Ask<'a>,
 }
 
-impl<'a> Seen<'a> {
+impl<'a> Bindings<'a> {
     /// Works the variables out, in their order: name and expression.
     pub fn new(others: Vec<(&'static str, Cel)>, variables: &[(&str, &str)], ask: Ask<'a>) -> Self {
         let mut seen = Self {

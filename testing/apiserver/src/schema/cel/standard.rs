@@ -8,9 +8,10 @@ use kube_cel::cel::Value as Cel;
 use regex::Regex;
 
 use super::expand::INSERT;
+use super::failure::Failure;
 use super::operators::{self, Kind, add, equal, find, items, none, opened, ordering, some};
 use super::url;
-use super::value::{self, Failure};
+use super::value;
 use crate::schema::pattern;
 
 type Outcome = Result<Cel, Failure>;

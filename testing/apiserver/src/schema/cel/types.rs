@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::functions::QUALIFIED;
-use crate::schema::node::object;
+use crate::schema::json::object;
 
 /// Size of the largest request in bytes: what bounds a value whose schema does not.
 const REQUEST: u64 = 3 * 1024 * 1024;
@@ -435,3 +434,15 @@ pub(super) fn of_value(known: &Type, value: &Value) -> Type {
         (other, _) => other.clone(),
     }
 }
+
+/// The types whose names have dots.
+pub(super) const QUALIFIED: [&str; 8] = [
+    "google.protobuf.Duration",
+    "google.protobuf.Timestamp",
+    "kubernetes.Format",
+    "kubernetes.Quantity",
+    "kubernetes.Semver",
+    "kubernetes.URL",
+    "net.CIDR",
+    "net.IP",
+];

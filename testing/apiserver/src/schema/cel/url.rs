@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kube_cel::cel::Value as Cel;
 use kube_cel::cel::objects::{Key, Map, Opaque};
 
-use super::value::Failure;
+use super::failure::Failure;
 
 #[derive(Debug, PartialEq, Eq)]
 struct Url {

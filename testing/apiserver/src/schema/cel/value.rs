@@ -5,12 +5,13 @@ use std::collections::HashMap;
 use kube_cel::KubeCelExt;
 use kube_cel::cel::common::ast::{CallExpr, Expr, IdedExpr};
 use kube_cel::cel::objects::{Key, Map};
-use kube_cel::cel::{Context, ExecutionError, Value as Cel};
+use kube_cel::cel::{Context, Value as Cel};
 use serde_json::{Number, Value};
 
+use super::failure::{Failure, failure};
 use super::operators::{self, Unordered};
 use super::types::{escaped, is_plain};
-use crate::schema::node::list;
+use crate::schema::json::list;
 
 /// What a call may cost.
 pub(super) const MOST: u64 = 1_000_000;
@@ -22,17 +23,6 @@ thread_local! {
         context.register_all();
         context
     };
-}
-
-/// Why an expression has no value.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Failure {
-    /// It would have cost too much.
-    Spent,
-    /// Its words.
-    Broken(String),
-    /// Operands of types that do not go together, which only a value of no type can bring about.
-    Overload,
 }
 
 /// Calls a function of the cel crate or of kube-cel.
@@ -82,27 +72,6 @@ fn plain(value: Cel) -> Cel {
             Cel::Map(Map { map: map.into() })
         }
         other => other,
-    }
-}
-
-/// An error of the cel crate in the words of cel-go, for those that everybody meets.
-pub(super) fn failure(error: ExecutionError) -> Failure {
-    match error {
-        ExecutionError::NoSuchOverload
-        | ExecutionError::UnsupportedBinaryOperator(..)
-        | ExecutionError::UnsupportedUnaryOperator(..)
-        | ExecutionError::UnexpectedType { .. }
-        | ExecutionError::UnsupportedTargetType { .. }
-        | ExecutionError::ValuesNotComparable(..) => Failure::Overload,
-        ExecutionError::NoSuchKey(key) => Failure::Broken(format!("no such key: {key}")),
-        ExecutionError::DivisionByZero(_) => Failure::Broken("division by zero".into()),
-        ExecutionError::RemainderByZero(_) => Failure::Broken("modulus by zero".into()),
-        ExecutionError::Overflow(_, Cel::UInt(_), _) => {
-            Failure::Broken("unsigned integer overflow".into())
-        }
-        ExecutionError::Overflow(..) => Failure::Broken("integer overflow".into()),
-        ExecutionError::FunctionError { message, .. } => Failure::Broken(message),
-        other => Failure::Broken(other.to_string()),
     }
 }
 

@@ -1,0 +1,94 @@
+//! Evaluates the CEL rules of a schema on a whole object.
+//!
+//! The levels are walked here and not by kube-cel, because `oldSelf` has to be correlated as the
+//! API server does it: by key in lists of type `map`, and not at all in other lists.
+
+use serde_json::Value;
+
+use super::cel::{self, Violations};
+use super::lists::{OldItems, unchanged};
+use super::node::{Additional, Node};
+use crate::field_error::{child, index, key};
+
+/// Evaluates all rules on a whole object. `settled`: whether the old one has passed them.
+pub(crate) fn check(node: &Node, value: &Value, old: Option<&Value>, settled: bool) -> Violations {
+    let mut found = Violations::default();
+    let whole = old.map(|old| (node, old, value));
+    let before = Before {
+        old,
+        whole,
+        settled,
+    };
+    walk(node, value, before, true, "", &mut found);
+    found
+}
+
+/// What a part of an object was before a write.
+#[derive(Clone, Copy)]
+struct Before<'a> {
+    old: Option<&'a Value>,
+    /// The least part around it of which is known what it was, and what it is.
+    whole: Option<(&'a Node, &'a Value, &'a Value)>,
+    settled: bool,
+}
+
+impl<'a> Before<'a> {
+    /// Of a part of this, that was `old`.
+    fn of(self, old: Option<&'a Value>, node: &'a Node, new: &'a Value) -> Self {
+        let whole = old.map(|old| (node, old, new)).or(self.whole);
+        Self { old, whole, ..self }
+    }
+
+    /// Whether the part is as it was.
+    fn same(self) -> bool {
+        self.whole
+            .is_some_and(|(node, old, new)| unchanged(node, old, new))
+    }
+}
+
+fn walk<'a>(
+    node: &'a Node,
+    value: &'a Value,
+    before: Before<'a>,
+    root: bool,
+    path: &str,
+    found: &mut Violations,
+) {
+    if value.is_null() || !node.ruled {
+        return;
+    }
+    let old = before.old.filter(|o| !o.is_null());
+    let before = Before { old, ..before };
+    if let Some(rules) = &node.rules {
+        let previous = cel::Previous {
+            value: old,
+            settled: before.settled,
+            same: &|| before.same(),
+        };
+        cel::evaluate(rules, value, previous, root || node.embedded, path, found);
+    }
+    match value {
+        Value::Object(map) => {
+            for (name, sub) in map {
+                let (known, here) = match (node.properties.get(name), &node.additional) {
+                    (Some(known), _) => (known, child(path, name)),
+                    (None, Additional::Schema(known)) => (&**known, key(path, name)),
+                    _ => continue,
+                };
+                let before = before.of(old.and_then(|o| o.get(name)), known, sub);
+                walk(known, sub, before, false, &here, found);
+            }
+        }
+        Value::Array(items) => {
+            let Some(known) = node.items.as_deref() else {
+                return;
+            };
+            let earlier = OldItems::of(node, old);
+            for (n, item) in items.iter().enumerate() {
+                let before = before.of(earlier.item(item), known, item);
+                walk(known, item, before, false, &index(path, n), found);
+            }
+        }
+        _ => {}
+    }
+}
