@@ -16,10 +16,11 @@ use crate::process::{
     VOLUME_RESTORES,
 };
 use crate::repository::{self, snapshot_key};
-use crate::restore::actions::RESTORE_WAIT;
 use crate::store::Store;
 use crate::switches::names_any;
 use crate::{DONE_DIRECTORY, File, PodVolume, Tree, Version, Volume};
+
+pub const RESTORE_WAIT: &str = "restore-wait";
 
 pub const FINALIZER: &str = "velero.io/pod-volume-finalizer";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,19 +1,10 @@
 //! The resources of a cluster that can be backed up and restored.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use serde_json::Value;
-use tokio::time::Instant;
 
-use crate::api::{self, Result};
+use crate::api::{self, Api, Result};
 use crate::filter::Filter;
-use crate::lock;
 use crate::object::Object;
-use crate::process::Process;
-
-/// How long Velero goes without noticing a new definition.
-const REFRESH: Duration = Duration::from_secs(300);
 
 pub const PODS: &str = "pods";
 pub const CLAIMS: &str = "persistentvolumeclaims";
@@ -44,14 +35,9 @@ pub struct Resources {
 }
 
 impl Resources {
-    pub async fn of(server: &Process) -> Result<Arc<Self>> {
-        if let Some((at, known)) = &*lock(&server.discovered)
-            && at.elapsed() < REFRESH
-        {
-            return Ok(known.clone());
-        }
+    pub async fn read(api: &Api) -> Result<Self> {
         let mut paths = vec![(String::new(), "/api/v1".to_owned())];
-        for group in server.api.read("/apis").await?.list("groups") {
+        for group in api.read("/apis").await?.list("groups") {
             paths.push((
                 group.text("name").into(),
                 format!("/apis/{}", group.text("preferredVersion.groupVersion")),
@@ -59,7 +45,7 @@ impl Resources {
         }
         let mut all = Vec::new();
         for (group, path) in paths {
-            let list = server.api.read(&path).await?;
+            let list = api.read(&path).await?;
             for resource in list.list("resources") {
                 let (plural, verbs) = (resource.text("name"), resource.texts("verbs"));
                 if ["list", "create", "get", "delete"]
@@ -79,12 +65,10 @@ impl Resources {
                 }
             }
         }
-        let found = Arc::new(Self {
+        Ok(Self {
             all,
-            kubernetes: server.api.read("/version").await?,
-        });
-        *lock(&server.discovered) = Some((Instant::now(), found.clone()));
-        Ok(found)
+            kubernetes: api.read("/version").await?,
+        })
     }
 
     /// The resource that a name stands for, as kubectl would understand it.

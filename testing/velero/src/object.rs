@@ -120,7 +120,7 @@ pub fn stamp(time: Timestamp) -> String {
     format!("{time:.0}")
 }
 
-pub fn sha256(text: &str) -> String {
+pub fn sha256(text: impl AsRef<[u8]>) -> String {
     format!("{:x}", Sha256::digest(text))
 }
 

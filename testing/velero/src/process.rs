@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::BoxFuture;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -26,6 +26,9 @@ pub const SCHEDULES: &str = "schedules";
 pub const SECRETS: &str = "secrets";
 pub const AGENT_PODS: &str = "agent pods";
 pub const RESTORED_PODS: &str = "restored pods";
+
+/// How long Velero goes without noticing a new definition.
+const DISCOVERY_REFRESH: Duration = Duration::from_secs(300);
 
 /// What outlives a process.
 pub struct Shared {
@@ -232,6 +235,18 @@ impl Process {
             .is_ok()
     }
 
+    /// The cluster's resources, as last discovered.
+    pub async fn resources(&self) -> Result<Arc<Resources>> {
+        if let Some((at, known)) = &*lock(&self.discovered)
+            && at.elapsed() < DISCOVERY_REFRESH
+        {
+            return Ok(known.clone());
+        }
+        let found = Arc::new(Resources::read(&self.api).await?);
+        *lock(&self.discovered) = Some((Instant::now(), found.clone()));
+        Ok(found)
+    }
+
     pub fn switches(&self) -> Arc<Switches> {
         lock(&self.switches).clone()
     }
@@ -270,13 +285,8 @@ impl Process {
             .held_in(object)
             .filter(|phase| !usual.contains(&phase.as_str()))
         {
-            self.dwell(
-                &self
-                    .api
-                    .report(object, serde_json::json!({"phase": phase}))
-                    .await?,
-            )
-            .await;
+            self.dwell(&self.api.report(object, json!({"phase": phase})).await?)
+                .await;
         }
         Ok(())
     }
@@ -312,4 +322,11 @@ impl Process {
 fn slim(mut object: Value) -> Arc<Value> {
     object.unset("metadata", &["managedFields"]);
     Arc::new(object)
+}
+
+/// Ends a Backup or Restore as Failed.
+pub async fn fail(server: &Process, object: &Value, reason: &str) -> Result {
+    let status =
+        json!({"phase": "Failed", "failureReason": reason, "completionTimestamp": server.stamp()});
+    server.api.report(object, status).await.map(drop)
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::api::{self, RETRY, Result};
 use crate::object::Object;
 use crate::process::{
     AGENT_PODS, BACKUPS, DELETE_REQUESTS, LOCATIONS, Process, RESTORED_PODS, RESTORES, SCHEDULES,
-    SECRETS, VOLUME_BACKUPS, VOLUME_RESTORES,
+    SECRETS, VOLUME_BACKUPS, VOLUME_RESTORES, fail,
 };
 use crate::{agent, backup, deletion, location, requests, restore, schedule};
 
@@ -71,11 +71,4 @@ async fn fail_interrupted(server: &Process) -> Result {
         }
     }
     Ok(())
-}
-
-/// Ends a Backup or Restore as Failed.
-pub async fn fail(server: &Process, object: &Value, reason: &str) -> Result {
-    let status =
-        json!({"phase": "Failed", "failureReason": reason, "completionTimestamp": server.stamp()});
-    server.api.report(object, status).await.map(drop)
 }

@@ -11,9 +11,8 @@ use crate::archive::{self, FORMAT_VERSION};
 use crate::discovery::Resources;
 use crate::filter::{self, Filter};
 use crate::object::{Object, STORAGE_LOCATION, duration, label_value, stamp};
-use crate::process::{BACKUPS, Controller, LOCATIONS, Process};
+use crate::process::{BACKUPS, Controller, LOCATIONS, Process, fail};
 use crate::results::{count, final_phase};
-use crate::server::fail;
 use crate::store::{Store, backup_file, backup_metadata};
 use crate::{Version, lock};
 
@@ -91,7 +90,7 @@ async fn take_turn(server: &Process, backup: Value) -> Result {
         }
         server.dwell(&ready).await;
     }
-    let resources = Resources::of(server).await?;
+    let resources = server.resources().await?;
     let policy = Policy::of(server, &backup).await;
     let backup = server
         .api

@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
+use crate::agent::RESTORE_WAIT;
 use crate::discovery::{CLAIMS, PODS, VOLUMES};
 use crate::filter::hooks_for;
 use crate::object::{Object, push};
 use crate::{Switches, Version};
 
-pub const RESTORE_WAIT: &str = "restore-wait";
 const ANNOTATIONS: &str = "metadata.annotations";
 const BINDING: [&str; 2] = [
     "pv.kubernetes.io/bind-completed",

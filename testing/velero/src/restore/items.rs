@@ -93,7 +93,7 @@ impl<'a> Run<'a> {
         let volume_info = store
             .get_json(&backup_file(name, "-volumeinfo.json.gz"))
             .await?;
-        let resources = Resources::of(server).await?;
+        let resources = server.resources().await?;
         let label = label_value(name);
         Ok(Self {
             server,
@@ -273,7 +273,7 @@ impl<'a> Run<'a> {
         if id.resource == DEFINITIONS {
             tokio::time::sleep(Duration::from_secs(1)).await;
             *lock(&server.discovered) = None;
-            self.resources = Resources::of(server).await?;
+            self.resources = server.resources().await?;
             self.filter = self.resources.filter(&restore["spec"], "Resources");
         }
         if id.resource == PODS {

@@ -9,9 +9,8 @@ use serde_json::{Value, json};
 
 use crate::api::{self, Result, unless};
 use crate::object::{Object, SCHEDULE_NAME, push};
-use crate::process::{BACKUPS, Controller, Process};
+use crate::process::{BACKUPS, Controller, Process, fail};
 use crate::results::{count, final_phase};
-use crate::server::fail;
 use crate::store::{Store, restore_file};
 use crate::{Modifiers, NAMESPACE, filter};
 

@@ -1,231 +1,186 @@
-//! The S3 operations that Velero and the operator use.
+//! The S3 operations that Velero and the operators use.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
 
 use bytes::Bytes;
-use http_body_util::BodyExt;
-use s3s::auth::{S3Auth, SecretKey};
-use s3s::{Body, S3Request, S3Response, S3Result, dto, s3_error};
+use http::{Response, request::Parts};
+use jiff::Timestamp;
+use percent_encoding::percent_decode_str;
 
-use crate::{Now, lock};
+use super::error::{Error, Result};
 
-const PAGE: i32 = 1000;
+const PAGE: usize = 1000;
+const NOT_IMPLEMENTED: Error = Error(501, "NotImplemented");
 
-#[derive(Clone)]
 pub struct Stored {
     pub bytes: Bytes,
-    pub modified: jiff::Timestamp,
+    pub modified: Timestamp,
 }
 
-impl Stored {
-    fn size(&self) -> Option<i64> {
-        self.bytes.len().try_into().ok()
-    }
-
-    fn time(&self) -> Option<dto::Timestamp> {
-        Some(SystemTime::from(self.modified).into())
-    }
-}
-
+/// The objects of a bucket, by key.
 type Objects = BTreeMap<String, Stored>;
+pub type Buckets = BTreeMap<String, Objects>;
+type Query = BTreeMap<String, String>;
 
-#[derive(Default)]
-pub struct State {
-    pub down: bool,
-    /// Secret keys by access key.
-    pub users: BTreeMap<String, String>,
-    pub buckets: BTreeMap<String, Objects>,
-}
-
-#[derive(Clone)]
-pub struct Buckets {
-    pub now: Now,
-    pub state: Arc<Mutex<State>>,
-}
-
-impl Buckets {
-    pub fn with<T>(
-        &self,
-        bucket: &str,
-        use_objects: impl FnOnce(&mut Objects) -> T,
-    ) -> S3Result<T> {
-        lock(&self.state)
-            .buckets
-            .get_mut(bucket)
-            .map(use_objects)
-            .ok_or_else(|| s3_error!(NoSuchBucket))
-    }
-
-    pub fn find(&self, bucket: &str, key: &str) -> S3Result<Stored> {
-        self.with(bucket, |objects| objects.get(key).cloned())?
-            .ok_or_else(|| s3_error!(NoSuchKey))
-    }
-}
-
-#[async_trait::async_trait]
-impl S3Auth for Buckets {
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        lock(&self.state)
-            .users
-            .get(access_key)
-            .map(|secret| secret.as_str().into())
-            .ok_or_else(|| s3_error!(InvalidAccessKeyId))
-    }
-}
-
-type Answer<T> = S3Result<S3Response<T>>;
-
-#[async_trait::async_trait]
-impl s3s::S3 for Buckets {
-    async fn create_bucket(
-        &self,
-        request: S3Request<dto::CreateBucketInput>,
-    ) -> Answer<dto::CreateBucketOutput> {
-        let mut state = lock(&self.state);
-        if state.buckets.contains_key(&request.input.bucket) {
-            return Err(s3_error!(BucketAlreadyOwnedByYou));
-        }
-        state.buckets.insert(request.input.bucket, Objects::new());
-        Ok(S3Response::new(Default::default()))
-    }
-
-    async fn head_bucket(
-        &self,
-        request: S3Request<dto::HeadBucketInput>,
-    ) -> Answer<dto::HeadBucketOutput> {
-        self.with(&request.input.bucket, |_| {
-            S3Response::new(Default::default())
+/// Answers an authenticated request, in path style or virtual-host style.
+pub fn answer(
+    buckets: &mut Buckets,
+    request: &Parts,
+    body: Bytes,
+    now: Timestamp,
+) -> Result<Response<Bytes>> {
+    let path = percent_decode_str(request.uri.path()).decode_utf8();
+    let path = path.map_err(|_| Error(400, "InvalidURI"))?;
+    let path = path.strip_prefix('/').unwrap_or(&path);
+    let host = request
+        .headers
+        .get("host")
+        .and_then(|host| host.to_str().ok());
+    let hosted = host
+        .and_then(|host| {
+            buckets
+                .keys()
+                .find(|bucket| host.starts_with(&format!("{bucket}.")))
         })
+        .cloned();
+    let (bucket, key) = match &hosted {
+        Some(bucket) => (bucket.as_str(), path),
+        None => path.split_once('/').unwrap_or((path, "")),
+    };
+    let query: Query = form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes())
+        .into_owned()
+        .filter(|(name, _)| !name.starts_with("X-Amz-") && name != "x-id")
+        .collect();
+    let method = request.method.as_str();
+    let is_list = (method, key) == ("GET", "") && query.get("list-type").is_some_and(|t| t == "2");
+    // Any other parameter, and these headers, select another operation: multipart uploads, tags, ranges, copies.
+    let is_plain = query.is_empty()
+        && !["range", "x-amz-copy-source"]
+            .iter()
+            .any(|name| request.headers.contains_key(*name));
+    if bucket.is_empty() || !(is_list || is_plain) {
+        return Err(NOT_IMPLEMENTED);
     }
-
-    async fn head_object(
-        &self,
-        request: S3Request<dto::HeadObjectInput>,
-    ) -> Answer<dto::HeadObjectOutput> {
-        let stored = self.find(&request.input.bucket, &request.input.key)?;
-        Ok(S3Response::new(dto::HeadObjectOutput {
-            content_length: stored.size(),
-            last_modified: stored.time(),
-            ..Default::default()
-        }))
+    if !is_bucket_name(bucket) {
+        return Err(Error(400, "InvalidBucketName"));
     }
-
-    async fn get_object(
-        &self,
-        request: S3Request<dto::GetObjectInput>,
-    ) -> Answer<dto::GetObjectOutput> {
-        if request.input.range.is_some() {
-            return Err(s3_error!(
-                NotImplemented,
-                "This server sends whole objects only."
-            ));
+    if key.len() > 1024 {
+        return Err(Error(400, "KeyTooLongError"));
+    }
+    if (method, key) == ("PUT", "") {
+        if buckets.contains_key(bucket) {
+            return Err(Error(409, "BucketAlreadyOwnedByYou"));
         }
-        let stored = self.find(&request.input.bucket, &request.input.key)?;
-        Ok(S3Response::new(dto::GetObjectOutput {
-            content_length: stored.size(),
-            last_modified: stored.time(),
-            body: Some(Body::from(stored.bytes).into()),
-            ..Default::default()
-        }))
+        buckets.insert(bucket.into(), Objects::new());
+        return Ok(Response::default());
     }
-
-    async fn put_object(
-        &self,
-        request: S3Request<dto::PutObjectInput>,
-    ) -> Answer<dto::PutObjectOutput> {
-        let input = request.input;
-        let body = input
-            .body
-            .map_or_else(Body::empty, Body::from)
-            .collect()
-            .await
-            .map_err(|_| s3_error!(IncompleteBody))?;
-        let stored = Stored {
-            bytes: body.to_bytes(),
-            modified: (self.now)(),
-        };
-        self.with(&input.bucket, |objects| objects.insert(input.key, stored))?;
-        Ok(S3Response::new(Default::default()))
-    }
-
-    async fn delete_object(
-        &self,
-        request: S3Request<dto::DeleteObjectInput>,
-    ) -> Answer<dto::DeleteObjectOutput> {
-        self.with(&request.input.bucket, |objects| {
-            objects.remove(&request.input.key)
-        })?;
-        Ok(S3Response::new(Default::default()))
-    }
-
-    async fn list_objects_v2(
-        &self,
-        request: S3Request<dto::ListObjectsV2Input>,
-    ) -> Answer<dto::ListObjectsV2Output> {
-        self.with(&request.input.bucket, |objects| {
-            S3Response::new(page(objects, &request.input))
-        })
-    }
+    let objects = buckets.get_mut(bucket).ok_or(Error(404, "NoSuchBucket"))?;
+    let response = Response::builder();
+    let response = match (method, key) {
+        _ if is_list => response
+            .header("content-type", "application/xml")
+            .body(list(bucket, objects, &query)?.into()),
+        ("HEAD", "") => response.body(Bytes::new()),
+        (_, "") => return Err(NOT_IMPLEMENTED),
+        ("GET" | "HEAD", _) => {
+            let stored = objects.get(key).ok_or(Error(404, "NoSuchKey"))?;
+            let modified = stored.modified.strftime("%a, %d %b %Y %H:%M:%S GMT");
+            response
+                .header("content-length", stored.bytes.len())
+                .header("last-modified", modified.to_string())
+                .body(stored.bytes.clone())
+        }
+        ("PUT", _) => {
+            objects.insert(
+                key.into(),
+                Stored {
+                    bytes: body,
+                    modified: now,
+                },
+            );
+            response.body(Bytes::new())
+        }
+        ("DELETE", _) => {
+            objects.remove(key);
+            response.status(204).body(Bytes::new())
+        }
+        _ => return Err(NOT_IMPLEMENTED),
+    };
+    response.map_err(|_| Error(500, "InternalError"))
 }
 
-/// The continuation token is the first key of the next page.
-fn page(objects: &Objects, input: &dto::ListObjectsV2Input) -> dto::ListObjectsV2Output {
-    let prefix = input.prefix.clone().unwrap_or_default();
-    let delimiter = input
-        .delimiter
-        .as_deref()
-        .filter(|delimiter| !delimiter.is_empty());
-    let first = prefix
-        .clone()
-        .max(input.continuation_token.clone().unwrap_or_default());
-    let limit = input.max_keys.unwrap_or(PAGE).clamp(0, PAGE);
-    let (mut contents, mut directories, mut count, mut next) =
-        (Vec::new(), Vec::<&str>::new(), 0, None);
+fn is_bucket_name(name: &str) -> bool {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    (3..=63).contains(&name.len())
+        && name.chars().all(|c| plain(c) || c == '.' || c == '-')
+        && name.starts_with(plain)
+        && name.ends_with(plain)
+        && !name.contains("..")
+}
+
+/// One page of ListObjectsV2. The continuation token is the first key of the next page.
+fn list(bucket: &str, objects: &Objects, query: &Query) -> Result<String> {
+    let parameter = |name: &str| query.get(name).map_or("", String::as_str);
+    let (prefix, delimiter) = (parameter("prefix"), parameter("delimiter"));
+    let first = prefix.max(parameter("continuation-token")).to_owned();
+    let limit = query
+        .get("max-keys")
+        .map_or(Ok(PAGE), |limit| limit.parse());
+    let limit = limit.map_err(|_| Error(400, "InvalidArgument"))?.min(PAGE);
+    let (mut xml, mut directories, mut count, mut next) =
+        (String::new(), Vec::<&str>::new(), 0, None);
     for (key, stored) in objects
         .range(first..)
-        .take_while(|(key, _)| key.starts_with(&prefix))
+        .take_while(|(key, _)| key.starts_with(prefix))
     {
-        if Some(key) <= input.start_after.as_ref()
+        if key.as_str() <= parameter("start-after")
             || directories.last().is_some_and(|last| key.starts_with(last))
         {
             continue;
         }
         if count == limit {
-            next = Some(key.clone());
+            next = Some(key);
             break;
         }
         count += 1;
-        match delimiter
-            .and_then(|delimiter| Some(key[prefix.len()..].find(delimiter)? + delimiter.len()))
+        match key[prefix.len()..]
+            .find(delimiter)
+            .filter(|_| !delimiter.is_empty())
         {
-            Some(length) => directories.push(&key[..prefix.len() + length]),
-            None => contents.push(dto::Object {
-                key: Some(key.clone()),
-                size: stored.size(),
-                last_modified: stored.time(),
-                ..Default::default()
-            }),
+            Some(at) => directories.push(&key[..prefix.len() + at + delimiter.len()]),
+            None => {
+                let (key, size, time) = (element("Key", key), stored.bytes.len(), stored.modified);
+                xml += &format!(
+                    "<Contents>{key}<LastModified>{time:.3}</LastModified><Size>{size}</Size></Contents>"
+                );
+            }
         }
     }
-    dto::ListObjectsV2Output {
-        name: Some(input.bucket.clone()),
-        prefix: Some(prefix),
-        delimiter: input.delimiter.clone(),
-        max_keys: Some(limit),
-        key_count: Some(count),
-        is_truncated: Some(next.is_some()),
-        next_continuation_token: next,
-        contents: Some(contents),
-        common_prefixes: Some(
-            directories
-                .into_iter()
-                .map(|directory| dto::CommonPrefix {
-                    prefix: Some(directory.into()),
-                })
-                .collect(),
-        ),
-        ..Default::default()
+    for directory in directories {
+        xml += &format!(
+            "<CommonPrefixes>{}</CommonPrefixes>",
+            element("Prefix", directory)
+        );
     }
+    xml += &element("Name", bucket);
+    xml += &element("Prefix", prefix);
+    xml.extend(
+        query
+            .get("delimiter")
+            .map(|text| element("Delimiter", text)),
+    );
+    xml.extend(next.map(|key| element("NextContinuationToken", key)));
+    Ok(format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?><ListBucketResult xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">{xml}\
+         <MaxKeys>{limit}</MaxKeys><KeyCount>{count}</KeyCount><IsTruncated>{}</IsTruncated></ListBucketResult>",
+        next.is_some()
+    ))
+}
+
+fn element(name: &str, text: &str) -> String {
+    let text = text
+        .replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;");
+    format!("<{name}>{text}</{name}>")
 }
