@@ -25,7 +25,7 @@ const FLAGS: [&str; 6] = [
 
 /// What the command line asks for.
 #[derive(Debug, PartialEq, Eq)]
-struct Wish {
+struct Options {
     /// All of them when empty.
     targets: Vec<String>,
     seconds: u64,
@@ -33,7 +33,7 @@ struct Wish {
 
 /// How a run of one target went.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Figures {
+struct Statistics {
     executions: u64,
     per_second: u64,
     /// Edges reached.
@@ -46,40 +46,37 @@ struct Figures {
 
 /// Builds the targets and runs those asked for. Fails when one finds a fault.
 pub fn run(arguments: &[String]) -> anyhow::Result<()> {
-    let wish = wish(arguments)?;
-    let folder = crate::crd_docs::root().join("testing/fuzz");
+    let options = parse(arguments)?;
+    let folder = crate::repo::root().join("testing/fuzz");
     let known = targets(&folder)?;
-    for target in &wish.targets {
+    for target in &options.targets {
         if !known.contains(target) {
-            bail!(
-                "there is no target {target:?}; there are {}",
-                known.join(", ")
-            );
+            bail!("unknown target {target:?}. Known: {}", known.join(", "));
         }
     }
-    let asked = if wish.targets.is_empty() {
+    let asked = if options.targets.is_empty() {
         known
     } else {
-        wish.targets
+        options.targets
     };
     let built = build(&folder, &asked)?;
     let mut found = Vec::new();
     for target in &asked {
-        if let Some(path) = one(&folder, &built, target, wish.seconds)? {
+        if let Some(path) = one(&folder, &built, target, options.seconds)? {
             found.push(path.display().to_string());
         }
     }
     if !found.is_empty() {
         bail!(
-            "a fault was found with {}; once it is mended, keep the file below fuzz/found",
+            "the API server failed on {}. Fix it, and add the input to testing/fuzz/found",
             found.join(", ")
         );
     }
     Ok(())
 }
 
-fn wish(arguments: &[String]) -> anyhow::Result<Wish> {
-    let mut wish = Wish {
+fn parse(arguments: &[String]) -> anyhow::Result<Options> {
+    let mut options = Options {
         targets: Vec::new(),
         seconds: SECONDS,
     };
@@ -88,22 +85,24 @@ fn wish(arguments: &[String]) -> anyhow::Result<Wish> {
         match argument.as_str() {
             "--seconds" => {
                 let text = arguments.next().context("--seconds needs a number")?;
-                wish.seconds = text.parse().with_context(|| format!("--seconds {text}"))?;
+                options.seconds = text.parse().with_context(|| format!("--seconds {text}"))?;
             }
-            option if option.starts_with('-') => bail!("there is no option {option}"),
-            target => wish.targets.push(target.to_owned()),
+            option if option.starts_with('-') => bail!("unknown option {option}"),
+            target => options.targets.push(target.to_owned()),
         }
     }
-    if wish.seconds == 0 {
-        bail!("--seconds 0 would never end");
+    if options.seconds == 0 {
+        bail!("--seconds must be at least 1");
     }
-    Ok(wish)
+    Ok(options)
 }
 
 /// The targets, by their files.
 fn targets(folder: &Path) -> anyhow::Result<Vec<String>> {
     let mut all = Vec::new();
-    for entry in fs::read_dir(folder.join("fuzz_targets")).context("reading fuzz/fuzz_targets")? {
+    for entry in
+        fs::read_dir(folder.join("fuzz_targets")).context("reading testing/fuzz/fuzz_targets")?
+    {
         if let Some(name) = entry?.path().file_stem() {
             all.push(name.to_string_lossy().into_owned());
         }
@@ -114,13 +113,13 @@ fn targets(folder: &Path) -> anyhow::Result<Vec<String>> {
 
 /// Builds the targets; the folder of the binaries.
 fn build(folder: &Path, targets: &[String]) -> anyhow::Result<PathBuf> {
-    let target = crate::mutants::target()?;
-    let mut command = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".into()));
+    let target = crate::repo::target()?;
+    let mut command = crate::repo::cargo("build --release --locked --target");
     command
         .current_dir(folder)
         .env("CARGO_TARGET_DIR", &target)
         .env("RUSTFLAGS", FLAGS.join(" "))
-        .args(["build", "--release", "--locked", "--target", TRIPLE]);
+        .arg(TRIPLE);
     for target in targets {
         command.args(["--bin", target]);
     }
@@ -165,20 +164,20 @@ fn one(folder: &Path, built: &Path, target: &str, seconds: u64) -> anyhow::Resul
         .stderr(Stdio::piped())
         .spawn()?;
     let output = child.stderr.take().context("libFuzzer writes to stderr")?;
-    let (mut figures, mut lines) = (Figures::default(), Vec::new());
+    let (mut statistics, mut lines) = (Statistics::default(), Vec::new());
     for line in BufReader::new(output).split(b'\n') {
         let line = String::from_utf8_lossy(&line?).into_owned();
-        figures.read(&line);
+        statistics.read(&line);
         lines.push(line);
     }
     let ended = child.wait()?;
-    let Figures {
+    let Statistics {
         executions,
         per_second,
         coverage,
         features,
         inputs,
-    } = figures;
+    } = statistics;
     println!(
         "{target}: {executions} executions, {per_second} per second, {coverage} edges, {features} features, {inputs} inputs"
     );
@@ -207,7 +206,7 @@ fn dictionary(target: &str) -> Option<&'static str> {
     }
 }
 
-impl Figures {
+impl Statistics {
     /// Takes what a line of libFuzzer tells: `#9 NEW cov: 5 ft: 7 corp: 2/9b …`, or a statistic of the end.
     fn read(&mut self, line: &str) {
         if let Some(value) = line.strip_prefix("stat::number_of_executed_units:") {
@@ -242,48 +241,48 @@ mod tests {
     }
 
     #[test]
-    fn a_wish_names_targets_and_seconds() {
-        let all = wish(&[]).unwrap();
+    fn arguments_name_targets_and_seconds() {
+        let all = parse(&[]).unwrap();
         assert_eq!(
             all,
-            Wish {
+            Options {
                 targets: Vec::new(),
                 seconds: 600
             }
         );
-        let one = wish(&words("apply --seconds 5 body")).unwrap();
+        let one = parse(&words("apply --seconds 5 body")).unwrap();
         assert_eq!(
             one,
-            Wish {
+            Options {
                 targets: words("apply body"),
                 seconds: 5
             }
         );
         for wrong in ["--seconds", "--seconds x", "--seconds 0", "--other"] {
-            assert!(wish(&words(wrong)).is_err(), "{wrong}");
+            assert!(parse(&words(wrong)).is_err(), "{wrong}");
         }
     }
 
     #[test]
-    fn the_figures_are_those_of_the_last_line() {
-        let mut figures = Figures::default();
-        figures.read("#2\tINITED cov: 10 ft: 11 corp: 1/1b exec/s: 0 rss: 40Mb");
-        figures.read("#950\tNEW    cov: 120 ft: 340 corp: 12/90b lim: 4 exec/s: 5 rss: 41Mb L: 3/9 MS: 1 Cov-");
-        figures.read("stat::number_of_executed_units: 1000");
-        figures.read("stat::average_exec_per_sec:     50");
-        let expected = Figures {
+    fn the_statistics_are_those_of_the_last_line() {
+        let mut statistics = Statistics::default();
+        statistics.read("#2\tINITED cov: 10 ft: 11 corp: 1/1b exec/s: 0 rss: 40Mb");
+        statistics.read("#950\tNEW    cov: 120 ft: 340 corp: 12/90b lim: 4 exec/s: 5 rss: 41Mb L: 3/9 MS: 1 Cov-");
+        statistics.read("stat::number_of_executed_units: 1000");
+        statistics.read("stat::average_exec_per_sec:     50");
+        let expected = Statistics {
             executions: 1000,
             per_second: 50,
             coverage: 120,
             features: 340,
             inputs: 12,
         };
-        assert_eq!(figures, expected);
+        assert_eq!(statistics, expected);
     }
 
     #[test]
     fn every_target_is_a_binary_and_has_its_words() {
-        let folder = crate::crd_docs::root().join("testing/fuzz");
+        let folder = crate::repo::root().join("testing/fuzz");
         let manifest = fs::read_to_string(folder.join("Cargo.toml")).unwrap();
         let all = targets(&folder).unwrap();
         assert_eq!(all.len(), manifest.matches("[[bin]]").count());

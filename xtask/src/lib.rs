@@ -1,9 +1,7 @@
-//! Generation and checks of the repository.
+//! Checks of the repository. They compile nothing of the product.
 
-pub mod crd_docs;
 pub mod fuzz;
 pub mod layers;
-pub mod manifests;
 pub mod mutants;
-pub mod openapi;
+pub mod repo;
 pub mod verify;

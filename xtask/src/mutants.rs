@@ -1,11 +1,11 @@
-//! Deliberate faults: each patch of `testing/mutations` breaks one decision, and the simulation must
-//! notice. A simulation that lets them pass would let a real one pass, too. A patch whose name begins with `testudo-`
-//! or `ramen-` meets the histories of that story.
+//! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
+//! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::repo::{cargo, root, target};
 use anyhow::{Context, bail};
 
 /// Seeds within which each fault must show.
@@ -17,7 +17,7 @@ const PROFILE: &str = "mutants";
 
 /// The patches, in order.
 pub fn patches() -> anyhow::Result<Vec<PathBuf>> {
-    let folder = crate::crd_docs::root().join("testing/mutations");
+    let folder = root().join("testing/mutations");
     let entries =
         std::fs::read_dir(&folder).with_context(|| format!("reading {}", folder.display()))?;
     let mut all: Vec<PathBuf> = entries
@@ -32,9 +32,9 @@ pub fn patches() -> anyhow::Result<Vec<PathBuf>> {
 pub fn check(named: &[String]) -> anyhow::Result<()> {
     let survivors = survivors(named)?;
     if !survivors.is_empty() {
-        bail!("the simulation did not notice {}", survivors.join(", "));
+        bail!("the simulation did not detect {}", survivors.join(", "));
     }
-    println!("the simulation noticed every deliberate fault it was asked about");
+    println!("The simulation detected every mutation.");
     Ok(())
 }
 
@@ -55,29 +55,22 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         .find(|n| !all.iter().any(|p| name_of(p) == **n))
     {
         let known: Vec<String> = all.iter().map(|p| name_of(p)).collect();
-        bail!(
-            "there is no fault {unknown:?}; there are {}",
-            known.join(", ")
-        );
+        bail!("unknown mutation {unknown:?}. Known: {}", known.join(", "));
     }
     all.retain(|patch| named.is_empty() || named.contains(&name_of(patch)));
     for patch in all {
         let name = name_of(&patch);
         copy(&tree)?;
         git(&tree, &["apply", "--unsafe-paths", "-p1"], Some(&patch))
-            .with_context(|| format!("{name} does not apply any more; make it anew"))?;
-        let built = cargo(&tree, &target)
-            .args([
-                "build",
-                "--profile",
-                PROFILE,
-                "--locked",
-                "-p",
-                "farshore-sim",
-            ])
-            .status()?;
+            .with_context(|| format!("{name} no longer applies. Update the patch"))?;
+        let built = cargo(&format!(
+            "build --profile {PROFILE} --locked -p farshore-sim"
+        ))
+        .current_dir(&tree)
+        .env("CARGO_TARGET_DIR", &target)
+        .status()?;
         if !built.success() {
-            bail!("with {name} the tree does not build; make the patch anew");
+            bail!("the tree does not build with {name}. Update the patch");
         }
         let story = match name.split_once('-') {
             Some((story @ ("testudo" | "ramen"), _)) => story,
@@ -90,48 +83,20 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
             .context("running farshore-sim")?;
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         match said.lines().find(|l| l.starts_with("seed ")) {
-            Some(line) if !output.status.success() => println!("{name}: noticed by {line}"),
+            Some(line) if !output.status.success() => println!("{name}: detected by {line}"),
             _ => survivors.push(name),
         }
     }
     Ok(survivors)
 }
 
-/// Cargo's target folder.
-pub(crate) fn target() -> anyhow::Result<PathBuf> {
-    let root = crate::crd_docs::root();
-    let output = cargo(&root, &root.join("target"))
-        .env_remove("CARGO_TARGET_DIR")
-        .envs(std::env::var_os("CARGO_TARGET_DIR").map(|dir| ("CARGO_TARGET_DIR", dir)))
-        .args([
-            "metadata",
-            "--no-deps",
-            "--format-version",
-            "1",
-            "--offline",
-        ])
-        .output()?;
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-    let folder = metadata["target_directory"]
-        .as_str()
-        .context("cargo names no target folder")?;
-    Ok(folder.into())
-}
-
-fn cargo(tree: &Path, target: &Path) -> Command {
-    let mut command = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".into()));
-    command.current_dir(tree).env("CARGO_TARGET_DIR", target);
-    command
-}
-
 /// Brings the copy in step with the tree: every file that git knows, and no other. A file that is as it was keeps
 /// its time, so that cargo does not build it again.
 fn copy(tree: &Path) -> anyhow::Result<()> {
-    let root = crate::crd_docs::root();
-    let listed = git(&root, &["ls-files", "-z"], None)?;
+    let listed = git(root(), &["ls-files", "-z"], None)?;
     let listed: BTreeSet<&str> = listed.split('\0').filter(|n| !n.is_empty()).collect();
     for name in &listed {
-        let (from, to) = (root.join(name), tree.join(name));
+        let (from, to) = (root().join(name), tree.join(name));
         let Ok(new) = std::fs::read(&from) else {
             // Deleted, and not committed yet.
             let _ = std::fs::remove_file(&to);
@@ -145,7 +110,7 @@ fn copy(tree: &Path) -> anyhow::Result<()> {
         }
         std::fs::write(&to, new).with_context(|| format!("writing {}", to.display()))?;
     }
-    remove_others(&tree.join("crates"), tree, &listed)
+    remove_others(tree, tree, &listed)
 }
 
 /// Removes the files below a folder of the copy that the tree does not have: a file that became a folder would be

@@ -5,14 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use serde_json::Value;
-
-/// Root of the repository.
-pub fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
-        .parent()
-        .map(PathBuf::from)
-        .unwrap_or_default()
-}
+use xtask::repo::root;
 
 /// Where the reference stands.
 pub fn path() -> PathBuf {
@@ -22,10 +15,8 @@ pub fn path() -> PathBuf {
 /// The reference as Markdown.
 pub fn render() -> anyhow::Result<String> {
     let mut out = String::from(
-        "# Kinds\n\nGenerated from the types in `crates/api` by `cargo xtask docs`; a test keeps it in step.\n\
-         (S1) and (S2) are the two documents that Site Recovery comes from; [differences.md](../site-recovery/differences.md)\n\
-         says where Farshore differs from them. (S3) is the document that [Testudo](../testudo/differences.md) comes from,\n\
-         (S4) that of [Ramen](../ramen/differences.md).\n",
+        "# Custom resources\n\nGenerated from the API types by `cargo xtask docs`. Do not edit.\n\
+         [Compatibility](compatibility.md) lists where Farshore differs from the products whose APIs it implements.\n",
     );
     for crd in [
         farshore_api::crds::all(),

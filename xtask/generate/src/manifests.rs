@@ -7,8 +7,7 @@ use std::fs;
 use anyhow::{Context, bail};
 use farshore_chart::{CONSOLE, Chart, PROTECTIONZONE_CONTROLLER, Release};
 use serde_json::{Value, json};
-
-use crate::crd_docs::root;
+use xtask::repo::root;
 
 /// The folders that hold generated files and nothing else, in the order of their names.
 pub const FOLDERS: [&str; 5] = [
@@ -39,7 +38,7 @@ const NAMESPACE: &str = "site-recovery-system";
 const PACKAGE: &str = "farshore-site-recovery";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Writes [`FOLDERS`] anew.
+/// Replaces the contents of [`FOLDERS`].
 pub fn write() -> anyhow::Result<()> {
     let files = render()?;
     for folder in FOLDERS
@@ -81,7 +80,7 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
         yaml([&namespace].into_iter().chain(&objects))?,
     );
 
-    // OLM installs the console too [S1]. What differs from cluster to cluster has placeholders.
+    // OLM installs the console too. What differs from cluster to cluster has placeholders.
     let openshift = json!({"openshift": {"appsDomain": "apps.example"}, "login": {"clientSecret": "CLIENT_SECRET"}});
     let console = without_helm(CONSOLE, openshift)?;
     let (mut install, mut deployments, mut policy, mut entrance) =
@@ -124,7 +123,7 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
             // A bundle cannot hold these.
             "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding" => policy.push(object),
             other => bail!(
-                "the chart has a {other}: give it a place in the OLM bundle, in xtask/src/manifests.rs"
+                "the chart has a {other}: give it a place in the OLM bundle, in xtask/generate/src/manifests.rs"
             ),
         }
     }

@@ -1,13 +1,13 @@
-//! Charts, generated manifests, the Containerfile and the page about them agree.
-
-#![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
+//! Charts, generated files, the Containerfile and the page about them agree.
 
 use std::collections::BTreeSet;
 
 use farshore_chart::{Chart, Release};
 use serde_json::json;
-use xtask::crd_docs::root;
-use xtask::manifests::{self, IMAGES};
+use xtask::repo::root;
+
+use crate::manifests::{self, IMAGES};
+use crate::{crd_docs, openapi};
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap()
@@ -103,7 +103,10 @@ fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
             "{key}"
         );
     }
-    let pages = read("docs/install.md") + &read("docs/site-recovery/gather.md");
+    let pages = ["site-recovery", "testudo", "ramen", "console"]
+        .map(|name| read(&format!("docs/install/{name}.md")))
+        .concat()
+        + &read("docs/operations/support-bundle.md");
     assert!(pages.contains(&IMAGES.join(" ")));
     for image in pages
         .split_whitespace()
@@ -111,4 +114,22 @@ fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
     {
         assert!(image.ends_with(env!("CARGO_PKG_VERSION")), "{image}");
     }
+}
+
+#[test]
+fn the_reference_of_kinds_is_in_step_with_the_types() {
+    let written = std::fs::read_to_string(crd_docs::path()).unwrap();
+    assert!(
+        written == crd_docs::render().unwrap(),
+        "run `cargo xtask docs`"
+    );
+}
+
+#[test]
+fn the_description_of_the_consoles_api_is_in_step_with_its_routes() {
+    let written = std::fs::read_to_string(openapi::path()).unwrap();
+    assert!(
+        written == openapi::render().unwrap(),
+        "run `cargo xtask docs`, then `npm --prefix ui run types`"
+    );
 }

@@ -60,7 +60,7 @@ fn select(names: &[String]) -> anyhow::Result<Vec<&'static Part>> {
     }
     let find = |name: &String| match PARTS.iter().find(|part| part.name == name) {
         Some(part) => Ok(part),
-        None => bail!("there is no part {name:?}. Run: cargo xtask verify --list"),
+        None => bail!("unknown part {name:?}. Run: cargo xtask verify --list"),
     };
     names.iter().map(find).collect()
 }
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn the_docs_describe_every_part() {
-        let page = crate::crd_docs::root().join("docs/development/testing.md");
+        let page = crate::repo::root().join("docs/development/testing.md");
         let page = std::fs::read_to_string(page).unwrap();
         for Part { name, .. } in PARTS {
             assert!(page.contains(&format!("\n| `{name}` |")), "{name}");

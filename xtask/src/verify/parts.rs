@@ -24,7 +24,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         name: "upstream-crds",
-        about: "each engine's scenarios on the peers' real CRDs, from FARSHORE_UPSTREAM_CRDS",
+        about: "the peers' real CRDs from FARSHORE_UPSTREAM_CRDS: every scenario on embedded API servers, one failover per engine on real ones",
         tools: &["kubectl"],
         peer: Some(UPSTREAM_CRDS),
         run: upstream_crds,
@@ -105,13 +105,20 @@ pub(super) const PARTS: &[Part] = &[
 /// The lab's scenarios of Site Recovery, Testudo and Ramen.
 const ENGINES: [&str; 3] = ["scenarios::", "testudo::", "ramen::"];
 
+/// The main failover scenario of each engine.
+const FAILOVERS: [&str; 3] = [
+    "scenarios::failover::a_group_moves_to_the_other_site_and_back_without_losing_a_block",
+    "testudo::story::the_demo_keeps_its_promises",
+    "ramen::story::the_demo_keeps_its_promises_through_open_cluster_management",
+];
+
 fn differential(shell: &mut Shell) -> Result<()> {
     shell.kube_assets()?;
     shell.tests(&["differential::", "sessions::"], &["--include-ignored"])
 }
 
 fn scenarios(shell: &mut Shell) -> Result<()> {
-    let others = ["engine::", "tools::", "readme::", "runbook::", "helm::"];
+    let others = ["engine::", "tools::", "quickstart::", "runbook::", "helm::"];
     on_real_servers(shell, &[&ENGINES[..], &others].concat())
 }
 
@@ -121,7 +128,9 @@ fn upstream_crds(shell: &mut Shell) -> Result<()> {
     let absolute = std::fs::canonicalize(&folder);
     let absolute = absolute.with_context(|| format!("{UPSTREAM_CRDS}={folder}"))?;
     shell.set(UPSTREAM_CRDS, absolute);
-    on_real_servers(shell, &ENGINES)
+    // `scenarios` covers real API servers; every scenario on both takes hours.
+    let embedded = shell.tests(&ENGINES, &["--skip=upgrade::"]);
+    embedded.and(on_real_servers(shell, &FAILOVERS))
 }
 
 fn on_real_servers(shell: &mut Shell, filters: &[&str]) -> Result<()> {

@@ -53,7 +53,7 @@ impl Shell {
 
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
-        command.current_dir(crate::crd_docs::root());
+        command.current_dir(crate::repo::root());
         for variable in CLEARED {
             command.env_remove(variable);
         }
@@ -71,12 +71,12 @@ impl Shell {
     /// Builds every program, so that all parts share one set of features, and returns the path of one.
     pub fn release(&self, program: &str) -> anyhow::Result<PathBuf> {
         run(&mut self.cargo("build --release --locked --workspace --bins"))?;
-        Ok(crate::mutants::target()?.join("release").join(program))
+        Ok(crate::repo::target()?.join("release").join(program))
     }
 
-    /// Runs the integration tests that these filters select. Cargo alone would pass a filter that selects nothing.
+    /// Runs the tests that these filters select. Cargo alone would pass a filter that selects nothing.
     pub fn tests(&self, filters: &[&str], options: &[&str]) -> anyhow::Result<()> {
-        const TEST: &str = "test --workspace --locked --no-fail-fast --test it --";
+        const TEST: &str = "test --workspace --locked --no-fail-fast --tests --";
         let listed = output(self.cargo(TEST).arg("--list"))?;
         for filter in filters {
             ensure!(listed.contains(filter), "no test matches {filter}");

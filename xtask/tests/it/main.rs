@@ -1,29 +1,17 @@
 //! The repository keeps its own rules.
 
-mod installation;
+mod markdown;
 
 #[test]
-fn dependencies_between_the_crates_only_point_down() {
-    let breaches = xtask::layers::breaches().unwrap();
-    assert!(breaches.is_empty(), "{}", breaches.join("\n"));
+fn the_crates_follow_the_layer_rules() {
+    let violations = xtask::layers::crate_violations().unwrap();
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
 }
 
 #[test]
-fn the_reference_of_kinds_is_in_step_with_the_types() {
-    let written = std::fs::read_to_string(xtask::crd_docs::path()).unwrap();
-    assert!(
-        written == xtask::crd_docs::render().unwrap(),
-        "run `cargo xtask docs`"
-    );
-}
-
-#[test]
-fn the_description_of_the_consoles_api_is_in_step_with_its_routes() {
-    let written = std::fs::read_to_string(xtask::openapi::path()).unwrap();
-    assert!(
-        written == xtask::openapi::render().unwrap(),
-        "run `cargo xtask docs`, then `npm --prefix ui run types`"
-    );
+fn no_modules_import_each_other_in_a_cycle() {
+    let cycles = xtask::layers::module_cycles().unwrap();
+    assert!(cycles.is_empty(), "{}", cycles.join("\n"));
 }
 
 #[test]
@@ -32,7 +20,7 @@ fn every_deliberate_fault_still_applies() {
     assert!(patches.len() >= 5);
     for patch in patches {
         let output = std::process::Command::new("git")
-            .current_dir(xtask::crd_docs::root())
+            .current_dir(xtask::repo::root())
             .args(["apply", "--check"])
             .arg(&patch)
             .output()
