@@ -102,7 +102,7 @@ async fn bad_input_is_refused_with_what_is_wrong() {
             "/api/v1/zones/metro/groups/shop",
             change,
             409,
-            "meanwhile",
+            "in the meantime",
         ),
     ] {
         let answer = setting.ask(&root, method, path, body).await;

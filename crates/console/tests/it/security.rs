@@ -467,7 +467,7 @@ async fn each_attempt_is_in_the_audit_log_and_each_operation_has_an_event() {
     };
     assert_eq!(
         event["message"],
-        "audited asked for this: Fail a group over."
+        "Fail a group over: requested by audited."
     );
     let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
     for (user, outcome) in [("audited", "done"), ("audited-viewer", "refused")] {
