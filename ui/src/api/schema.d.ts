@@ -11,7 +11,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** All that you may see */
+        /** Get the board: everything that you may read */
         get: {
             parameters: {
                 query?: never;
@@ -21,7 +21,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description All that you may see */
+                /** @description Get the board: everything that you may read */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -30,7 +30,7 @@ export interface paths {
                         "application/json": components["schemas"]["Board"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -56,7 +56,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The newest Events */
+        /** List recent Events */
         get: {
             parameters: {
                 query?: never;
@@ -66,7 +66,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The newest Events */
+                /** @description List recent Events */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -75,7 +75,7 @@ export interface paths {
                         "application/json": components["schemas"]["Event"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -101,7 +101,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Whether the clusters answer and their data gets across */
+        /** Get the health of clusters and their replication links */
         get: {
             parameters: {
                 query?: never;
@@ -111,7 +111,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description Whether the clusters answer and their data gets across */
+                /** @description Get the health of clusters and their replication links */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -120,7 +120,7 @@ export interface paths {
                         "application/json": components["schemas"]["Pair"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -146,7 +146,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Whether the operators on the hub are alive */
+        /** Get the health of the operators on the hub */
         get: {
             parameters: {
                 query?: never;
@@ -156,7 +156,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description Whether the operators on the hub are alive */
+                /** @description Get the health of the operators on the hub */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -165,7 +165,7 @@ export interface paths {
                         "application/json": components["schemas"]["Component"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -191,7 +191,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What a disaster would cost, the worst first */
+        /** List protected workloads with their data at risk, worst first */
         get: {
             parameters: {
                 query?: never;
@@ -201,7 +201,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description What a disaster would cost, the worst first */
+                /** @description List protected workloads with their data at risk, worst first */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -210,7 +210,7 @@ export interface paths {
                         "application/json": components["schemas"]["Subject"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -236,7 +236,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Operations of all engines, the newest first */
+        /** List the operations of all engines, newest first */
         get: {
             parameters: {
                 query?: {
@@ -249,7 +249,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description Operations of all engines, the newest first */
+                /** @description List the operations of all engines, newest first */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -258,7 +258,7 @@ export interface paths {
                         "application/json": components["schemas"]["Operation"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -284,7 +284,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** An operation with its steps */
+        /** Get an operation with its steps */
         get: {
             parameters: {
                 query?: never;
@@ -298,7 +298,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description An operation with its steps */
+                /** @description Get an operation with its steps */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -307,7 +307,7 @@ export interface paths {
                         "application/json": components["schemas"]["Details"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -333,7 +333,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The report of an operation */
+        /** Get the report of an operation */
         get: {
             parameters: {
                 query?: never;
@@ -347,7 +347,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The report of an operation */
+                /** @description Get the report of an operation */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -356,7 +356,7 @@ export interface paths {
                         "application/json": components["schemas"]["Report"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -382,7 +382,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The same, to print */
+        /** Get the report of an operation as a printable page */
         get: {
             parameters: {
                 query?: never;
@@ -396,7 +396,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The same, to print */
+                /** @description Get the report of an operation as a printable page */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -405,7 +405,7 @@ export interface paths {
                         "text/html": unknown;
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -431,7 +431,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** All that is protected, the worst first */
+        /** List protected workloads, worst first */
         get: {
             parameters: {
                 query?: never;
@@ -441,7 +441,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description All that is protected, the worst first */
+                /** @description List protected workloads, worst first */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -450,7 +450,7 @@ export interface paths {
                         "application/json": components["schemas"]["Subject"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -492,7 +492,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 201: {
                     headers: {
                         [name: string]: unknown;
@@ -501,7 +501,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -525,7 +525,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The DRPlacementControls */
+        /** List DRPlacementControls */
         get: {
             parameters: {
                 query?: never;
@@ -535,7 +535,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The DRPlacementControls */
+                /** @description List DRPlacementControls */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -544,7 +544,7 @@ export interface paths {
                         "application/json": components["schemas"]["Application"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -572,7 +572,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** What moving an application and its group would do */
+        /** Plan the failover or relocation of an application and its group */
         post: {
             parameters: {
                 query?: never;
@@ -589,7 +589,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description What moving an application and its group would do */
+                /** @description Plan the failover or relocation of an application and its group */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -598,7 +598,7 @@ export interface paths {
                         "application/json": components["schemas"]["Plan"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -622,7 +622,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The global groups, and who waits for whom */
+        /** List global groups with the action that each member requests */
         get: {
             parameters: {
                 query?: never;
@@ -632,7 +632,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The global groups, and who waits for whom */
+                /** @description List global groups with the action that each member requests */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -641,7 +641,7 @@ export interface paths {
                         "application/json": components["schemas"]["GlobalGroup"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -667,7 +667,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** What you may do in a namespace */
+        /** Get your permissions in a namespace */
         get: {
             parameters: {
                 query?: never;
@@ -679,7 +679,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description What you may do in a namespace */
+                /** @description Get your permissions in a namespace */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -688,7 +688,7 @@ export interface paths {
                         "application/json": components["schemas"]["Rights"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -714,7 +714,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Who is logged in, or how to log in */
+        /** Get the current user, or the login method */
         get: {
             parameters: {
                 query?: never;
@@ -724,7 +724,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description Who is logged in, or how to log in */
+                /** @description Get the current user, or the login method */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -733,7 +733,7 @@ export interface paths {
                         "application/json": components["schemas"]["Standing"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -744,7 +744,7 @@ export interface paths {
                 };
             };
         };
-        /** Name the namespaces to look in */
+        /** Set the namespaces to show */
         put: {
             parameters: {
                 query?: never;
@@ -758,7 +758,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description Name the namespaces to look in */
+                /** @description Set the namespaces to show */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -767,7 +767,7 @@ export interface paths {
                         "application/json": components["schemas"]["Standing"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -801,7 +801,7 @@ export interface paths {
                         "application/json": components["schemas"]["Standing"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -831,7 +831,7 @@ export interface paths {
                         "application/json": components["schemas"]["Standing"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -854,7 +854,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The board as server-sent events: all of it, then the rows that change */
+        /** Stream the board as server-sent events: all rows first, then changes */
         get: {
             parameters: {
                 query?: never;
@@ -864,7 +864,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The board as server-sent events: all of it, then the rows that change */
+                /** @description Stream the board as server-sent events: all rows first, then changes */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -873,7 +873,7 @@ export interface paths {
                         "text/event-stream": unknown;
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -915,7 +915,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 202: {
                     headers: {
                         [name: string]: unknown;
@@ -924,7 +924,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -947,7 +947,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The DisasterInstances */
+        /** List DisasterInstances */
         get: {
             parameters: {
                 query?: never;
@@ -957,7 +957,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The DisasterInstances */
+                /** @description List DisasterInstances */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -966,7 +966,7 @@ export interface paths {
                         "application/json": components["schemas"]["Instance"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1011,7 +1011,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 201: {
                     headers: {
                         [name: string]: unknown;
@@ -1020,7 +1020,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1063,7 +1063,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 201: {
                     headers: {
                         [name: string]: unknown;
@@ -1072,7 +1072,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1098,7 +1098,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** What an operation would do */
+        /** Plan an operation */
         post: {
             parameters: {
                 query?: never;
@@ -1115,7 +1115,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description What an operation would do */
+                /** @description Plan an operation */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1124,7 +1124,7 @@ export interface paths {
                         "application/json": components["schemas"]["Plan"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1148,7 +1148,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The RPO of an instance over time */
+        /** Get the RPO history of an instance */
         get: {
             parameters: {
                 query?: never;
@@ -1161,7 +1161,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The RPO of an instance over time */
+                /** @description Get the RPO history of an instance */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1170,7 +1170,7 @@ export interface paths {
                         "application/json": components["schemas"]["Stretch"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1196,7 +1196,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The zones */
+        /** List zones */
         get: {
             parameters: {
                 query?: never;
@@ -1206,7 +1206,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The zones */
+                /** @description List zones */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1215,7 +1215,7 @@ export interface paths {
                         "application/json": components["schemas"]["Zone"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1241,7 +1241,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A zone */
+        /** Get a zone */
         get: {
             parameters: {
                 query?: never;
@@ -1253,7 +1253,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description A zone */
+                /** @description Get a zone */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1262,7 +1262,7 @@ export interface paths {
                         "application/json": components["schemas"]["Zone"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1288,7 +1288,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The VMs of a workload cluster that are not protected */
+        /** List the unprotected VMs of a workload cluster */
         get: {
             parameters: {
                 query?: never;
@@ -1301,7 +1301,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The VMs of a workload cluster that are not protected */
+                /** @description List the unprotected VMs of a workload cluster */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1310,7 +1310,7 @@ export interface paths {
                         "application/json": components["schemas"]["Candidate"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1336,7 +1336,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The groups */
+        /** List groups */
         get: {
             parameters: {
                 query?: never;
@@ -1348,7 +1348,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The groups */
+                /** @description List groups */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1357,7 +1357,7 @@ export interface paths {
                         "application/json": components["schemas"]["Group"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1385,7 +1385,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 201: {
                     headers: {
                         [name: string]: unknown;
@@ -1394,7 +1394,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1418,7 +1418,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A group */
+        /** Get a group */
         get: {
             parameters: {
                 query?: never;
@@ -1431,7 +1431,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description A group */
+                /** @description Get a group */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1440,7 +1440,7 @@ export interface paths {
                         "application/json": components["schemas"]["Group"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1468,7 +1468,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 202: {
                     headers: {
                         [name: string]: unknown;
@@ -1477,7 +1477,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1502,7 +1502,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 202: {
                     headers: {
                         [name: string]: unknown;
@@ -1511,7 +1511,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1553,7 +1553,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 201: {
                     headers: {
                         [name: string]: unknown;
@@ -1562,7 +1562,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1588,7 +1588,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** What a failover would do */
+        /** Plan a failover */
         post: {
             parameters: {
                 query?: never;
@@ -1605,7 +1605,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description What a failover would do */
+                /** @description Plan a failover */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1614,7 +1614,7 @@ export interface paths {
                         "application/json": components["schemas"]["Plan"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1638,7 +1638,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The RPO of a group over time */
+        /** Get the RPO history of a group */
         get: {
             parameters: {
                 query?: never;
@@ -1651,7 +1651,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The RPO of a group over time */
+                /** @description Get the RPO history of a group */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1660,7 +1660,7 @@ export interface paths {
                         "application/json": components["schemas"]["Stretch"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1705,7 +1705,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 201: {
                     headers: {
                         [name: string]: unknown;
@@ -1714,7 +1714,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1755,7 +1755,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 202: {
                     headers: {
                         [name: string]: unknown;
@@ -1764,7 +1764,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1787,7 +1787,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The operations of a zone, the newest first */
+        /** List the operations of a zone, newest first */
         get: {
             parameters: {
                 query?: {
@@ -1802,7 +1802,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The operations of a zone, the newest first */
+                /** @description List the operations of a zone, newest first */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1811,7 +1811,7 @@ export interface paths {
                         "application/json": components["schemas"]["Operation"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1837,7 +1837,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** A failover or test failover with its steps */
+        /** Get a failover or test failover with its steps */
         get: {
             parameters: {
                 query?: never;
@@ -1850,7 +1850,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description A failover or test failover with its steps */
+                /** @description Get a failover or test failover with its steps */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1859,7 +1859,7 @@ export interface paths {
                         "application/json": components["schemas"]["Details"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1885,7 +1885,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 202: {
                     headers: {
                         [name: string]: unknown;
@@ -1894,7 +1894,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1917,7 +1917,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** The VMs under protection */
+        /** List protected VMs */
         get: {
             parameters: {
                 query?: never;
@@ -1929,7 +1929,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The VMs under protection */
+                /** @description List protected VMs */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1938,7 +1938,7 @@ export interface paths {
                         "application/json": components["schemas"]["Vm"][];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -1966,7 +1966,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 201: {
                     headers: {
                         [name: string]: unknown;
@@ -1975,7 +1975,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -2015,7 +2015,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description The hub has taken it */
+                /** @description Accepted by the hub */
                 202: {
                     headers: {
                         [name: string]: unknown;
@@ -2024,7 +2024,7 @@ export interface paths {
                         "application/json": components["schemas"]["Accepted"];
                     };
                 };
-                /** @description Why not */
+                /** @description Error */
                 default: {
                     headers: {
                         [name: string]: unknown;
@@ -2044,7 +2044,7 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        /** @description What a change has written. The operators carry it out afterwards. */
+        /** @description The object that a request created or changed. The operators act on it afterwards. */
         Accepted: {
             /** @description Its id on the board. */
             id: string;
@@ -2052,7 +2052,7 @@ export interface components {
             name: string;
         };
         /**
-         * @description How an application is moved.
+         * @description A failover or a relocation.
          * @enum {string}
          */
         Action: "Failover" | "Relocate";
@@ -2061,7 +2061,7 @@ export interface components {
             action: components["schemas"]["Action"] | null;
             activeCluster: string | null;
             conditions: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
-            /** @description What it consists of: `2 VMs`. */
+            /** @description What it contains, such as `2 VMs`. */
             contents: string;
             engine: components["schemas"]["Engine"];
             exposure: components["schemas"]["Exposure"];
@@ -2071,17 +2071,17 @@ export interface components {
             id: string;
             name: string;
             namespace: string;
-            /** @description The pair of sites that it lives on, by its id. */
+            /** @description The id of its pair of clusters. */
             pair: string;
             progression: string | null;
             /** @description The global group that has refused it. */
             refusedBy: string | null;
             standbyCluster: string | null;
-            /** @description The cluster that it asks for. */
+            /** @description The requested cluster. */
             target: string;
             verdict: components["schemas"]["Verdict"];
         };
-        /** @description All that one user is shown. Each row has an `id`. */
+        /** @description Everything that one user can see. Each row has an `id`. */
         Board: {
             applications: components["schemas"]["Application"][];
             components: components["schemas"]["Component"][];
@@ -2095,11 +2095,11 @@ export interface components {
             vms: components["schemas"]["Vm"][];
             zones: components["schemas"]["Zone"][];
         };
-        /** @description Members of a global group that ask for the same, and are equally far. */
+        /** @description Members of a global group that request the same action and have the same progress. */
         Camp: {
             /** @description Each as `namespace/name`. */
             members: string[];
-            /** @description Whether they wait for the other camps. */
+            /** @description Whether they wait for the other members. */
             waiting: boolean;
             /** @description `Failover to west`, or `no action`. */
             wish: string;
@@ -2108,12 +2108,12 @@ export interface components {
         Candidate: {
             name: string;
             namespace: string;
-            /** @description As KubeVirt prints it. */
+            /** @description KubeVirt's printable status. */
             state: string;
         };
-        /** @description Why something cannot be shown. */
+        /** @description Why data cannot be shown. */
         Cause: "unreachable" | "forbidden" | "partial" | "unreadable";
-        /** @description A process on the hub, by its Lease. */
+        /** @description An operator on the hub, as reported by its Lease. */
         Component: {
             engine: components["schemas"]["Engine"];
             id: string;
@@ -2126,16 +2126,16 @@ export interface components {
             /** @description A bearer token of the hub. */
             token: string;
         };
-        /** @description An operation with all that it has recorded. */
+        /** @description An operation with its steps and results. */
         Details: {
             /** @description Its conditions. */
             checks: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
             creationTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
-            /** @description Whether nothing more will happen. */
+            /** @description Whether it has ended. */
             ended: boolean;
             engine: components["schemas"]["Engine"];
-            /** @description Lock, safety check, reason and the like. */
+            /** @description Further details, such as the lock, the safety check and the reason. */
             facts: components["schemas"]["Fact"][];
             /** @description `<plural>/<namespace>/<name>`. */
             id: string;
@@ -2148,7 +2148,7 @@ export interface components {
             steps: components["schemas"]["Step"][];
             /** @description Whether it can be aborted, or cleaned up if it is a test. */
             stoppable: boolean;
-            /** @description The id of what it is done to. */
+            /** @description The id of the workload that it acts on. */
             subject: string;
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
@@ -2173,13 +2173,13 @@ export interface components {
         };
         /** @description A drill. */
         Drill: {
-            /** @description Each protected namespace to one that does not exist yet. */
+            /** @description Maps each protected namespace to a new one for the drill. */
             namespaceMapping: {
                 [key: string]: string;
             };
         };
         /**
-         * @description One of the three ways to protect something.
+         * @description The disaster recovery engine.
          * @enum {string}
          */
         Engine: "siteRecovery" | "testudo" | "ramen";
@@ -2193,7 +2193,7 @@ export interface components {
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             warning: boolean;
         };
-        /** @description An object as it was when the report was made. */
+        /** @description An object as it was when the report was generated. */
         Evidence: {
             /** @description The object without its managedFields, its hooks and its restore rules. Digest and signature are of this text in UTF-8. */
             json: string;
@@ -2206,12 +2206,12 @@ export interface components {
             signature: string | null;
             uid: string;
         };
-        /** @description A credential or certificate that ends. */
+        /** @description The expiry of a credential or certificate. */
         Expiry: {
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
             what: string;
         };
-        /** @description What a loss of the active cluster would cost now. */
+        /** @description The data that would be lost if the active cluster failed now. */
         Exposure: {
             /** @constant */
             lost: "nothing";
@@ -2240,22 +2240,22 @@ export interface components {
         /** @description A failover of a ProtectionGroup. */
         Failover: {
             /**
-             * @description Records that this is the way back.
+             * @description Records the failover as a failback.
              * @default false
              */
             failback: boolean;
             failoverType: components["schemas"]["FailoverType"];
             /**
-             * @description Overrides the safety check; if unplanned, also takes disks that are out of date.
+             * @description Overrides the safety check. If unplanned, also accepts outdated or inconsistent disks.
              * @default false
              */
             force: boolean;
             /**
-             * @description Waits instead of ending when another group blocks this one.
+             * @description If another group blocks this one, waits for it instead of ending as Blocked.
              * @default false
              */
             queue: boolean;
-            /** @description Why, for the audit trail. */
+            /** @description The reason, recorded for audits. */
             reason?: string | null;
             targetCluster: string;
         };
@@ -2264,13 +2264,13 @@ export interface components {
          * @enum {string}
          */
         FailoverType: "planned" | "unplanned";
-        /** @description Something that the console cannot show. What is missing for that reason is not absent. */
+        /** @description Data that the console cannot show. The missing objects may still exist. */
         Gap: {
             cause: components["schemas"]["Cause"];
             id: string;
             message: string;
         };
-        /** @description The applications that share a storage replication group, by what they ask for. */
+        /** @description Applications that share a storage replication group, grouped by the action that they request. */
         GlobalGroup: {
             camps: components["schemas"]["Camp"][];
             /** @description Its name. */
@@ -2280,10 +2280,10 @@ export interface components {
         /** @description A ProtectionGroup. */
         Group: {
             activeCluster: string | null;
-            /** @description Whether it is away from where its first move on record began. */
+            /** @description Whether it is active on another cluster than before its first recorded failover. */
             canFailBack: boolean;
             conditions: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
-            /** @description What it consists of: `2 VMs`. */
+            /** @description What it contains, such as `2 VMs`. */
             contents: string;
             engine: components["schemas"]["Engine"];
             exposure: components["schemas"]["Exposure"];
@@ -2297,7 +2297,7 @@ export interface components {
             namespace: string;
             /** Format: int64 */
             outOfSyncBytes: number | null;
-            /** @description The pair of sites that it lives on, by its id. */
+            /** @description The id of its pair of clusters. */
             pair: string;
             rpoStatus: string | null;
             /** Format: int64 */
@@ -2306,29 +2306,29 @@ export interface components {
             state: string | null;
             /** @description Whether its `desiredState` is `stopped`. */
             staysStopped: boolean;
-            /** @description When a test failover last ran without a fault. */
+            /** @description When a test failover last passed. */
             tested: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             verdict: components["schemas"]["Verdict"];
             zone: string;
         };
-        /** @description What a group shall be. Its hooks and the rest stay as they are. */
+        /** @description The new members and RPO target of a group. Its other fields stay unchanged. */
         GroupChange: {
             /**
              * Format: int64
-             * @description Of the group that this is a change of. It is refused if somebody else was faster.
+             * @description The generation of the group that you edited. The change is refused if the group has changed since.
              */
             generation: number;
             members: components["schemas"]["Place"][];
             /** Format: int64 */
             rpoTargetSeconds: number;
         };
-        /** @description How urgent something is, the worst first. */
+        /** @description The severity, worst first. */
         Health: "ok" | "critical" | "unknown" | "warning" | "busy";
-        /** @description A Job around a failover. */
+        /** @description A Job that runs before or after a failover. */
         Hook: {
             /** @description Whether its failure ends the failover. */
             aborts: boolean;
-            /** @description Whether it runs before the VMs are stopped; else after they were started. */
+            /** @description Whether it runs before the VMs stop; otherwise it runs after they start. */
             before: boolean;
             name: string;
             namespace: string;
@@ -2339,7 +2339,7 @@ export interface components {
         Instance: {
             activeCluster: string | null;
             conditions: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
-            /** @description What it consists of: `2 VMs`. */
+            /** @description What it contains, such as `2 VMs`. */
             contents: string;
             engine: components["schemas"]["Engine"];
             exposure: components["schemas"]["Exposure"];
@@ -2350,9 +2350,9 @@ export interface components {
             name: string;
             namespace: string;
             namespaces: string[];
-            /** @description What makes sense now. */
+            /** @description The operations that are available now. */
             operations: components["schemas"]["OperationType"][];
-            /** @description The pair of sites that it lives on, by its id. */
+            /** @description The id of its pair of clusters. */
             pair: string;
             standbyCluster: string | null;
             /** @description When a drill last completed. */
@@ -2362,12 +2362,12 @@ export interface components {
         /** @description An operation on a DisasterInstance. */
         InstanceOperation: {
             /**
-             * @description Goes on when the cluster that the application leaves cannot be synced or stopped.
+             * @description Continues if the cluster that the application leaves cannot be synced or stopped.
              * @default false
              */
             force: boolean;
             operationType: components["schemas"]["OperationType"];
-            /** @description The cluster that you take for the primary. An operation names no direction, so it is refused if the roles have changed. */
+            /** @description The cluster that you expect to be the primary. An operation has no direction, so it is refused if the roles have changed. */
             primaryCluster: string;
         };
         /** @description A member of a group. */
@@ -2380,19 +2380,19 @@ export interface components {
             startOrder: number;
             vm: string;
         };
-        /** @description A move of an application and its group. */
+        /** @description A failover or relocation of an application and its group. */
         Move: {
             action: components["schemas"]["Action"];
             targetCluster: string;
         };
-        /** @description A move of these applications, and of no other. */
+        /** @description A failover or relocation of exactly these applications. */
         Moves: {
             action: components["schemas"]["Action"];
-            /** @description DRPlacementControls as `namespace/name`: those of the plan. */
+            /** @description DRPlacementControls as `namespace/name`, as listed in the plan. */
             applications: string[];
             targetCluster: string;
         };
-        /** @description Where a user has rights who may not list across namespaces. */
+        /** @description The namespaces to show to a user who may not list across namespaces. */
         Namespaces: {
             namespaces: string[];
         };
@@ -2408,11 +2408,11 @@ export interface components {
             /** Format: int64 */
             rpoTargetSeconds: number;
         };
-        /** @description Something that was asked for once, and has a beginning and an end. */
+        /** @description A failover, test or other one-time operation. */
         Operation: {
             creationTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
-            /** @description Whether nothing more will happen. */
+            /** @description Whether it has ended. */
             ended: boolean;
             engine: components["schemas"]["Engine"];
             /** @description `<plural>/<namespace>/<name>`. */
@@ -2425,7 +2425,7 @@ export interface components {
             startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             /** @description Whether it can be aborted, or cleaned up if it is a test. */
             stoppable: boolean;
-            /** @description The id of what it is done to. */
+            /** @description The id of the workload that it acts on. */
             subject: string;
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
@@ -2435,20 +2435,20 @@ export interface components {
             version: string;
         };
         /**
-         * @description What an operation does.
+         * @description Type of an operation.
          * @enum {string}
          */
         OperationType: "failover" | "reprotect" | "undo" | "cancel" | "reset" | "pause" | "resume" | "synconce" | "syncdata" | "syncresource" | "drill" | "drill-cleanup";
-        /** @description Two clusters that stand in for each other: a ProtectionZone, a DisasterConfig or a DRPolicy. */
+        /** @description A primary and a standby cluster: a ProtectionZone, a DisasterConfig or a DRPolicy. */
         Pair: {
             engine: components["schemas"]["Engine"];
             id: string;
-            /** @description Whether data gets across. */
+            /** @description The health of replication between them. */
             link: components["schemas"]["Verdict"];
             name: string;
             sites: components["schemas"]["Site"][];
         };
-        /** @description A VM's place in a group. */
+        /** @description A member of a group, with its start order. */
         Place: {
             /** @description Name of its ProtectionRequest. */
             request: string;
@@ -2457,28 +2457,28 @@ export interface components {
             /** Format: int32 */
             startOrder: number;
         };
-        /** @description What an operation would do if it began now. The operator checks everything again when it does. */
+        /** @description What an operation would do if it started now. The operator checks everything again when it starts. */
         Plan: {
             /** @description Why it would not complete. */
             blockers: string[];
-            /** @description What it would wait for, and what could not be found out. */
+            /** @description What it would wait for, and what could not be checked. */
             cautions: string[];
-            /** @description What would be lost, or may be; empty if nothing is said of that. */
+            /** @description The data that would or might be lost; empty if the plan does not cover that. */
             dataAtRisk: string[];
-            /** @description Whether it can lose data, so that a person should type the name of what it is done to. */
+            /** @description Whether it can lose data. The console then asks you to type the workload's name. */
             destructive: boolean;
             downtime: string | null;
             steps: string[];
             /** @description What happens to each VM or application. */
             workloads: components["schemas"]["Planned"][];
         };
-        /** @description The part of one VM or application in a plan. */
+        /** @description The steps of a plan for one VM or application. */
         Planned: {
             /** @description `namespace/name`. */
             name: string;
             steps: string[];
         };
-        /** @description Why a request was not done. */
+        /** @description Why a request failed. */
         Problem: {
             /**
              * Format: uint16
@@ -2501,7 +2501,7 @@ export interface components {
             vmName: string;
             vmNamespace: string;
         };
-        /** @description What was done, by whom, when, and with what result. */
+        /** @description The audit report of an operation: what was done, by whom, when, and with what result. */
         Report: {
             /** @description Its conditions. */
             checks: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Condition"][];
@@ -2512,12 +2512,12 @@ export interface components {
              */
             durationSeconds: number | null;
             endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
-            /** @description Whether nothing more will happen. */
+            /** @description Whether it has ended. */
             ended: boolean;
             engine: components["schemas"]["Engine"];
-            /** @description The objects that it was made from. */
+            /** @description The objects that the report is based on. */
             evidence: components["schemas"]["Evidence"][];
-            /** @description Lock, safety check, reason and the like. */
+            /** @description Further details, such as the lock, the safety check and the reason. */
             facts: components["schemas"]["Fact"][];
             generatedAt: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
             generatedFor: string;
@@ -2534,7 +2534,7 @@ export interface components {
             steps: components["schemas"]["Step"][];
             /** @description Whether it can be aborted, or cleaned up if it is a test. */
             stoppable: boolean;
-            /** @description The id of what it is done to. */
+            /** @description The id of the workload that it acts on. */
             subject: string;
             targetCluster: string | null;
             /** @description `Planned failover`, `Drill`. */
@@ -2550,7 +2550,7 @@ export interface components {
              */
             writtenWith: string[];
         };
-        /** @description Each is null if it is allowed, and else says what is lacking. */
+        /** @description Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission. */
         Rights: {
             drill: string | null;
             failOver: string | null;
@@ -2563,21 +2563,21 @@ export interface components {
         };
         /** @description A workload cluster, as the hub sees it. */
         Site: {
-            /** @description Nodes and versions, in words. */
+            /** @description Node counts and versions, as text. */
             facts: string[];
             name: string;
             verdict: components["schemas"]["Verdict"];
         };
         /** @description What an operation is for. */
         Sort: "failover" | "test" | "other";
-        /** @description Who is logged in, or how to log in. */
+        /** @description The current user, or how to log in. */
         Standing: {
             /** @description To be sent as `X-CSRF-Token` with every change. */
             csrfToken: string | null;
             namespaces: string[];
-            /** @description Who logs people in at `/auth/login`, if anybody does. */
+            /** @description The login provider behind `/auth/login`, if one is configured. */
             provider: string | null;
-            /** @description As the hub calls them; absent while nobody is. */
+            /** @description The user's name on the hub; null if not logged in. */
             user: string | null;
         };
         /** @description One step of an operation. */
@@ -2589,27 +2589,27 @@ export interface components {
             state: components["schemas"]["StepState"];
         };
         /**
-         * @description How far a step is.
+         * @description The state of a step.
          * @enum {string}
          */
         StepState: "pending" | "running" | "done" | "skipped" | "failed";
-        /** @description From `time` until the next stretch begins. */
+        /** @description A segment of the RPO history, from `time` until the next one starts. */
         Stretch: {
             /** @description What happened. */
             note: string;
-            /** @description Whether it rises from there. */
+            /** @description Whether the RPO rises during this segment. */
             rising: boolean;
             /**
              * Format: int64
-             * @description The RPO at `time`; absent while it was not known.
+             * @description The RPO at `time`; null while it was unknown.
              */
             seconds: number | null;
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
         };
-        /** @description What everything that is protected has, whatever its engine. */
+        /** @description A protected workload of any engine. */
         Subject: {
             activeCluster: string | null;
-            /** @description What it consists of: `2 VMs`. */
+            /** @description What it contains, such as `2 VMs`. */
             contents: string;
             engine: components["schemas"]["Engine"];
             exposure: components["schemas"]["Exposure"];
@@ -2617,7 +2617,7 @@ export interface components {
             id: string;
             name: string;
             namespace: string;
-            /** @description The pair of sites that it lives on, by its id. */
+            /** @description The id of its pair of clusters. */
             pair: string;
             standbyCluster: string | null;
             verdict: components["schemas"]["Verdict"];
@@ -2629,27 +2629,27 @@ export interface components {
         SyncMode: "Offline" | "Online";
         /** @description A test failover. */
         Test: {
-            /** @description `Isolated` when absent. */
+            /** @description Default: `Isolated`. */
             networkIsolation?: components["schemas"]["NetworkIsolation"] | null;
             /**
              * Format: int32
-             * @description Seconds until it is cleaned up by itself; an hour when absent.
+             * @description Seconds until the test is cleaned up automatically. Default: one hour.
              */
             ttlSeconds?: number | null;
         };
-        /** @description How something is. */
+        /** @description The health of an object. */
         Verdict: {
             health: components["schemas"]["Health"];
-            /** @description Why, and what to do. */
+            /** @description The cause and the next step. */
             message: string | null;
             since: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
-            /** @description In a word or two. */
+            /** @description A short label for display. Its wording may change. */
             state: string;
         };
-        /** @description A virtual machine under protection. Its name is that of its ProtectionRequest. */
+        /** @description A protected virtual machine. `name` is that of its ProtectionRequest. */
         Vm: {
             activeCluster: string | null;
-            /** @description What it consists of: `2 VMs`. */
+            /** @description What it contains, such as `2 VMs`. */
             contents: string;
             disks: components["schemas"]["Disk"][];
             engine: components["schemas"]["Engine"];
@@ -2660,7 +2660,7 @@ export interface components {
             name: string;
             namespace: string;
             node: string | null;
-            /** @description The pair of sites that it lives on, by its id. */
+            /** @description The id of its pair of clusters. */
             pair: string;
             standbyCluster: string | null;
             standbyNode: string | null;
@@ -2673,19 +2673,19 @@ export interface components {
             vm: string;
             zone: string;
         };
-        /** @description What an operation does to one VM or application. */
+        /** @description The result of an operation for one VM or application. */
         Workload: {
             name: string;
-            /** @description What is known of lost data, in words. */
+            /** @description A description of the data loss. */
             rpoNote: string | null;
             /**
              * Format: int64
-             * @description Seconds of writes that it started without; absent where nobody measured that.
+             * @description Seconds of lost writes; null if not measured.
              */
             rpoSeconds: number | null;
             /**
              * Format: int64
-             * @description Seconds from the order to stop it, or for a test to start its copy, until it was seen running on the target.
+             * @description Seconds from the stop request (for a test: from its start) until the workload ran on the target.
              */
             rtoSeconds: number | null;
             verdict: components["schemas"]["Verdict"];
