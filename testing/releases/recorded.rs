@@ -5,7 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../testing/releases")
+    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    let mut folders = above.map(|folder| folder.join("testing/releases"));
+    folders.find(|folder| folder.is_dir()).unwrap()
 }
 
 /// The folder of the release that this run records, if it records one.
@@ -31,6 +33,7 @@ pub fn entries(folder: &Path) -> Vec<PathBuf> {
     all.into_iter().collect()
 }
 
+/// The text of a file.
 pub fn read(file: &Path) -> String {
     fs::read_to_string(file).unwrap_or_else(|e| panic!("{}: {e}", file.display()))
 }

@@ -7,16 +7,15 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Parser;
-use farshore_velero_sim::Velero;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
 
-use crate::faults::{Order, Words};
-use crate::lab::{CLUSTERS, Lab};
-use crate::ramen::SITES;
+use crate::faults::{WireArgs, WireCommand};
+use crate::lab::Lab;
+use crate::topology::CLUSTERS;
 
 /// What `farshore fault` can do.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,7 +24,7 @@ pub enum Fault {
     Site { cluster: String, up: bool },
     /// The replication link between the sites is cut or healed.
     Link { up: bool },
-    /// The object stores of a lab for Testudo or Ramen are lost or return.
+    /// The object stores are lost or return.
     Store { up: bool },
     /// A node loses power or gets it back.
     Node {
@@ -37,8 +36,8 @@ pub enum Fault {
     Restart { process: String },
     /// Answers of a cluster's API server are late by so many milliseconds.
     Slow { cluster: String, millis: u64 },
-    /// Requests of the lab's processes suffer on their way.
-    Wire(Order),
+    /// A change to the network faults.
+    Wire(WireCommand),
 }
 
 /// What is accepted, for error messages.
@@ -52,7 +51,7 @@ impl std::str::FromStr for Fault {
         let cluster = |name: &str| -> anyhow::Result<String> {
             if !CLUSTERS.contains(&name) {
                 bail!(
-                    "there is no cluster {name:?}; the lab has {}",
+                    "unknown cluster {name:?}; expected one of {}",
                     CLUSTERS.join(", ")
                 );
             }
@@ -61,17 +60,17 @@ impl std::str::FromStr for Fault {
         let power = |word: &str| match word {
             "up" => Ok(true),
             "down" => Ok(false),
-            other => bail!("{other:?} is neither up nor down"),
+            other => bail!("expected up or down, not {other:?}"),
         };
         match words.as_slice() {
             ["link", "cut"] => Ok(Self::Link { up: false }),
             ["link", "heal"] => Ok(Self::Link { up: true }),
-            ["link", other] => bail!("the link can be cut or heal, not {other:?}"),
+            ["link", other] => bail!("expected cut or heal, not {other:?}"),
             ["store", state] => Ok(Self::Store { up: power(state)? }),
             ["node", place, state] => {
                 let (name, node) = place
                     .split_once('/')
-                    .context("a node is named <cluster>/<node>, for example east/east-1")?;
+                    .context("expected <cluster>/<node>, such as east/east-1")?;
                 Ok(Self::Node {
                     cluster: cluster(name)?,
                     node: node.into(),
@@ -90,98 +89,77 @@ impl std::str::FromStr for Fault {
                     millis,
                 })
             }
-            ["wire", ..] => Ok(Self::Wire(Words::try_parse_from(words)?.order()?)),
+            ["wire", ..] => Ok(Self::Wire(WireArgs::try_parse_from(words)?.command()?)),
             ["link" | "store" | "node" | "restart" | "slow", ..] => {
-                bail!("{text:?} says too little or too much; say {GRAMMAR}")
+                bail!("wrong number of arguments in {text:?}; expected {GRAMMAR}")
             }
             [name, state] => Ok(Self::Site {
                 cluster: cluster(name)?,
                 up: power(state)?,
             }),
-            [] => bail!("no fault is named; say {GRAMMAR}"),
-            _ => bail!("{text:?} is no fault; say {GRAMMAR}"),
+            [] => bail!("no fault given; expected {GRAMMAR}"),
+            _ => bail!("unknown fault {text:?}; expected {GRAMMAR}"),
         }
     }
 }
 
 impl Lab {
-    /// Injects a fault; the answer says what was done.
+    /// Injects a fault in the syntax of `farshore fault`, such as `east down` or `restart velero`.
+    pub async fn fault(&self, arguments: &str) -> anyhow::Result<String> {
+        self.inject(&arguments.parse()?).await
+    }
+
+    /// Injects a fault, and returns a line about what was done.
     pub async fn inject(&self, fault: &Fault) -> anyhow::Result<String> {
-        match fault {
+        let state = |up: &bool| if *up { "up" } else { "down" };
+        Ok(match fault {
             Fault::Site { cluster, up } => {
                 self.set_site(cluster, *up).await?;
-                Ok(format!(
-                    "site {cluster} is {}",
-                    if *up { "back" } else { "lost" }
-                ))
+                format!("site {cluster} is {}", state(up))
             }
             Fault::Link { up } => {
-                self.world.link(*up);
-                if let Ok(ramen) = self.ramen() {
-                    ramen.array.set_link(*up);
-                }
-                Ok(format!(
-                    "the replication link is {}",
-                    if *up { "healed" } else { "cut" }
-                ))
+                self.plugin().set_link(*up);
+                format!("the replication link is {}", state(up))
             }
             Fault::Node { cluster, node, up } => {
                 self.set_node(cluster, node, *up).await?;
-                Ok(format!(
-                    "node {cluster}/{node} is {}",
-                    if *up { "up" } else { "down" }
-                ))
+                format!("node {cluster}/{node} is {}", state(up))
             }
             Fault::Store { up } => {
-                match self.ramen() {
-                    Ok(ramen) => SITES.iter().for_each(|site| ramen.set_store(site, *up)),
-                    Err(_) => self.testudo()?.store.set_down(!up),
-                }
-                Ok(format!(
-                    "the object store is {}",
-                    if *up { "up" } else { "down" }
-                ))
-            }
-            Fault::Restart { process } if process == "velero" || process == "node-agent" => {
-                let part = if process == "velero" {
-                    Velero::restart_server
-                } else {
-                    Velero::restart_node_agents
-                };
-                let places = self.testudo()?.restart(part).join(", ");
-                Ok(format!(
-                    "killed {process} on {places}; it starts again by itself"
-                ))
+                self.plugin().set_stores(*up)?;
+                format!("the object store is {}", state(up))
             }
             Fault::Restart { process } => {
-                let image = if process.contains('/') {
-                    process.clone()
-                } else {
-                    format!("farshore/{process}")
-                };
-                let places = self.processes.restart(&image);
-                if places.is_empty() {
-                    bail!(
-                        "no process {process:?} runs; running are {}",
-                        self.processes.names().join(", ")
-                    );
-                }
-                Ok(format!(
-                    "killed {process} on {}; it starts again by itself",
-                    places.join(", ")
-                ))
+                let places = self.restart(process)?.join(", ");
+                format!("killed {process} on {places}; it restarts automatically")
             }
             Fault::Slow { cluster, millis } => {
-                self.cluster(cluster)
-                    .server
-                    .set_latency(Duration::from_millis(*millis));
-                Ok(match millis {
-                    0 => format!("the API server of {cluster} answers without delay"),
-                    _ => format!("the API server of {cluster} answers {millis} ms late"),
-                })
+                let server = &self.cluster(cluster).server;
+                server.set_latency(Duration::from_millis(*millis));
+                match millis {
+                    0 => format!("the API server of {cluster} is not delayed"),
+                    _ => format!("the API server of {cluster} is delayed by {millis} ms"),
+                }
             }
-            Fault::Wire(order) => Ok(self.faults().obey(order)),
+            Fault::Wire(command) => self.faults().apply(command),
+        })
+    }
+
+    fn restart(&self, process: &str) -> anyhow::Result<Vec<String>> {
+        if let Some(places) = self.plugin().restart(process) {
+            return Ok(places);
         }
+        let registry = if process.contains('/') {
+            ""
+        } else {
+            "farshore/"
+        };
+        let places = self.processes.restart(&format!("{registry}{process}"));
+        if places.is_empty() {
+            let running = self.processes.names().join(", ");
+            bail!("process {process:?} is not running; these are: {running}");
+        }
+        Ok(places)
     }
 }
 
@@ -193,8 +171,8 @@ pub fn socket(dir: &Path) -> PathBuf {
     dir.join("control.sock")
 }
 
-/// Whether a lab answers in a folder.
-pub async fn answers(dir: &Path) -> bool {
+/// Whether a lab is running in a folder.
+pub async fn is_running(dir: &Path) -> bool {
     UnixStream::connect(socket(dir)).await.is_ok()
 }
 
@@ -246,7 +224,7 @@ pub async fn send(dir: &Path, fault: &Fault) -> anyhow::Result<String> {
     let path = socket(dir);
     let mut stream = UnixStream::connect(&path).await.with_context(|| {
         format!(
-            "no lab answers at {}; start one with `farshore up`, or name its folder with --dir",
+            "no lab is running at {}; start one with `farshore up`, or select its folder with --dir",
             path.display()
         )
     })?;
@@ -255,7 +233,7 @@ pub async fn send(dir: &Path, fault: &Fault) -> anyhow::Result<String> {
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line).await?;
     let answer: Answer =
-        serde_json::from_str(&line).context("the lab closed the connection without an answer")?;
+        serde_json::from_str(&line).context("the lab closed the connection without a response")?;
     answer.map_err(anyhow::Error::msg)
 }
 
@@ -306,7 +284,7 @@ mod tests {
     fn what_is_no_fault_is_refused_with_what_is_one() {
         for (text, hint) in [
             ("north down", "hub, east, west"),
-            ("east sideways", "neither up nor down"),
+            ("east sideways", "up or down"),
             ("link bla", "cut or heal"),
             ("link", "`link cut|heal`"),
             ("node east/east-1", "node <cluster>/<node> down|up"),

@@ -20,12 +20,12 @@ struct Life {
     process: String,
     cluster: String,
     dead: CancellationToken,
-    doom: Mutex<Option<(u32, Moment)>>,
+    doom: Mutex<Option<(u32, CrashPoint)>>,
 }
 
 /// When at a write a process dies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Moment {
+pub enum CrashPoint {
     /// The write is not sent.
     BeforeSent,
     /// The write is carried out; its answer is never read.
@@ -53,7 +53,7 @@ impl Fence {
     }
 
     /// Ends this life at its `n`-th write from now, counted from 1.
-    pub fn kill_at_write(&self, n: u32, moment: Moment) {
+    pub fn kill_at_write(&self, n: u32, moment: CrashPoint) {
         *self.0.doom.lock().unwrap_or_else(PoisonError::into_inner) = Some((n.max(1), moment));
     }
 
@@ -67,7 +67,7 @@ impl Fence {
     }
 
     /// Counts a write; says when the process dies, if it is this one.
-    fn writes(&self) -> Option<Moment> {
+    fn writes(&self) -> Option<CrashPoint> {
         let mut doom = self.0.doom.lock().unwrap_or_else(PoisonError::into_inner);
         let (left, moment) = doom.as_mut()?;
         *left -= 1;
@@ -131,14 +131,14 @@ where
         } else {
             None
         };
-        if dies == Some(Moment::BeforeSent) {
+        if dies == Some(CrashPoint::BeforeSent) {
             self.fence.kill();
             return async move { Err(gone()) }.boxed();
         }
         let (answer, fence) = (self.inner.call(request), self.fence.clone());
         async move {
             let answer = answer.await.map_err(Into::into);
-            if dies == Some(Moment::AfterApplied) {
+            if dies == Some(CrashPoint::AfterApplied) {
                 fence.kill();
             }
             // What arrives after the end is not read.

@@ -1,33 +1,27 @@
-//! The whole system on one machine: clusters, simulators and every operator.
+//! Three Kubernetes clusters in one process, with nodes, faults and Farshore's processes.
+//!
+//! This crate links no engine. Each engine adds its own simulators through [`lab::Plugin`].
 
-pub mod apart;
 pub mod bench;
-pub mod bench_api;
-pub mod bench_memory;
 pub mod control;
 pub mod demo;
-pub mod doors;
-pub mod draw;
-pub mod drbd;
-pub mod engine;
 pub mod faults;
 pub mod fence;
-pub mod guest;
-pub mod guests;
-mod installing;
 pub mod lab;
 pub mod logs;
-pub mod measure;
+pub mod notify;
 pub mod objects;
+pub mod pod_network;
 pub mod processes;
-mod pulse;
-pub mod ramen;
 pub mod recording;
-pub mod sim;
+pub mod rng;
+pub mod scenario;
+pub mod servers;
+pub mod simulators;
 pub mod storage;
-pub mod story;
-pub mod testudo;
-mod timeline;
-mod upstream;
-pub mod web_console;
+pub mod subprocesses;
+pub mod topology;
+pub mod upgrade;
+pub mod upstream;
+pub mod wait;
 pub mod wire;

@@ -1,58 +1,63 @@
-//! A bell that rings for everybody who waits, in the order in which they came. `tokio::sync::watch`
-//! wakes its receivers in random order, and one seed must give one history.
+//! A notifier that wakes its waiters in the order of their arrival. `tokio::sync::watch` wakes them in random order,
+//! which a repeatable simulation cannot have.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 
-/// The bell.
+/// Counts notifications, and wakes waiters in order.
 #[derive(Default)]
-pub(crate) struct Pulse {
+pub struct OrderedNotify {
     count: AtomicU64,
-    bell: Notify,
+    waiters: Notify,
 }
 
-impl Pulse {
-    /// Rings.
-    pub(crate) fn ring(&self) {
+impl OrderedNotify {
+    /// Wakes all waiters.
+    pub fn notify(&self) {
         self.count.fetch_add(1, Ordering::SeqCst);
-        self.bell.notify_waiters();
+        self.waiters.notify_waiters();
     }
 
-    /// How often it has rung.
-    pub(crate) fn count(&self) -> u64 {
+    /// The number of notifications.
+    pub fn count(&self) -> u64 {
         self.count.load(Ordering::SeqCst)
     }
 
-    /// Waits until it has rung more often than this.
-    pub(crate) async fn beyond(&self, heard: u64) {
-        Listener { pulse: self, heard }.next().await;
+    /// Waits until there were more notifications than this.
+    pub async fn beyond(&self, seen: u64) {
+        Listener {
+            changes: self,
+            seen,
+        }
+        .next()
+        .await;
     }
 
-    /// Hears every ring from now on.
-    pub(crate) fn listen(&self) -> Listener<'_> {
+    /// Subscribes to all later notifications.
+    pub fn listen(&self) -> Listener<'_> {
         Listener {
-            pulse: self,
-            heard: self.count(),
+            changes: self,
+            seen: self.count(),
         }
     }
 }
 
-/// One who listens.
-pub(crate) struct Listener<'a> {
-    pulse: &'a Pulse,
-    heard: u64,
+/// A subscription.
+pub struct Listener<'a> {
+    changes: &'a OrderedNotify,
+    seen: u64,
 }
 
 impl Listener<'_> {
-    /// Waits for a ring since the last one heard.
-    pub(crate) async fn next(&mut self) {
-        let rung = self.pulse.bell.notified();
-        let now = self.pulse.count.load(Ordering::SeqCst);
-        if now == self.heard {
-            rung.await;
+    /// Waits for a notification since the last one received.
+    pub async fn next(&mut self) {
+        let notified = self.changes.waiters.notified();
+        let now = self.changes.count.load(Ordering::SeqCst);
+        if now == self.seen {
+            notified.await;
         }
-        self.heard = self.pulse.count.load(Ordering::SeqCst);
+        self.seen = self.changes.count.load(Ordering::SeqCst);
     }
 }
 
@@ -63,19 +68,19 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_is_woken_in_the_order_of_coming() {
-        let pulse = Arc::new(Pulse::default());
+    async fn waiters_are_woken_in_order() {
+        let changes = Arc::new(OrderedNotify::default());
         let order = Arc::new(std::sync::Mutex::new(Vec::new()));
         let mut tasks = Vec::new();
         for n in 0..20 {
-            let (pulse, order) = (pulse.clone(), order.clone());
+            let (changes, order) = (changes.clone(), order.clone());
             tasks.push(tokio::spawn(async move {
-                pulse.listen().next().await;
+                changes.listen().next().await;
                 order.lock().unwrap().push(n);
             }));
         }
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        pulse.ring();
+        changes.notify();
         for task in tasks {
             task.await.unwrap();
         }
@@ -83,10 +88,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_ring_between_two_looks_is_not_missed() {
-        let pulse = Pulse::default();
-        let mut listener = pulse.listen();
-        pulse.ring();
+    async fn a_notification_between_two_waits_is_not_missed() {
+        let changes = OrderedNotify::default();
+        let mut listener = changes.listen();
+        changes.notify();
         listener.next().await;
     }
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 27] = [
+const KINDS: [(&str, &str, bool, &str); 28] = [
     ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet"),
@@ -26,6 +26,8 @@ const KINDS: [(&str, &str, bool, &str); 27] = [
     ("rbac.authorization.k8s.io", "v1", false, "ClusterRole ClusterRoleBinding"),
     ("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition"),
     ("lab.farshore.io", "v1", true, "Database"),
+    ("siterecovery.trilio.io", "v1alpha1", true, "ProtectionZone ProtectionRequest ProtectionGroup FailoverRequest \
+        ReplicationGroupStatus TestFailover"),
     ("velero.io", "v1", true, "Backup Restore Schedule BackupStorageLocation PodVolumeBackup PodVolumeRestore \
         DeleteBackupRequest ServerStatusRequest BackupRepository"),
     ("velero.io", "v2alpha1", true, "DataUpload DataDownload"),
@@ -163,6 +165,31 @@ impl Objects {
         .map(drop)
     }
 
+    /// Polls one (`null` while it is absent) until it is as wanted, and returns it.
+    pub fn until<'a>(
+        &'a self,
+        name: &'a str,
+        (interval, timeout): (Duration, Duration),
+        wanted: &'a (dyn Fn(&Value) -> bool + Sync),
+    ) -> BoxFuture<'a, anyhow::Result<Value>> {
+        Box::pin(async move {
+            let deadline = tokio::time::Instant::now() + timeout;
+            loop {
+                match self.get(name).await {
+                    Ok(object) if wanted(&object) => return Ok(object),
+                    last if tokio::time::Instant::now() >= deadline => {
+                        let last = last.map_or_else(|e| e.to_string(), |o| o["status"].to_string());
+                        let kind = self.kind();
+                        anyhow::bail!(
+                            "timed out after {timeout:?} waiting for {kind} {name}: {last}"
+                        );
+                    }
+                    _ => tokio::time::sleep(interval).await,
+                }
+            }
+        })
+    }
+
     /// Each object of all namespaces as it is now and after every change, and whether it is gone.
     pub fn changes(&self) -> BoxStream<'static, (Value, bool)> {
         let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &self.resource);
@@ -247,6 +274,11 @@ pub fn namespace_of(object: &Value) -> &str {
     text(&object["metadata"]["namespace"])
 }
 
+/// `metadata.uid`.
+pub fn uid_of(object: &Value) -> &str {
+    text(&object["metadata"]["uid"])
+}
+
 /// The value of a label, or `""`.
 pub fn label<'a>(object: &'a Value, key: &str) -> &'a str {
     text(&object["metadata"]["labels"][key])
@@ -271,4 +303,21 @@ pub fn has_finalizer(object: &Value, finalizer: &str) -> bool {
 pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
     let found = items(&object["status"]["conditions"]).find(|c| c["type"] == kind);
     found.unwrap_or(&Value::Null)
+}
+
+/// Whether a label selector, or a term of a node selector, matches these labels.
+pub fn selects(selector: &Value, labels: &Value) -> bool {
+    let mut exact = selector["matchLabels"].as_object().into_iter().flatten();
+    exact.all(|(key, value)| labels[key] == *value)
+        && items(&selector["matchExpressions"]).all(|expression| {
+            let label = &labels[text(&expression["key"])];
+            let listed = items(&expression["values"]).any(|value| value == label);
+            match text(&expression["operator"]) {
+                "In" => listed,
+                "NotIn" => !listed,
+                "Exists" => !label.is_null(),
+                "DoesNotExist" => label.is_null(),
+                _ => false,
+            }
+        })
 }

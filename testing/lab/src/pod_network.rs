@@ -1,8 +1,7 @@
-//! Where processes answer, as the API servers of the lab find them: their webhooks behind the Service that selects their
-//! pod, their metrics at the address of the pod, as in a real cluster, although the lab has no network.
+//! How the lab's API servers reach pods: webhooks behind the Service that selects their pod, metrics at the pod's address.
 //!
-//! The embedded servers ask within this process. A real kube-apiserver asks the address of a Service or pod; it is told
-//! to go there through a proxy (`--egress-selector-config-file`), and that is here.
+//! Embedded servers call within this process. A real kube-apiserver connects through the proxy in this module
+//! (`--egress-selector-config-file`).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,19 +12,17 @@ use std::time::Duration;
 use anyhow::Context;
 use bytes::Bytes;
 use farshore_apiserver::Hooks;
-use farshore_runtime::Door;
+use farshore_runtime::Endpoint;
 use farshore_runtime::metrics::Metrics;
 use farshore_runtime::webhook::{CERT_DIR, Webhooks};
 use http::{Request, Response};
 use http_body_util::Full;
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
 use kube::api::ListParams;
-use kube::{Api, ResourceExt};
+use kube::{Api, Client, ResourceExt};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
-
-use crate::sim::{Sim, SimError};
 
 /// Where a chart wants the webhooks to listen.
 const WEBHOOK_ADDRESS: &str = "WEBHOOK_ADDRESS";
@@ -36,40 +33,35 @@ const ANY_PORT: &str = "127.0.0.1:0";
 /// How often a mounted Secret is looked at.
 const MOUNT: Duration = Duration::from_secs(1);
 
-/// The doors of one cluster.
+/// The ports of the pods of one cluster.
 #[derive(Clone)]
-pub struct Doors {
-    way: Way,
+pub struct PodNetwork {
+    routing: Routing,
     /// Whose each is, by the UID of the pod: one that ends late must not close its successor's.
     owners: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
-/// How an API server comes to them.
+/// How an API server reaches them.
 #[derive(Clone)]
-pub enum Way {
+pub enum Routing {
     /// Its API server is in this process.
-    Inside(Hooks),
+    InProcess(Hooks),
     /// Its API server comes through a proxy.
-    Outside(Proxy),
+    Proxied(Proxy),
 }
 
-impl From<Way> for Doors {
-    fn from(way: Way) -> Self {
+impl From<Routing> for PodNetwork {
+    fn from(routing: Routing) -> Self {
         Self {
-            way,
+            routing,
             owners: Arc::default(),
         }
     }
 }
 
-impl Doors {
-    /// Whether the API server is a real one.
-    pub fn lead_outside(&self) -> bool {
-        matches!(self.way, Way::Outside(_))
-    }
-
-    pub(crate) fn way(&self) -> &Way {
-        &self.way
+impl PodNetwork {
+    pub(crate) fn routing(&self) -> &Routing {
+        &self.routing
     }
 
     fn owners(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
@@ -78,8 +70,8 @@ impl Doors {
 }
 
 /// What a pod of ours serves, as the API servers find it.
-pub(crate) struct Front {
-    doors: Doors,
+pub(crate) struct PodPorts {
+    network: PodNetwork,
     /// UID of the pod.
     pod: String,
     /// Its Service, as an API server names it: `<service>.<namespace>.svc`, or `<address>:<port>`.
@@ -90,17 +82,18 @@ pub(crate) struct Front {
     mount: Option<PathBuf>,
 }
 
-impl Front {
-    /// The doors of a pod at this address.
+impl PodPorts {
+    /// The ports of a pod at this address.
     pub async fn of(
-        sim: &Arc<Sim>,
+        network: &PodNetwork,
+        client: &Client,
         pod: &Pod,
         address: &str,
         env: &mut BTreeMap<String, String>,
         end: &CancellationToken,
-    ) -> Result<Self, SimError> {
-        let mut front = Self {
-            doors: sim.doors.clone(),
+    ) -> kube::Result<Self> {
+        let mut ports = Self {
+            network: network.clone(),
             pod: pod.uid().unwrap_or_default(),
             webhooks: None,
             metrics: None,
@@ -108,80 +101,80 @@ impl Front {
         };
         if let Some(listens) = env.get_mut(METRICS_ADDRESS) {
             let port = listens.rsplit(':').next().unwrap_or_default();
-            front.metrics = Some(format!("{address}:{port}"));
-            if sim.doors.lead_outside() {
+            ports.metrics = Some(format!("{address}:{port}"));
+            if matches!(network.routing, Routing::Proxied(_)) {
                 *listens = ANY_PORT.into();
             }
         }
         if !env.contains_key(CERT_DIR) {
-            return Ok(front);
+            return Ok(ports);
         }
-        let Some(service) = service_of(sim, pod).await? else {
-            return Ok(front);
+        let Some(service) = service_of(client, pod).await? else {
+            return Ok(ports);
         };
         let namespace = pod.namespace().unwrap_or_default();
-        front.webhooks = Some(match &sim.doors.way {
-            Way::Inside(_) => format!("{}.{namespace}.svc", service.name_any()),
-            Way::Outside(proxy) => {
-                let dir = proxy.dir.join(&front.pod);
-                tokio::spawn(mount(sim.clone(), namespace, dir.clone(), end.clone()));
+        ports.webhooks = Some(match &network.routing {
+            Routing::InProcess(_) => format!("{}.{namespace}.svc", service.name_any()),
+            Routing::Proxied(proxy) => {
+                let dir = proxy.dir.join(&ports.pod);
+                tokio::spawn(mount(client.clone(), namespace, dir.clone(), end.clone()));
                 env.insert(CERT_DIR.into(), dir.display().to_string());
                 env.insert(WEBHOOK_ADDRESS.into(), ANY_PORT.into());
-                front.mount = Some(dir);
+                ports.mount = Some(dir);
                 let address = service.spec.and_then(|s| s.cluster_ip).unwrap_or_default();
                 format!("{address}:443")
             }
         });
-        Ok(front)
+        Ok(ports)
     }
 
     /// What a process is started with so that its webhooks are found here.
-    pub fn webhooks(&self) -> Door<Webhooks> {
+    pub fn webhooks(&self) -> Endpoint<Webhooks> {
         let answer = |webhooks: Webhooks, request| async move { webhooks.answer(request).await };
         self.door(self.webhooks.as_ref(), answer)
     }
 
     /// What a process is started with so that its metrics are found here.
-    pub fn metrics(&self) -> Door<Metrics> {
+    pub fn metrics(&self) -> Endpoint<Metrics> {
         let answer = |metrics: Metrics, request| async move { metrics.answer(request).await };
         self.door(self.metrics.as_ref(), answer)
     }
 
-    fn door<S, A, F>(&self, host: Option<&String>, answer: A) -> Door<S>
+    fn door<S, A, F>(&self, host: Option<&String>, answer: A) -> Endpoint<S>
     where
         S: Clone + Send + Sync + 'static,
         A: Fn(S, Request<Full<Bytes>>) -> F + Copy + Send + Sync + 'static,
         F: Future<Output = Response<Full<Bytes>>> + Send + 'static,
     {
         let Some(host) = host.cloned() else {
-            return Door::default();
+            return Endpoint::default();
         };
-        self.doors.owners().insert(host.clone(), self.pod.clone());
-        match self.doors.way.clone() {
-            Way::Inside(hooks) => Door::InProcess(Arc::new(move |served: S| {
+        self.network.owners().insert(host.clone(), self.pod.clone());
+        match self.network.routing.clone() {
+            Routing::InProcess(hooks) => Endpoint::InProcess(Arc::new(move |served: S| {
                 let answer = move |request| {
                     let answered = answer(served.clone(), request);
                     async move { Ok::<_, std::convert::Infallible>(answered.await) }
                 };
                 hooks.serve(&host, tower::service_fn(answer));
             })),
-            Way::Outside(proxy) => Door::Network(Some(Arc::new(move |address| {
+            Routing::Proxied(proxy) => Endpoint::Network(Some(Arc::new(move |address| {
                 proxy.places().insert(host.clone(), address);
             }))),
         }
     }
 
-    /// The process died: nobody answers here.
+    /// Closes the ports of a process that died.
     pub fn close(&self) {
-        let mut owners = self.doors.owners();
+        let mut owners = self.network.owners();
         for host in self.webhooks.iter().chain(&self.metrics) {
             if owners.get(host) != Some(&self.pod) {
                 continue;
             }
             owners.remove(host);
-            match &self.doors.way {
-                Way::Inside(hooks) => hooks.remove(host),
-                Way::Outside(proxy) => {
+            match &self.network.routing {
+                Routing::InProcess(hooks) => hooks.remove(host),
+                Routing::Proxied(proxy) => {
                     proxy.places().remove(host);
                 }
             }
@@ -189,7 +182,7 @@ impl Front {
     }
 }
 
-impl Drop for Front {
+impl Drop for PodPorts {
     fn drop(&mut self) {
         self.close();
         if let Some(dir) = &self.mount {
@@ -199,9 +192,9 @@ impl Drop for Front {
 }
 
 /// The Service that selects a pod, if there is one.
-async fn service_of(sim: &Sim, pod: &Pod) -> Result<Option<Service>, SimError> {
+async fn service_of(client: &Client, pod: &Pod) -> kube::Result<Option<Service>> {
     let namespace = pod.namespace().unwrap_or_default();
-    let services: Api<Service> = Api::namespaced(sim.client.clone(), &namespace);
+    let services: Api<Service> = Api::namespaced(client.clone(), &namespace);
     let selects = |service: &Service| {
         let selector = service.spec.as_ref().and_then(|s| s.selector.as_ref());
         let has = |(key, value): (&String, &String)| pod.labels().get(key) == Some(value);
@@ -212,8 +205,8 @@ async fn service_of(sim: &Sim, pod: &Pod) -> Result<Option<Service>, SimError> {
 }
 
 /// Keeps the certificate of a pod's webhooks in a folder, as the kubelet does with a mounted Secret.
-async fn mount(sim: Arc<Sim>, namespace: String, dir: PathBuf, end: CancellationToken) {
-    let secrets: Api<Secret> = Api::namespaced(sim.client.clone(), &namespace);
+async fn mount(client: Client, namespace: String, dir: PathBuf, end: CancellationToken) {
+    let secrets: Api<Secret> = Api::namespaced(client, &namespace);
     let mut written = None;
     loop {
         if let Ok(Some(secret)) = secrets.get_opt("webhook-server-cert").await

@@ -2,14 +2,12 @@
 //! task with the pod's arguments, environment and ServiceAccount token.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_api::meta::images;
-use farshore_api::ramen::meta::{CLUSTER_IMAGE as RAMEN_DR_CLUSTER, HUB_IMAGE as RAMEN_HUB};
-use farshore_api::testudo::meta::IMAGE as TESTUDO_OPERATOR;
+use anyhow::Context;
 use farshore_runtime::{Clock, Process, ProcessError};
+use futures::future::BoxFuture;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::{Container, Pod, ServiceAccount};
 use kube::api::PostParams;
@@ -18,36 +16,62 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use crate::apart::Apart;
-use crate::doors::Front;
-use crate::drbd::World;
-use crate::fence::{Fence, Moment};
+use crate::faults::short;
+use crate::fence::{CrashPoint, Fence};
 use crate::logs::Log;
-use crate::sim::{Sim, SimError};
+use crate::pod_network::{PodNetwork, PodPorts};
+use crate::subprocesses::Subprocesses;
 use crate::wire::Wire;
 
-/// Images that are processes of ours.
-pub(crate) const OURS: [&str; 8] = [
-    images::PROTECTIONZONE,
-    images::TSR_MANAGER,
-    images::WORKLOAD_MANAGER,
-    images::DRBD_NODE_AGENT,
-    TESTUDO_OPERATOR,
-    RAMEN_HUB,
-    RAMEN_DR_CLUSTER,
-    images::CONSOLE,
-];
 /// Longest pause before a process that ended is started again.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(10);
+
+type Main = dyn Fn(Process, &str) -> BoxFuture<'static, Result<(), ProcessError>> + Send + Sync;
+
+/// What the lab runs for a container image.
+#[derive(Clone)]
+pub struct Program {
+    /// The image, without registry and tag.
+    pub image: &'static str,
+    /// Whether it needs a simulator inside the lab, and so cannot be a subprocess.
+    pub in_process_only: bool,
+    main: Arc<Main>,
+}
+
+impl Program {
+    /// `main` gets the process and the name of its cluster.
+    pub fn new<Fut>(
+        image: &'static str,
+        main: impl Fn(Process, &str) -> Fut + Send + Sync + 'static,
+    ) -> Self
+    where
+        Fut: Future<Output = Result<(), ProcessError>> + Send + 'static,
+    {
+        Self {
+            image,
+            in_process_only: false,
+            main: Arc::new(move |process, cluster| Box::pin(main(process, cluster))),
+        }
+    }
+}
+
+/// The node that a pod runs on.
+#[derive(Clone, Copy)]
+pub(crate) struct Host<'a> {
+    pub cluster: &'a str,
+    pub node: &'a str,
+    pub client: &'a Client,
+    pub network: &'a PodNetwork,
+}
 
 /// Every process of ours that runs.
 #[derive(Clone)]
 pub struct Processes(Arc<Inner>);
 
 struct Inner {
-    apart: Apart,
+    programs: Mutex<BTreeMap<&'static str, Program>>,
+    subprocesses: Subprocesses,
     wire: Wire,
-    world: World,
     clock: Clock,
     shutdown: CancellationToken,
     running: Mutex<BTreeMap<String, Running>>,
@@ -76,7 +100,7 @@ struct Life {
 }
 
 impl Life {
-    /// The process dies without a word, as on SIGKILL.
+    /// As SIGKILL does.
     fn kill(&self) {
         self.fence.kill();
         self.task.abort();
@@ -85,11 +109,11 @@ impl Life {
 
 impl Processes {
     /// None runs yet.
-    pub fn new(wire: Wire, world: World, clock: Clock, shutdown: CancellationToken) -> Self {
+    pub fn new(wire: Wire, clock: Clock, shutdown: CancellationToken) -> Self {
         Self(Arc::new(Inner {
-            apart: Apart::default(),
+            programs: Mutex::default(),
+            subprocesses: Subprocesses::default(),
             wire,
-            world,
             clock,
             shutdown,
             running: Mutex::default(),
@@ -97,9 +121,26 @@ impl Processes {
         }))
     }
 
+    /// From now on, pods with the images of these programs run them.
+    pub fn add(&self, programs: impl IntoIterator<Item = Program>) {
+        let mut known = self.0.programs.lock().expect("no panic while held");
+        known.extend(programs.into_iter().map(|p| (short(p.image), p)));
+    }
+
+    /// The program of an image, from whichever registry.
+    fn program(&self, image: &str) -> Option<Program> {
+        let known = self.0.programs.lock().expect("no panic while held");
+        known.get(short(image).split([':', '@']).next()?).cloned()
+    }
+
+    /// Whether an image is one of Farshore's.
+    pub(crate) fn has_program(&self, image: &str) -> bool {
+        self.program(image).is_some()
+    }
+
     /// Those that run as programs of their own.
-    pub fn apart(&self) -> &Apart {
-        &self.0.apart
+    pub fn subprocesses(&self) -> &Subprocesses {
+        &self.0.subprocesses
     }
 
     /// Never starts the process of this pod: its image is that of an earlier release.
@@ -114,15 +155,16 @@ impl Processes {
     }
 
     /// Starts the process of a pod, if its image is one of ours and it does not run yet.
-    pub async fn start(
+    pub(crate) async fn start(
         &self,
-        sim: &Arc<Sim>,
+        host: Host<'_>,
         pod: &Pod,
-        node: &str,
         address: &str,
-    ) -> Result<(), SimError> {
-        let uid = pod.uid().unwrap_or_default();
-        let Some((process, container)) = ours(pod).filter(|_| !self.is_idle(&uid)) else {
+    ) -> anyhow::Result<()> {
+        let (uid, node) = (pod.uid().unwrap_or_default(), host.node);
+        let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+        let ours = containers.find_map(|c| Some((self.program(c.image.as_deref()?)?, c)));
+        let Some((program, container)) = ours.filter(|_| !self.is_idle(&uid)) else {
             return Ok(());
         };
         if self
@@ -134,21 +176,26 @@ impl Processes {
         {
             return Ok(());
         }
-        let token = token_of(sim, pod).await?;
+        let (process, namespace) = (program.image, pod.namespace().unwrap_or_default());
+        let account = pod
+            .spec
+            .as_ref()
+            .and_then(|s| s.service_account_name.as_deref());
+        let token = account_token(host.client, &namespace, account.unwrap_or("default")).await?;
         let end = self.0.shutdown.child_token();
         let mut env = environment(container, pod, node);
-        let front = Front::of(sim, pod, address, &mut env, &end).await?;
+        let ports = PodPorts::of(host.network, host.client, pod, address, &mut env, &end).await?;
         let log = Log::new(self.0.clock.clone());
         let start = Start {
-            process,
+            program,
             identity: pod.name_any(),
-            namespace: pod.namespace().unwrap_or_default(),
-            cluster: sim.cluster.clone(),
+            namespace,
+            cluster: host.cluster.into(),
             node: node.into(),
             env,
             args: container.args.clone().unwrap_or_default(),
             token,
-            front,
+            ports,
             log: log.clone(),
         };
         let restarts = Arc::new(Mutex::new(0));
@@ -162,7 +209,7 @@ impl Processes {
         ));
         let entry = Running {
             process: process.into(),
-            cluster: sim.cluster.clone(),
+            cluster: host.cluster.into(),
             node: node.into(),
             pod: (pod.namespace().unwrap_or_default(), pod.name_any()),
             log,
@@ -226,7 +273,7 @@ impl Processes {
             });
     }
 
-    /// Kills every process of a name, without a word; each is started again. Returns where they ran.
+    /// Kills every process of a name; each is started again. Returns where they ran.
     pub fn restart(&self, process: &str) -> Vec<String> {
         self.each(process, None, Life::kill)
     }
@@ -242,7 +289,7 @@ impl Processes {
         process: &str,
         cluster: Option<&str>,
         n: u32,
-        moment: Moment,
+        moment: CrashPoint,
     ) -> Vec<String> {
         self.each(process, cluster, |life| life.fence.kill_at_write(n, moment))
     }
@@ -273,7 +320,7 @@ impl Processes {
 
 /// Everything that each life of a process starts with.
 struct Start {
-    process: &'static str,
+    program: Program,
     identity: String,
     namespace: String,
     cluster: String,
@@ -281,8 +328,7 @@ struct Start {
     env: BTreeMap<String, String>,
     args: Vec<String>,
     token: String,
-    /// Where it answers.
-    front: Front,
+    ports: PodPorts,
     log: Log,
 }
 
@@ -296,16 +342,16 @@ async fn supervise(
 ) {
     let mut pause = Duration::from_millis(200);
     loop {
-        let fence = Fence::of(start.process, &start.cluster);
+        let fence = Fence::of(start.program.image, &start.cluster);
         let client = match lab.wire.client(&start.cluster, &start.token, &fence).await {
             Ok(client) => client,
             Err(error) => {
-                tracing::error!(process = start.process, %error, "the lab cannot make a client");
+                tracing::error!(process = start.program.image, %error, "the lab cannot make a client");
                 return;
             }
         };
         let process = Process {
-            name: start.process.into(),
+            name: start.program.image.into(),
             identity: start.identity.clone(),
             namespace: start.namespace.clone(),
             node: Some(start.node.clone()),
@@ -313,17 +359,16 @@ async fn supervise(
             args: start.args.clone(),
             client,
             connector: lab.wire.connector(&fence),
-            webhooks: start.front.webhooks(),
-            metrics: start.front.metrics(),
+            webhooks: start.ports.webhooks(),
+            metrics: start.ports.metrics(),
             clock: lab.clock.clone(),
             shutdown: end.child_token(),
         };
         let stop = process.shutdown.clone();
-        let kernel = lab.world.kernel(&start.cluster, &start.node);
         let span = start.log.begin();
-        let mut task = match lab.apart.program().map(|p| alone(&lab, &start, p, &stop)) {
-            Some(Some(program)) => tokio::spawn(program),
-            _ => tokio::spawn(run(start.process, process, kernel).instrument(span)),
+        let mut task = match subprocess(&lab, &start, &stop) {
+            Some(program) => tokio::spawn(program),
+            None => tokio::spawn((start.program.main)(process, &start.cluster).instrument(span)),
         };
         *life.lock().expect("no panic while held") = Some(Life {
             fence: fence.clone(),
@@ -339,29 +384,29 @@ async fn supervise(
         };
         // Whatever the process left behind must neither go on nor be heard.
         fence.kill();
-        start.front.close();
+        start.ports.close();
         stop.cancel();
         if end.is_cancelled() {
             return;
         }
         match ended {
             Ok(Ok(())) => tracing::info!(
-                process = start.process,
+                process = start.program.image,
                 cluster = start.cluster,
                 "the process ended by itself; starting it again"
             ),
             Ok(Err(error)) => {
                 start.log.write(&error.to_string());
-                tracing::warn!(process = start.process, cluster = start.cluster, %error, "the process ended; starting it again");
+                tracing::warn!(process = start.program.image, cluster = start.cluster, %error, "the process ended; starting it again");
                 pause = (pause * 2).min(LONGEST_BACKOFF);
             }
             Err(killed) if killed.is_cancelled() => tracing::info!(
-                process = start.process,
+                process = start.program.image,
                 cluster = start.cluster,
                 "the process was killed; starting it again"
             ),
             Err(panic) => {
-                tracing::error!(process = start.process, cluster = start.cluster, %panic, "the process panicked; starting it again")
+                tracing::error!(process = start.program.image, cluster = start.cluster, %panic, "the process panicked; starting it again")
             }
         }
         *restarts.lock().expect("no panic while held") += 1;
@@ -373,73 +418,24 @@ async fn supervise(
     }
 }
 
-/// A process as a program of its own. The agent cannot be one: its kernel is in here.
-fn alone(
+/// Runs a process as a program of its own, if that was asked for and it can be one.
+fn subprocess(
     lab: &Inner,
     start: &Start,
-    program: PathBuf,
     stop: &CancellationToken,
 ) -> Option<impl Future<Output = Result<(), ProcessError>> + Send + 'static> {
-    if start.process == images::DRBD_NODE_AGENT {
-        return None;
-    }
+    let program = lab
+        .subprocesses
+        .program()
+        .filter(|_| !start.program.in_process_only)?;
     let access = [(start.cluster.as_str(), start.token.as_str())];
     let kubeconfig = lab.wire.kubeconfig(&access).ok()?;
-    let place = (start.process.into(), start.cluster.clone());
-    let apart = lab.apart.clone();
-    Some(apart.run(program, place, start.env.clone(), kubeconfig, stop.clone()))
-}
-
-/// The programs behind our images.
-async fn run(
-    name: &'static str,
-    process: Process,
-    kernel: farshore_agent::kernel::SharedKernel,
-) -> Result<(), ProcessError> {
-    match name {
-        images::PROTECTIONZONE => farshore_zone::run(process).await,
-        images::TSR_MANAGER => farshore_manager::run(process).await,
-        images::WORKLOAD_MANAGER => farshore_workload::run(process).await,
-        images::DRBD_NODE_AGENT => farshore_agent::run(process, kernel).await,
-        TESTUDO_OPERATOR => farshore_testudo::run(process).await,
-        RAMEN_HUB => Box::pin(farshore_ramen::hub(process)).await,
-        RAMEN_DR_CLUSTER => Box::pin(farshore_ramen::dr_cluster(process)).await,
-        images::CONSOLE => {
-            farshore_console::run(
-                process.env,
-                process.connector,
-                process.clock,
-                process.shutdown,
-            )
-            .await
-        }
-        other => Err(ProcessError::new(format!(
-            "the lab has no program for the image {other}"
-        ))),
-    }
-}
-
-/// Our image that a pod runs, and its container.
-fn ours(pod: &Pod) -> Option<(&'static str, &Container)> {
-    let mut containers = pod.spec.as_ref()?.containers.iter();
-    containers.find_map(|container| Some((our_image(container.image.as_deref()?)?, container)))
-}
-
-/// Which of our images this is, from whichever registry.
-pub(crate) fn our_image(image: &str) -> Option<&'static str> {
-    let name = image.rsplit('/').next()?.split([':', '@']).next();
-    OURS.into_iter()
-        .find(|ours| ours.rsplit('/').next() == name)
-}
-
-/// A token of the pod's ServiceAccount, as the kubelet mounts it.
-async fn token_of(sim: &Sim, pod: &Pod) -> Result<String, SimError> {
-    let account = pod
-        .spec
-        .as_ref()
-        .and_then(|s| s.service_account_name.as_deref());
-    let namespace = pod.namespace().unwrap_or_default();
-    account_token(&sim.client, &namespace, account.unwrap_or("default")).await
+    let place = (start.program.image.into(), start.cluster.clone());
+    Some(
+        lab.subprocesses
+            .clone()
+            .run(program, place, start.env.clone(), kubeconfig, stop.clone()),
+    )
 }
 
 /// A token of a ServiceAccount, for a year: no lab stays up longer.
@@ -447,7 +443,7 @@ pub async fn account_token(
     client: &Client,
     namespace: &str,
     account: &str,
-) -> Result<String, SimError> {
+) -> anyhow::Result<String> {
     let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), namespace);
     let request = TokenRequest {
         spec: TokenRequestSpec {
@@ -459,9 +455,8 @@ pub async fn account_token(
     let answer = accounts
         .create_token_request(account, &PostParams::default(), &request)
         .await?;
-    answer.status.map(|s| s.token).ok_or_else(|| {
-        SimError::Other(format!("no token for ServiceAccount {namespace}/{account}"))
-    })
+    let token = answer.status.map(|s| s.token);
+    token.with_context(|| format!("no token for ServiceAccount {namespace}/{account}"))
 }
 
 fn environment(container: &Container, pod: &Pod, node: &str) -> BTreeMap<String, String> {

@@ -1,12 +1,12 @@
-//! Random draws from a seed. Streams with different labels do not influence each other.
+//! Random numbers from a seed. Streams with different labels are independent.
 
 use std::time::Duration;
 
 /// One stream of draws (SplitMix64).
 #[derive(Clone, Debug)]
-pub struct Draw(u64);
+pub struct Rng(u64);
 
-impl Draw {
+impl Rng {
     /// The stream of this seed and label.
     pub fn new(seed: u64, label: &str) -> Self {
         let mixed = label.bytes().fold(seed ^ 0xcbf2_9ce4_8422_2325, |h, b| {
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn a_stream_depends_on_seed_and_label_alone() {
-        let take = |seed, label: &str| Draw::new(seed, label).number();
+        let take = |seed, label: &str| Rng::new(seed, label).number();
         assert_eq!(take(1, "a"), take(1, "a"));
         assert_ne!(take(1, "a"), take(1, "b"));
         assert_ne!(take(1, "a"), take(2, "a"));
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn draws_keep_to_their_bounds() {
-        let mut draw = Draw::new(7, "bounds");
+        let mut draw = Rng::new(7, "bounds");
         let (low, high) = (Duration::from_millis(300), Duration::from_secs(90));
         for _ in 0..10_000 {
             assert!((3..=5).contains(&draw.between(3, 5)));

@@ -1,28 +1,39 @@
-//! The engine that scenarios run on, and its time.
+//! What the scenario tests of all engines share. `FARSHORE_ENGINE` selects their API servers, `FARSHORE_LOG` their logs.
 
+use std::path::Path;
 use std::time::Duration;
 
-use farshore_lab::bench::quiet_options;
-use farshore_lab::engine::Engine;
-use farshore_lab::lab::LabOptions;
+use anyhow::{Result, bail, ensure};
 use farshore_runtime::Clock;
+use tracing_subscriber::EnvFilter;
+
+use crate::lab::{Lab, LabOptions};
+use crate::objects::{name_of, uid_of};
+use crate::servers::ServerKind;
+use crate::topology::CLUSTERS;
 
 /// Seconds after which a real lab has seen every periodic task at least once: probes and monitors
 /// look every 15 s.
-const TASTE: u64 = 35;
+const LONGEST_REAL_WAIT: u64 = 35;
 
 /// The API servers that the scenarios run on.
-pub(crate) fn engine() -> Engine {
+pub fn engine() -> ServerKind {
     match std::env::var("FARSHORE_ENGINE").as_deref() {
-        Err(_) | Ok("" | "embedded") => Engine::Embedded,
-        Ok("kube") => Engine::Kube,
+        Err(_) | Ok("" | "embedded") => ServerKind::Embedded,
+        Ok("kube") => ServerKind::Kube,
         Ok(other) => panic!("FARSHORE_ENGINE is {other:?}; it can be embedded or kube"),
     }
 }
 
 /// Options of a lab on the chosen engine. For real servers, time goes on from here.
-pub(crate) fn options() -> LabOptions {
-    let mut options = quiet_options(1);
+pub fn options() -> LabOptions {
+    if let Ok(filter) = EnvFilter::try_from_env("FARSHORE_LOG") {
+        let _ = tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_test_writer()
+            .try_init();
+    }
+    let mut options = LabOptions::virtual_time(1);
     options.engine = engine();
     if !options.engine.is_virtual() {
         if is_paused() {
@@ -39,12 +50,51 @@ fn is_paused() -> bool {
     (0..1000).all(|_| tokio::time::Instant::now() == now)
 }
 
-/// Lets time pass: as much as is said in virtual time, a taste of it on real servers.
-pub(crate) async fn pass(seconds: u64) {
+/// Lets time pass: all of it in virtual time, at most 35 s on real servers.
+pub async fn pass(seconds: u64) {
     let seconds = if engine().is_virtual() {
         seconds
     } else {
-        seconds.min(TASTE)
+        seconds.min(LONGEST_REAL_WAIT)
     };
     tokio::time::sleep(Duration::from_secs(seconds)).await;
+}
+
+/// The root of the repository.
+pub fn repository() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
+}
+
+/// Delays every API server by 3 s.
+pub async fn slow_down(lab: &Lab) -> Result<()> {
+    for cluster in CLUSTERS {
+        lab.fault(&format!("slow {cluster} 3000")).await?;
+    }
+    Ok(())
+}
+
+/// Fails if a process on one of these clusters has restarted.
+pub async fn assert_no_restarts(lab: &Lab, clusters: &[&str]) -> Result<()> {
+    for cluster in clusters {
+        for pod in lab.objects(cluster, "Pod", "").list("").await? {
+            let restarts = lab.processes.restarts(uid_of(&pod));
+            ensure!(
+                restarts == 0,
+                "{} on {cluster} restarted {restarts} times",
+                name_of(&pod)
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Waits in a lab that was slowed down. Its simulators are as slow as the operators, so the usual timeouts are too short.
+pub async fn until(what: &str, holds: impl AsyncFn() -> Result<bool>) -> Result<()> {
+    for _ in 0..360 {
+        if holds().await? {
+            return Ok(());
+        }
+        pass(7).await;
+    }
+    bail!("timed out waiting for {what}")
 }

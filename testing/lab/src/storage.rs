@@ -1,12 +1,11 @@
 //! The bytes behind the storage class `lab-block`: volumes of 4 KiB blocks, sparse, that outlive
 //! pods, processes and nodes of the lab.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-
-use crate::drbd::Metadata;
 
 /// Bytes in a block.
 pub const BLOCK_BYTES: usize = 4096;
@@ -113,8 +112,8 @@ pub struct Volume {
 struct VolumeInner {
     size_blocks: u64,
     blocks: BTreeMap<u64, Bytes>,
-    /// What `drbdadm create-md` has written, on a volume that serves as metadata device.
-    metadata: Option<Metadata>,
+    /// What a simulated driver keeps on the volume in place of blocks.
+    state: Option<Box<dyn Any + Send>>,
 }
 
 impl Volume {
@@ -124,7 +123,7 @@ impl Volume {
             inner: Arc::new(Mutex::new(VolumeInner {
                 size_blocks: size_bytes.div_ceil(BLOCK_BYTES as u64),
                 blocks: BTreeMap::new(),
-                metadata: None,
+                state: None,
             })),
         }
     }
@@ -175,7 +174,7 @@ impl Volume {
             inner: Arc::new(Mutex::new(VolumeInner {
                 size_blocks: inner.size_blocks,
                 blocks: inner.blocks.clone(),
-                metadata: inner.metadata.clone(),
+                state: None,
             })),
         }
     }
@@ -188,8 +187,14 @@ impl Volume {
             .insert((cluster.to_string(), pv.to_string()), self);
     }
 
-    pub(crate) fn metadata<T>(&self, look: impl FnOnce(&mut Option<Metadata>) -> T) -> T {
-        look(&mut lock(&self.inner).metadata)
+    /// Reads or changes what a simulated driver keeps on the volume. A volume holds one type of state.
+    pub fn driver_state<S: Default + Send + 'static, T>(
+        &self,
+        access: impl FnOnce(&mut S) -> T,
+    ) -> T {
+        let mut inner = lock(&self.inner);
+        let state = inner.state.get_or_insert_with(|| Box::new(S::default()));
+        access(state.downcast_mut().expect("a volume has one driver"))
     }
 }
 

@@ -1,5 +1,5 @@
-//! Processes of ours as programs of their own, to see what each takes of the machine. They reach the lab's API servers
-//! over TLS, and nobody reaches them.
+//! Runs Farshore's processes as programs of their own, to measure their memory and processor time. They reach the lab's
+//! API servers over TLS and serve no ports.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,14 +9,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use farshore_runtime::{CancellationToken, ProcessError};
 use tokio::process::Command;
 
-use crate::engine::{private, temporary};
+use crate::servers::{private, temporary};
 
 /// What a pod would listen at: all of them have one network here.
-const DOORS: [&str; 2] = ["METRICS_ADDRESS", "WEBHOOK_CERT_DIR"];
+const LISTENERS: [&str; 2] = ["METRICS_ADDRESS", "WEBHOOK_CERT_DIR"];
 
-/// Whether processes run apart, and which do; clones share it.
+/// Which processes run as programs of their own; clones share it.
 #[derive(Clone, Default)]
-pub struct Apart(Arc<Mutex<Inner>>);
+pub struct Subprocesses(Arc<Mutex<Inner>>);
 
 #[derive(Default)]
 struct Inner {
@@ -26,7 +26,7 @@ struct Inner {
     running: BTreeMap<(String, String), u32>,
 }
 
-impl Apart {
+impl Subprocesses {
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -36,7 +36,7 @@ impl Apart {
         self.lock().program = Some(program);
     }
 
-    /// The program, if processes run apart.
+    /// The program, if there is one.
     pub(crate) fn program(&self) -> Option<PathBuf> {
         self.lock().program.clone()
     }
@@ -62,10 +62,10 @@ impl Apart {
             ProcessError::new(format!("{image}: {what}: {e}"))
         };
         let folder = temporary().and_then(|path| private(&path));
-        let folder = Folder(folder.map_err(|e| failed("no folder", &e))?);
+        let folder = TempDir(folder.map_err(|e| failed("no folder", &e))?);
         let file = folder.0.join("kubeconfig");
         std::fs::write(&file, kubeconfig).map_err(|e| failed("writing its kubeconfig", &e))?;
-        env.retain(|name, _| !DOORS.contains(&name.as_str()));
+        env.retain(|name, _| !LISTENERS.contains(&name.as_str()));
         let mut child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
             .arg(&program)
@@ -96,10 +96,10 @@ impl Apart {
     }
 }
 
-/// A folder that goes with its process.
-struct Folder(PathBuf);
+/// A folder that is removed on drop.
+pub struct TempDir(pub(crate) PathBuf);
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }

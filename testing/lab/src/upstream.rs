@@ -10,7 +10,7 @@ use crate::objects::name_of;
 const VARIABLE: &str = "FARSHORE_UPSTREAM_CRDS";
 
 /// The CRD to install for a peer's kind: the real one if a folder is named, else the lab's own.
-pub(crate) fn or_own(own: Value) -> Result<Value> {
+pub fn or_own(own: Value) -> Result<Value> {
     match std::env::var_os(VARIABLE).filter(|folder| !folder.is_empty()) {
         // Farshore never writes an ApplicationSet, so its schema cannot refuse anything of ours.
         Some(folder) if own["spec"]["group"] != "argoproj.io" => {

@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use farshore_apiserver::{ApiBody, ApiServer};
 use farshore_runtime::kubeconfig::Stored;
-use farshore_runtime::{Connector, PatienceLayer};
+use farshore_runtime::{Connector, TimeoutLayer};
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use kube::Client;
@@ -18,6 +18,7 @@ use tower::{BoxError, Layer, Service};
 
 use crate::faults::{FaultLayer, Faults, Route};
 use crate::fence::Fence;
+use crate::topology::STORE;
 
 /// One cluster's API server as clients see it.
 #[derive(Clone)]
@@ -26,12 +27,9 @@ pub struct Endpoint {
     pub inside: Option<ApiServer>,
     /// Its URL in kubeconfigs.
     pub url: String,
-    /// PEM of the authority that signed its certificate; `None` within the process.
+    /// PEM of the CA that signed its certificate; `None` within the process.
     pub authority: Option<String>,
 }
-
-/// The name of the object store in faults.
-pub const STORE: &str = "store";
 
 /// All API servers of the lab, the faults on the way to them, and its object stores by URL.
 #[derive(Clone, Default)]
@@ -84,10 +82,10 @@ impl Wire {
     ) -> anyhow::Result<Client> {
         let endpoint = self.known(cluster)?;
         if let (None, Some(server)) = (&endpoint.authority, &endpoint.inside) {
-            return Ok(self.suffering(server.service(Some(token)), cluster, fence));
+            return Ok(self.faulty_client(server.service(Some(token)), cluster, fence));
         }
         let client = self.network(cluster, token).await?;
-        Ok(self.suffering(as_server(client), cluster, fence))
+        Ok(self.faulty_client(as_server(client), cluster, fence))
     }
 
     /// A client for the lab's own parts, which suffer no faults: within the process where the server
@@ -96,7 +94,7 @@ impl Wire {
         match self.known(cluster)?.inside {
             Some(server) => {
                 let server = server.service(Some(token));
-                Ok(Client::new(PatienceLayer.layer(server), "default"))
+                Ok(Client::new(TimeoutLayer.layer(server), "default"))
             }
             None => self.network(cluster, token).await,
         }
@@ -120,22 +118,22 @@ impl Wire {
         if endpoints.values().any(|e| e.authority.is_some()) {
             return Connector::network_through(Arc::new(move |url, client| {
                 if wire.store_at(url).is_some() {
-                    return wire.suffering(as_server(client), STORE, &fence);
+                    return wire.faulty_client(as_server(client), STORE, &fence);
                 }
                 // A server that is none of the lab's goes by its address.
                 let cluster = wire
                     .at(url)
                     .map_or_else(|| url.to_owned(), |(cluster, _)| cluster);
-                wire.suffering(as_server(client), &cluster, &fence)
+                wire.faulty_client(as_server(client), &cluster, &fence)
             }));
         }
         Connector::in_process(Arc::new(move |url, token| {
             if let Some(store) = wire.store_at(url) {
-                return Some(wire.suffering(as_server(store), STORE, &fence));
+                return Some(wire.faulty_client(as_server(store), STORE, &fence));
             }
             let (cluster, endpoint) = wire.at(url)?;
             let server = endpoint.inside?.service(token);
-            Some(wire.suffering(server, &cluster, &fence))
+            Some(wire.faulty_client(server, &cluster, &fence))
         }))
     }
 
@@ -149,7 +147,7 @@ impl Wire {
     }
 
     /// A client of a process: its requests meet the faults on the way to the server, and end with it.
-    fn suffering<S>(&self, server: S, cluster: &str, fence: &Fence) -> Client
+    fn faulty_client<S>(&self, server: S, cluster: &str, fence: &Fence) -> Client
     where
         S: Service<Request<Body>, Response = Response<ApiBody>, Error = BoxError>,
         S: Clone + Send + 'static,
@@ -165,7 +163,7 @@ impl Wire {
             },
         };
         let wire = fence.layer(faulty.layer(server));
-        Client::new(PatienceLayer.layer(wire), "default")
+        Client::new(TimeoutLayer.layer(wire), "default")
     }
 
     /// A kubeconfig with one context for each `(cluster, token)`; the first is the current one.

@@ -1,5 +1,4 @@
-//! How one world goes on in many ways: its process is forked for each schedule that it is given, so that each
-//! goes on from the same moment.
+//! Forks the process at a checkpoint, once for each schedule, so that all their runs continue from the same state.
 
 use std::hash::RandomState;
 use std::io::Write;
@@ -7,9 +6,9 @@ use std::io::Write;
 use farshore_detshim::fork::{self, Ended};
 
 use crate::outcome::Outcome;
-use crate::script::Script;
+use crate::schedule::AnySchedule;
 
-/// How long a stem or a branch may take on the clock on the wall, in seconds, before it counts as hung.
+/// Real seconds after which a checkpoint or a run counts as hung.
 pub const WALL_LIMIT: u32 = 600;
 
 /// From now on all that is random in this thread is a function of `seed`.
@@ -19,28 +18,34 @@ pub fn reseed(seed: u64) {
 }
 
 /// Moves the keys of the maps that are made from now on. `std` draws them once in the life of a thread and
-/// counts up from there, so that otherwise all branches of a stem would see one order of things.
+/// counts up from there, so that otherwise all runs of a checkpoint would see one order of things.
 fn shuffle(seed: u64) {
     for _ in 0..seed % 4096 {
         std::hint::black_box(RandomState::new());
     }
 }
 
-/// How a world goes on once it has come about.
-pub struct Branches<S> {
+/// The schedules that continue from one checkpoint.
+pub struct Forks<S> {
     first: Option<S>,
 }
 
-impl<S: Script> Branches<S> {
-    /// Those of a world that comes about for a first schedule.
+impl<S: AnySchedule> Forks<S> {
+    /// Begins with the schedule that the checkpoint was taken from.
     pub fn of(first: S) -> Self {
         Self { first: Some(first) }
     }
 
+    /// As [`Self::fork`], for a lab that did not start: every schedule fails.
+    pub fn fail_to_start(&mut self, error: &anyhow::Error) -> Option<Outcome> {
+        self.fork()?;
+        Some(Outcome::broken("starts", format!("{error:#}")))
+    }
+
     /// Waits for schedules and returns once for each, each time in a child of this process; in this
     /// process itself, returns nothing when there are no more.
-    pub fn branch(&mut self) -> Option<S> {
-        // While nobody asks for anything, nothing hangs.
+    pub fn fork(&mut self) -> Option<S> {
+        // Waiting for a schedule has no time limit.
         fork::end_within(0);
         loop {
             let schedule = self.first.take().or_else(read)?;
@@ -48,30 +53,31 @@ impl<S: Script> Branches<S> {
                 match fork::fork().and_then(|child| child.map(fork::Child::wait).transpose()) {
                     Ok(None) => {
                         fork::end_within(WALL_LIMIT);
-                        reseed(schedule.branch_seed());
-                        shuffle(schedule.branch_seed());
+                        reseed(schedule.fork_seed());
+                        shuffle(schedule.fork_seed());
                         return Some(schedule);
                     }
                     Ok(Some(Ended::Code(0))) => continue,
-                    Ok(Some(Ended::TimedOut)) => {
-                        Outcome::broken("hangs", format!("no end within {WALL_LIMIT} s"))
-                    }
+                    Ok(Some(Ended::TimedOut)) => Outcome::broken(
+                        "hangs",
+                        format!("timed out after {WALL_LIMIT} s of real time"),
+                    ),
                     Ok(Some(ended)) => Outcome::broken("dies", format!("{ended:?}")),
-                    Err(error) => Outcome::broken("starts", format!("forking the world: {error}")),
+                    Err(error) => Outcome::broken("starts", format!("cannot fork: {error}")),
                 };
             answer(&broken);
         }
     }
 }
 
-/// The next schedule; none when nobody will ask for any more.
-pub fn read<S: Script>() -> Option<S> {
+/// The next schedule on stdin, if there is one.
+pub fn read<S: AnySchedule>() -> Option<S> {
     let mut line = String::new();
     std::io::stdin().read_line(&mut line).ok()?;
     serde_json::from_str(&line).ok()
 }
 
-/// Tells whoever asked.
+/// Writes an outcome to stdout.
 pub fn answer(outcome: &Outcome) {
     let mut out = std::io::stdout().lock();
     let written = serde_json::to_writer(&mut out, outcome)
@@ -79,7 +85,7 @@ pub fn answer(outcome: &Outcome) {
         .and_then(|()| out.write_all(b"\n"))
         .and_then(|()| out.flush());
     if written.is_err() {
-        // Who asked is gone.
+        // The runner has ended.
         fork::leave(1);
     }
 }

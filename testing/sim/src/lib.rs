@@ -1,20 +1,17 @@
-//! Disasters, rehearsed: the whole lab in virtual time, faults drawn from a seed, the safety
-//! invariants checked at every write. One seed, one history.
+//! Deterministic simulation: a whole lab in virtual time, with faults generated from a seed and the safety invariants
+//! checked at every write. One seed gives one run.
+//!
+//! This crate links no engine. Each engine implements [`simulation::Simulation`].
 
-pub mod branches;
-pub mod checker;
-pub mod court;
-pub mod draw;
-pub mod histories;
+pub mod faults;
+pub mod forks;
 pub mod model;
-pub mod moments;
 pub mod outcome;
-pub mod ramen;
+pub mod runner;
 pub mod schedule;
-pub mod script;
 pub mod serve;
 pub mod shrink;
-pub mod stage;
-pub mod testudo;
+pub mod simulation;
+pub mod steps;
 pub mod trace;
-pub mod world;
+pub mod worker;

@@ -1,22 +1,8 @@
-//! What the checker knows of the world: the newest state of the objects that matter, as committed.
+//! The checkers' view of the clusters: the newest committed state of each object.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-
-/// Kinds that are kept.
-const KINDS: [&str; 10] = [
-    "ProtectionGroup",
-    "ProtectionRequest",
-    "ReplicationGroupStatus",
-    "DRBDResource",
-    "FailoverRequest",
-    "Lease",
-    "PersistentVolumeClaim",
-    "TestFailover",
-    "Namespace",
-    "VolumeSnapshot",
-];
 
 /// Newest states, by cluster, kind and `namespace/name`.
 #[derive(Default)]
@@ -45,14 +31,7 @@ pub fn key(object: &Value) -> String {
 }
 
 impl Model {
-    /// Takes a change in.
-    pub fn take(&mut self, cluster: &str, object: &Value, deleted: bool) {
-        if KINDS.contains(&text(object, "/kind")) {
-            self.keep(cluster, object, deleted);
-        }
-    }
-
-    /// Takes in a change of whatever kind, and returns the state before it.
+    /// Takes in a change, and returns the state before it.
     pub fn keep(&mut self, cluster: &str, object: &Value, deleted: bool) -> Option<Value> {
         let place = (cluster.into(), text(object, "/kind").into(), key(object));
         if deleted {
@@ -75,25 +54,5 @@ impl Model {
             .range(from..)
             .take_while(move |((c, k, _), _)| *c == cluster && *k == kind)
             .map(|(_, object)| object)
-    }
-
-    /// The DRBDResource of a VM on a cluster.
-    pub fn resource(&self, cluster: &str, namespace: &str, vm: &str) -> Option<&Value> {
-        self.all(cluster, "DRBDResource").find(|r| {
-            text(r, "/metadata/namespace") == namespace && text(r, "/spec/vmRef/name") == vm
-        })
-    }
-
-    /// The FailoverRequest that holds a group's lock.
-    pub fn holder(&self, namespace: &str, group: &str) -> Option<&Value> {
-        let lease = format!("{namespace}/{}", farshore_api::names::failover_lock(group));
-        let holder = text(self.get("hub", "Lease", &lease)?, "/spec/holderIdentity");
-        self.failover(holder)
-    }
-
-    /// A FailoverRequest by its UID.
-    pub fn failover(&self, uid: &str) -> Option<&Value> {
-        let mut all = self.all("hub", "FailoverRequest");
-        all.find(|f| !uid.is_empty() && text(f, "/metadata/uid") == uid)
     }
 }

@@ -1,31 +1,31 @@
-//! What a history ends with.
+//! The result of a run.
 
 use serde::{Deserialize, Serialize};
 
-/// A broken promise.
+/// A violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// Which one.
+    /// The name of the invariant.
     pub invariant: String,
     /// What was seen, with its time.
     pub text: String,
 }
 
-/// What became of one history.
+/// The result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Broken promises, in order.
+    /// Broken invariants, in order.
     pub violations: Vec<Violation>,
     /// The log.
     pub lines: Vec<String>,
-    /// Virtual time that passed, in seconds, with that of the stem.
+    /// Virtual time that passed, in seconds, including the time up to the checkpoint.
     pub seconds: f64,
-    /// Virtual time that passed in the stem, in seconds.
-    pub stem_seconds: f64,
+    /// Virtual time up to the checkpoint, in seconds.
+    pub checkpoint_seconds: f64,
 }
 
 impl Outcome {
-    /// A history that did not come to its end.
+    /// A run that did not come to its end.
     pub fn broken(invariant: &str, text: String) -> Self {
         let invariant = invariant.into();
         Self {
@@ -42,3 +42,6 @@ pub fn difference(one: &[String], other: &[String]) -> Option<(usize, String, St
     let line = |log: &[String]| log.get(at).cloned().unwrap_or_else(end);
     Some((at, line(one), line(other)))
 }
+
+/// The name of an invariant, and how it was violated.
+pub type Broken = (&'static str, String);

@@ -1,93 +1,100 @@
-//! Runs many histories on all threads and judges them: once each, and then once more, since the same seed must give the
-//! same log. The second round comes after the first, so that what there is no time for is the comparison.
+//! Executes many runs on all threads: each once, and then a second time, since the same seed must give the same log.
+//! The second round comes last, so that a time limit cuts the comparison first.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::histories::Histories;
 use crate::outcome::{self, Outcome, Violation};
-use crate::script::Script;
+use crate::schedule::AnySchedule;
+use crate::simulation::Simulation;
 use crate::trace;
+use crate::worker::Worker;
 
-/// Longest run of histories of one stem: so that no thread is left with all of them.
-const RUN: usize = 64;
+/// The most runs of one checkpoint that go to one thread.
+const BATCH: usize = 64;
 
-/// How often it is told how far all is.
+/// How often progress is printed.
 const PROGRESS: Duration = Duration::from_secs(60);
 
-/// How histories are judged.
-pub struct Court<'a, S> {
+/// The settings of a set of runs.
+pub struct Runner<'a, E: Simulation> {
     /// `farshore-sim`.
     pub program: &'a Path,
-    /// Histories at a time.
+    /// Runs at a time.
     pub threads: usize,
     /// 1, or 2 with the comparison.
     pub rounds: usize,
-    /// Time after which no more histories begin.
+    /// Time after which no more runs begin.
     pub within: Option<Duration>,
-    /// Whether the first broken promise ends it.
+    /// Whether to stop at the first violation.
     pub first: bool,
     /// What the processes log, as in RUST_LOG.
     pub log: &'a str,
-    /// Hears of each history.
-    pub tell: &'a (dyn Fn(&S, &Outcome) + Sync),
+    /// Called with the outcome of each run.
+    pub on_outcome: &'a (dyn Fn(&E::Schedule, &Outcome) + Sync),
 }
 
-/// What came out.
-pub struct Verdict<S> {
-    /// Those that broke a promise, by seed.
+/// The result of a set of runs.
+pub struct Report<S> {
+    /// The schedules with a violation, by seed.
     pub failed: Vec<S>,
-    /// Seeds that were not run, in order.
+    /// Seeds that were not batch, in order.
     pub late: Vec<u64>,
     /// Seeds that were not run a second time, in order.
     pub once: Vec<u64>,
-    /// Histories that were run, repetitions included.
-    pub histories: usize,
+    /// Runs that were batch, repetitions included.
+    pub runs: usize,
     simulated: f64,
     wall: f64,
 }
 
-impl<S> Verdict<S> {
+impl<S> Report<S> {
     /// How fast it was.
-    pub fn figures(&self, threads: usize) -> String {
+    pub fn throughput(&self, threads: usize) -> String {
         let Self {
-            histories,
+            runs,
             simulated,
             wall,
             ..
         } = self;
         format!(
-            "{histories} histories in {wall:.0} s on {threads} threads: {:.0} histories and {:.1} simulated hours per minute, {:.0} simulated seconds per second and thread",
-            *histories as f64 * 60.0 / wall,
+            "{runs} runs in {wall:.0} s on {threads} threads: {:.0} runs and {:.1} simulated hours per minute, {:.0} times real time per thread",
+            *runs as f64 * 60.0 / wall,
             simulated / wall / 60.0,
             simulated / wall / threads as f64
         )
     }
 }
 
-/// Histories that share a stem and are run one after the other; in the second round, too.
-struct Run<S> {
+/// Runs that share a checkpoint and one worker.
+struct Batch<S> {
     schedules: Vec<S>,
     again: bool,
 }
 
-/// The runs of these schedules, each of one stem.
-fn runs<S: Script>(schedules: impl IntoIterator<Item = S>, rounds: usize) -> VecDeque<Run<S>> {
-    let mut runs: Vec<Vec<S>> = Vec::new();
+/// Groups schedules into batches.
+fn batches<S: AnySchedule>(
+    schedules: impl IntoIterator<Item = S>,
+    rounds: usize,
+) -> VecDeque<Batch<S>> {
+    let mut batches: Vec<Vec<S>> = Vec::new();
     for schedule in schedules {
-        let same = |run: &&mut Vec<S>| {
-            run.len() < RUN && run.first().is_some_and(|s| s.stem() == schedule.stem())
+        let same = |batch: &&mut Vec<S>| {
+            batch.len() < BATCH
+                && batch
+                    .first()
+                    .is_some_and(|s| s.checkpoint() == schedule.checkpoint())
         };
-        match runs.iter_mut().rev().find(same) {
-            Some(run) => run.push(schedule),
-            None => runs.push(vec![schedule]),
+        match batches.iter_mut().rev().find(same) {
+            Some(batch) => batch.push(schedule),
+            None => batches.push(vec![schedule]),
         }
     }
     (0..rounds)
         .flat_map(|round| {
-            runs.iter().map(move |r| Run {
+            batches.iter().map(move |r| Batch {
                 schedules: r.clone(),
                 again: round > 0,
             })
@@ -97,49 +104,46 @@ fn runs<S: Script>(schedules: impl IntoIterator<Item = S>, rounds: usize) -> Vec
 
 /// What all threads share.
 struct Shared<S> {
-    left: VecDeque<Run<S>>,
-    /// Histories in all rounds.
+    left: VecDeque<Batch<S>>,
+    /// Runs in all rounds.
     all: usize,
-    /// When it was told last how far all is.
-    told: Instant,
+    /// When progress was last printed.
+    reported: Instant,
     /// Hashes of the logs, by seed.
     logs: BTreeMap<u64, u64>,
-    verdict: Verdict<S>,
+    report: Report<S>,
 }
 
-impl<S: Script> Court<'_, S> {
-    /// Judges histories.
+impl<S: AnySchedule, E: Simulation<Schedule = S>> Runner<'_, E> {
+    /// Executes the runs of these schedules.
     ///
     /// # Errors
     /// The program does not start.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "this is outside of all histories"
-    )]
-    pub fn judge(&self, schedules: impl IntoIterator<Item = S>) -> anyhow::Result<Verdict<S>> {
+    #[expect(clippy::disallowed_methods, reason = "this is outside of all runs")]
+    pub fn run_all(&self, schedules: impl IntoIterator<Item = S>) -> anyhow::Result<Report<S>> {
         let begun = Instant::now();
         let over = || self.within.is_some_and(|limit| begun.elapsed() >= limit);
-        let left = runs(schedules, self.rounds);
+        let left = batches(schedules, self.rounds);
         let shared = Mutex::new(Shared {
-            all: left.iter().map(|run| run.schedules.len()).sum(),
-            told: begun,
+            all: left.iter().map(|batch| batch.schedules.len()).sum(),
+            reported: begun,
             left,
             logs: BTreeMap::new(),
-            verdict: Verdict {
+            report: Report {
                 failed: Vec::new(),
                 late: Vec::new(),
                 once: Vec::new(),
-                histories: 0,
+                runs: 0,
                 simulated: 0.0,
                 wall: 0.0,
             },
         });
         let work = || -> anyhow::Result<()> {
             loop {
-                let Some(run) = lock(&shared).left.pop_front() else {
+                let Some(batch) = lock(&shared).left.pop_front() else {
                     return Ok(());
                 };
-                self.follow(&run, &over, &shared)?;
+                self.run_batch(&batch, &over, &shared)?;
             }
         };
         std::thread::scope(|scope| {
@@ -147,101 +151,106 @@ impl<S: Script> Court<'_, S> {
             all.into_iter()
                 .try_for_each(|thread| thread.join().unwrap_or_else(|_| anyhow::bail!("panicked")))
         })?;
-        let mut verdict = shared
+        let mut report = shared
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
-            .verdict;
-        verdict.wall = begun.elapsed().as_secs_f64();
-        verdict.failed.sort_by_key(S::seed);
-        verdict.failed.dedup_by_key(|s| s.seed());
-        verdict.late.sort_unstable();
-        verdict
+            .report;
+        report.wall = begun.elapsed().as_secs_f64();
+        report.failed.sort_by_key(S::seed);
+        report.failed.dedup_by_key(|s| s.seed());
+        report.late.sort_unstable();
+        report
             .once
-            .retain(|seed| verdict.late.binary_search(seed).is_err());
-        verdict.once.sort_unstable();
-        Ok(verdict)
+            .retain(|seed| report.late.binary_search(seed).is_err());
+        report.once.sort_unstable();
+        Ok(report)
     }
 
-    /// Runs a run, or as much of it as there is time for.
-    fn follow(
+    /// Runs a batch, or as much of it as there is time for.
+    fn run_batch(
         &self,
-        run: &Run<S>,
+        batch: &Batch<S>,
         over: &dyn Fn() -> bool,
         shared: &Mutex<Shared<S>>,
     ) -> anyhow::Result<()> {
-        let mut histories = None;
-        for schedule in &run.schedules {
+        let mut worker = None;
+        for schedule in &batch.schedules {
             let mut now = lock(shared);
-            if over() || self.first && !now.verdict.failed.is_empty() {
-                let late = if run.again {
-                    &mut now.verdict.once
+            if over() || self.first && !now.report.failed.is_empty() {
+                let late = if batch.again {
+                    &mut now.report.once
                 } else {
-                    &mut now.verdict.late
+                    &mut now.report.late
                 };
                 late.push(schedule.seed());
                 continue;
             }
             drop(now);
-            let first = histories.is_none();
-            let histories = match &mut histories {
-                Some(histories) => histories,
-                none => none.insert(Histories::logging(
+            let first = worker.is_none();
+            let worker = match &mut worker {
+                Some(worker) => worker,
+                none => none.insert(Worker::<E>::start(
                     self.program,
-                    schedule.stem().clone(),
+                    schedule.checkpoint().clone(),
                     self.log,
                 )?),
             };
-            let mut outcome = histories.run(schedule);
+            let mut outcome = worker.run(schedule);
             let log = trace::hash(&outcome.lines);
-            // Whichever round ends later compares: the last histories of the first may still run in the second.
+            // Whichever round ends later compares: the last runs of the first may still run in the second.
             let before = lock(shared).logs.insert(schedule.seed(), log);
             if before.is_some_and(|before| before != log) {
                 outcome
                     .violations
-                    .extend(compare(self.program, schedule, &outcome)?.or_else(|| {
+                    .extend(compare::<E>(self.program, schedule, &outcome)?.or_else(|| {
                         let text =
-                            "the first run had another log than the second and a third".to_owned();
+                        "the log of the first run differs from that of the second and the third"
+                            .to_owned();
                         Some(Violation {
-                            invariant: ONE_HISTORY.into(),
+                            invariant: REPEATABLE.into(),
                             text,
                         })
                     }));
             }
-            if !run.again || !outcome.violations.is_empty() {
-                (self.tell)(schedule, &outcome);
+            if !batch.again || !outcome.violations.is_empty() {
+                (self.on_outcome)(schedule, &outcome);
             }
             let mut shared = lock(shared);
-            shared.verdict.histories += 1;
-            if shared.told.elapsed() >= PROGRESS {
-                shared.told += PROGRESS;
-                eprintln!("{} of {} histories", shared.verdict.histories, shared.all);
+            shared.report.runs += 1;
+            if shared.reported.elapsed() >= PROGRESS {
+                shared.reported += PROGRESS;
+                eprintln!("{} of {} runs", shared.report.runs, shared.all);
             }
-            shared.verdict.simulated +=
-                outcome.seconds - if first { 0.0 } else { outcome.stem_seconds };
+            shared.report.simulated += outcome.seconds
+                - if first {
+                    0.0
+                } else {
+                    outcome.checkpoint_seconds
+                };
             if !outcome.violations.is_empty() {
-                shared.verdict.failed.push(schedule.clone());
+                shared.report.failed.push(schedule.clone());
             }
         }
         Ok(())
     }
 }
 
-/// The invariant that one seed has one history.
-const ONE_HISTORY: &str = "one-history";
+/// The invariant that one seed always gives the same log.
+const REPEATABLE: &str = "repeatable";
 
-/// Runs a history once more, and says where its log differs from this one.
+/// Repeats a run, and reports where the two logs differ.
 ///
 /// # Errors
 /// `program` does not start.
-pub fn compare<S: Script>(
+pub fn compare<E: Simulation>(
     program: &Path,
-    schedule: &S,
+    schedule: &E::Schedule,
     one: &Outcome,
 ) -> anyhow::Result<Option<Violation>> {
-    let other = Histories::of(program, schedule.stem().clone())?.run(schedule);
+    let other = Worker::<E>::start(program, schedule.checkpoint().clone(), "off")?.run(schedule);
     let difference = outcome::difference(&one.lines, &other.lines);
     Ok(difference.map(|(line, one, other)| Violation {
-        invariant: ONE_HISTORY.into(),
+        invariant: REPEATABLE.into(),
         text: format!("line {line}\n    first:  {one}\n    second: {other}"),
     }))
 }

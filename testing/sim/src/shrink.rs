@@ -1,13 +1,13 @@
-//! Makes a schedule shorter while it still breaks the same promise.
+//! Shortens a schedule while it still violates the same invariant.
 
-use crate::script::Script;
+use crate::schedule::AnySchedule;
 
-/// Drops one thing after the other, as long as `breaks` still finds what is left guilty and has been asked at most
-/// `tries` times. Returns what is left, and what `breaks` said of it.
+/// Removes one action or fault after the other while `breaks` still returns something, with at most
+/// `tries` calls. Returns what is left, and the last result of `breaks`.
 ///
 /// # Errors
 /// Those of `breaks`.
-pub fn shrink<S: Script, T>(
+pub fn shrink<S: AnySchedule, T>(
     schedule: &S,
     tries: usize,
     mut breaks: impl FnMut(&S) -> anyhow::Result<Option<T>>,
@@ -22,53 +22,12 @@ pub fn shrink<S: Script, T>(
             at -= 1;
             left -= 1;
             let shorter = best.without(at);
-            if let Some(guilty) = breaks(&shorter)? {
-                (best, ended) = (shorter, Some(guilty));
+            if let Some(result) = breaks(&shorter)? {
+                (best, ended) = (shorter, Some(result));
             }
         }
         if best.size() == before || left == 0 {
             return Ok((best, ended));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::draw;
-    use crate::schedule::{Event, Schedule};
-
-    /// A promise that is broken by a schedule with both of these.
-    fn breaks_with(both: [&Event; 2]) -> impl Fn(&Schedule) -> anyhow::Result<Option<usize>> {
-        move |schedule| {
-            let events = &schedule.drill.events;
-            let guilty = both.iter().all(|event| events.contains(event));
-            Ok(guilty.then_some(schedule.size()))
-        }
-    }
-
-    #[test]
-    fn only_what_breaks_the_promise_is_left() {
-        let many = |s: &Schedule| s.drill.events.len() > 5;
-        let schedule = (0..).map(draw::schedule).find(many).unwrap();
-        let events = &schedule.drill.events;
-        let both = [&events[1], &events[4]];
-        let (short, said) = shrink(&schedule, 1000, breaks_with(both)).unwrap();
-        assert_eq!(short.drill.events.iter().collect::<Vec<_>>(), both);
-        assert_eq!((short.size(), said), (2, Some(2)));
-    }
-
-    #[test]
-    fn it_ends_with_its_tries_and_keeps_what_it_could_not_make_shorter() {
-        let schedule = draw::schedule(1);
-        let (same, said) = shrink(&schedule, 1000, |_| Ok(None::<()>)).unwrap();
-        assert_eq!((&same, said), (&schedule, None));
-        let mut asked = 0;
-        let count = |_: &Schedule| {
-            asked += 1;
-            Ok(Some(()))
-        };
-        shrink(&schedule, 3, count).unwrap();
-        assert_eq!(asked, 3);
     }
 }

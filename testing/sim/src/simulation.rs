@@ -1,29 +1,45 @@
-//! What the court, the forks and the shrinking need of a schedule, whichever product it is about.
+//! What an engine provides to be simulated.
 
-use std::fmt::Debug;
+use std::time::Duration;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use farshore_lab::lab::LabOptions;
 
-/// Everything that a history is a function of.
-pub trait Script: Clone + Serialize + DeserializeOwned + Send + 'static {
+use crate::forks::Forks;
+use crate::outcome::Outcome;
+use crate::schedule::AnySchedule;
+
+/// The checkpoint of an engine's schedules.
+pub type CheckpointOf<E> = <<E as Simulation>::Schedule as AnySchedule>::Checkpoint;
+
+/// The simulation of one engine.
+pub trait Simulation: 'static {
     /// Its value of `--story`.
     const STORY: &str;
-    /// The beginning that histories can share.
-    type Stem: Clone + Debug + PartialEq;
+    /// Parts of the log lines that are printed with a violation: the changes that matter.
+    const KEY_CHANGES: &[&str];
+    /// What users do and what goes wrong.
+    type Schedule: AnySchedule;
 
-    /// Its beginning.
-    fn stem(&self) -> &Self::Stem;
-    /// Seed of all that is random in the stem.
-    fn stem_seed(&self) -> u64;
-    /// The number by which the history is reported.
-    fn seed(&self) -> u64;
-    /// Seed of all that is random after the stem.
-    fn branch_seed(&self) -> u64 {
-        self.seed()
-    }
-    /// How many things happen.
-    fn size(&self) -> usize;
-    /// The same without the `at`-th thing that happens.
-    fn without(&self, at: usize) -> Self;
+    /// The schedule of a seed.
+    fn generate(seed: u64) -> Self::Schedule;
+    /// The flows whose crash points are enumerated, by name. They have no faults.
+    fn flows() -> Vec<(String, Self::Schedule)>;
+    /// A flow again, once for each crash point in its log.
+    fn crash_points(flow: &Self::Schedule, log: &[String]) -> Vec<Self::Schedule>;
+    /// Starts a lab in the current runtime, whose time is paused, brings it to the checkpoint, and calls
+    /// [`Forks::fork`]. Returns the outcome in each child process, and `None` in the parent.
+    fn run(
+        checkpoint: &CheckpointOf<Self>,
+        forks: &mut Forks<Self::Schedule>,
+    ) -> impl Future<Output = Option<Outcome>>;
+}
+
+/// The lab of a run.
+pub fn lab_options(seed: u64, nodes: usize) -> LabOptions {
+    let mut options = LabOptions::virtual_time(seed);
+    (options.nodes, options.webhooks) = (nodes, false);
+    options.timings.guest_write = Duration::from_millis(500);
+    // Heartbeats only cost time. The Leases of nodes last 40 s.
+    options.timings.node_heartbeat = Duration::from_secs(20);
+    options
 }

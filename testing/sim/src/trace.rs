@@ -1,25 +1,36 @@
-//! The log of a history: every request of our processes, every change on every cluster, everything
-//! that users did and that broke, in the order in which it happened.
+//! The log of a run: every request of our processes, every change on every cluster, and every action and fault, in order.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use farshore_apiserver::Commit;
 use farshore_lab::faults::Traffic;
+use farshore_lab::lab::Lab;
+use farshore_lab::topology::CLUSTERS;
 use serde_json::Value;
 use tokio::time::Instant;
+
+/// Kinds, and JSON pointers to the fields that the log shows of them. Both are separated by spaces.
+pub type Fields = &'static [(&'static str, &'static str)];
+
+const COMMON_FIELDS: Fields = &[
+    ("Lease", "/spec/holderIdentity"),
+    ("Event", "/reason /note"),
+];
 
 /// A log; clones share it.
 #[derive(Clone)]
 pub struct Trace {
     begun: Instant,
+    fields: Fields,
     lines: Arc<Mutex<Vec<String>>>,
 }
 
 impl Trace {
     /// An empty log whose times count from now.
-    pub fn new() -> Self {
+    pub fn new(fields: Fields) -> Self {
         Self {
+            fields,
             begun: Instant::now(),
             lines: Arc::default(),
         }
@@ -39,13 +50,35 @@ impl Trace {
         self.lock().push(line);
     }
 
-    /// Something that the simulation itself did.
-    pub fn did(&self, what: &str) {
+    /// Logs an action or a fault of the simulation.
+    pub fn event(&self, what: &str) {
         self.push(&format!("*** {what}"));
     }
 
-    /// A request on the wire.
-    pub fn passed(&self, traffic: &Traffic<'_>) {
+    /// From now on logs the requests and the changes of a lab, and passes each change on to `check`.
+    pub fn observe(
+        &self,
+        lab: &Lab,
+        check: impl Fn(&str, &Commit<'_>) + Clone + Send + Sync + 'static,
+    ) {
+        for cluster in CLUSTERS {
+            let (trace, check, server) = (
+                self.clone(),
+                check.clone(),
+                lab.cluster(cluster).server.embedded(),
+            );
+            server
+                .expect("a simulation has embedded servers")
+                .observe(move |commit| {
+                    trace.changed(cluster, commit);
+                    check(cluster, commit);
+                });
+        }
+        let trace = self.clone();
+        lab.faults().listen(move |traffic| trace.request(traffic));
+    }
+
+    fn request(&self, traffic: &Traffic<'_>) {
         let Traffic {
             route,
             method,
@@ -55,8 +88,7 @@ impl Trace {
         self.push(&format!("    {route} {method} {target} {outcome}"));
     }
 
-    /// A change on a cluster.
-    pub fn changed(&self, cluster: &str, commit: &Commit<'_>) {
+    fn changed(&self, cluster: &str, commit: &Commit<'_>) {
         let object = commit.object;
         let mut hasher = DefaultHasher::new();
         serde_json::to_vec(object)
@@ -75,7 +107,7 @@ impl Trace {
             text("/metadata/name"),
             commit.revision,
             hasher.finish(),
-            digest(object),
+            digest(self.fields, object),
         ));
     }
 
@@ -87,7 +119,7 @@ impl Trace {
 
 impl Default for Trace {
     fn default() -> Self {
-        Self::new()
+        Self::new(&[])
     }
 }
 
@@ -98,95 +130,47 @@ pub fn hash(lines: &[String]) -> u64 {
     hasher.finish()
 }
 
-/// What a reader wants to know of an object at a glance.
-fn digest(object: &Value) -> String {
-    let fields: &[&str] = match object["kind"].as_str().unwrap_or_default() {
-        "FailoverRequest" => &["/spec/targetCluster", "/status/state", "/status/message"],
-        "ProtectionGroup" => &[
-            "/spec/desiredState",
-            "/status/currentState",
-            "/status/activeCluster",
-        ],
-        "ProtectionRequest" => &["/spec/sourceCluster", "/status/phase"],
-        "TestFailover" => &["/status/phase"],
-        "DRBDResource" => &[
-            "/spec/role",
-            "/spec/roleEpoch",
-            "/status/role",
-            "/status/roleEpoch",
-            "/status/connectionState",
-            "/status/diskState",
-            "/status/message",
-        ],
-        "Lease" => &["/spec/holderIdentity"],
-        "VirtualMachine" => &["/spec/runStrategy", "/status/printableStatus"],
-        "VirtualMachineInstance" => &["/status/phase", "/metadata/deletionTimestamp"],
-        "DisasterInstance" => &[
-            "/status/fsmState",
-            "/status/primaryCluster",
-            "/status/standbyLock",
-            "/status/reason",
-        ],
-        "DisasterOperation" | "DisasterDrill" | "DataSync" | "ResourceSync" => {
-            &["/status/state", "/status/message"]
-        }
-        "AppRestore" => &["/status/status", "/status/message"],
-        "Backup" | "Restore" | "PodVolumeBackup" | "PodVolumeRestore" => &["/status/phase"],
-        "DRPlacementControl" => &[
-            "/spec/action",
-            "/status/primary/cluster",
-            "/status/primary/stage",
-            "/status/phase",
-            "/status/progression",
-            "/status/conditions/0/message",
-        ],
-        "VolumeReplicationGroup" | "VolumeGroupReplication" | "VolumeReplication" => &[
-            "/spec/replicationState",
-            "/spec/action",
-            "/status/state",
-            "/metadata/deletionTimestamp",
-            "/status/conditions/0/message",
-        ],
-        "PlacementDecision" | "PlacementRule" => &["/status/decisions"],
-        "Event" => &["/reason", "/note"],
-        _ => &[],
-    };
-    let told: Vec<String> = fields
-        .iter()
+/// The fields of an object that the log shows.
+fn digest(kinds: Fields, object: &Value) -> String {
+    let mut kinds = kinds.iter().chain(COMMON_FIELDS);
+    let fields = kinds.find(|(kinds, _)| kinds.split(' ').any(|kind| object["kind"] == kind));
+    let fields = fields.map_or("", |(_, fields)| fields);
+    let values: Vec<String> = fields
+        .split_whitespace()
         .filter_map(|at| match object.pointer(at)? {
             Value::String(text) => Some(text.clone()),
             other => Some(other.to_string()),
         })
         .collect();
-    if told.is_empty() {
+    if values.is_empty() {
         String::new()
     } else {
-        format!(" [{}]", told.join(", "))
+        format!(" [{}]", values.join(", "))
     }
 }
 
-/// The lines worth reading: what was done, and changes of what matters.
-pub fn story(lines: &[String]) -> Vec<&String> {
-    const KINDS: [&str; 15] = [
-        " DRPlacementControl ",
-        " PlacementDecision ",
-        "Replication ",
-        " VolumeReplicationGroup ",
-        " Disaster",
-        "Sync ",
-        "Restore ",
-        " Backup ",
-        "FailoverRequest",
-        "ProtectionGroup",
-        "ProtectionRequest",
-        "DRBDResource",
-        "VirtualMachine",
-        "Node ",
-        "Lease dr-metro/failover",
-    ];
-    let worth = |line: &&String| {
-        line.contains(" *** ")
-            || (line.contains("   + ") && KINDS.iter().any(|kind| line.contains(kind)))
-    };
-    lines.iter().filter(worth).collect()
+/// The lines worth reading: actions, faults, and the changes that contain one of `key_changes`.
+pub fn summary<'a>(lines: &'a [String], key_changes: &[&str]) -> Vec<&'a String> {
+    let is_key =
+        |line: &str| line.contains("   + ") && key_changes.iter().any(|key| line.contains(key));
+    lines
+        .iter()
+        .filter(|line| line.contains(" *** ") || is_key(line))
+        .collect()
+}
+
+/// Time of a line in milliseconds, and the rest.
+pub fn split(line: &str) -> Option<(u64, &str)> {
+    let (time, what) = line.trim_start().split_once(' ')?;
+    let seconds: f64 = time.parse().ok()?;
+    Some(((seconds * 1000.0) as u64, what))
+}
+
+/// The process and cluster of a line that logs a write: `tsr-manager@hub -> east PATCH …`.
+pub fn writer(line: &str) -> Option<(String, String)> {
+    let (from, asked) = line.trim_start().split_once(" -> ")?;
+    let (process, cluster) = from.split_once('@')?;
+    let method = asked.split(' ').nth(1)?;
+    let reads = ["GET", "HEAD", "OPTIONS"].contains(&method);
+    (!reads).then(|| (process.into(), cluster.into()))
 }

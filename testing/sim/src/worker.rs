@@ -1,4 +1,4 @@
-//! Runs histories that share a stem, in a process of theirs.
+//! A child process that executes the runs of one checkpoint.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -7,57 +7,51 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use anyhow::Context;
 
 use crate::outcome::Outcome;
-use crate::script::Script;
+use crate::schedule::AnySchedule;
+use crate::simulation::{CheckpointOf, Simulation};
 
 /// The argument with which `farshore-sim` is such a process.
-pub const SERVE: &str = "--serve-stem";
+pub const SERVE: &str = "--worker";
 
-/// Histories of one stem. The stem grows with the first of them.
-pub struct Histories<S: Script> {
-    stem: S::Stem,
+/// A worker process. It reaches the checkpoint with its first run.
+pub struct Worker<E: Simulation> {
+    checkpoint: CheckpointOf<E>,
     process: Child,
     schedules: ChildStdin,
     outcomes: BufReader<ChildStdout>,
 }
 
-impl<S: Script> Histories<S> {
-    /// Starts `program`, which is `farshore-sim`, for histories of `stem`.
-    ///
-    /// # Errors
-    /// The program does not start.
-    pub fn of(program: &Path, stem: S::Stem) -> anyhow::Result<Self> {
-        Self::logging(program, stem, "off")
-    }
-
-    /// The same, with the log of the processes on stderr, as in RUST_LOG.
-    ///
-    /// # Errors
-    /// The program does not start.
-    pub fn logging(program: &Path, stem: S::Stem, log: &str) -> anyhow::Result<Self> {
+impl<E: Simulation> Worker<E> {
+    /// Starts `program`, which is `farshore-sim`. `log` is the filter of its log on stderr.
+    pub fn start(program: &Path, checkpoint: CheckpointOf<E>, log: &str) -> anyhow::Result<Self> {
         let mut process = Command::new(program)
-            .args([SERVE, "--story", S::STORY, "--log", log])
+            .args([SERVE, "--story", E::STORY, "--log", log])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
             .with_context(|| format!("starting {}", program.display()))?;
-        let schedules = process.stdin.take().context("no way to it")?;
-        let outcomes = BufReader::new(process.stdout.take().context("no way from it")?);
+        let schedules = process.stdin.take().context("the worker has no stdin")?;
+        let outcomes = BufReader::new(process.stdout.take().context("the worker has no stdout")?);
         Ok(Self {
-            stem,
+            checkpoint,
             process,
             schedules,
             outcomes,
         })
     }
 
-    /// The stem.
-    pub fn stem(&self) -> &S::Stem {
-        &self.stem
+    /// The checkpoint.
+    pub fn checkpoint(&self) -> &CheckpointOf<E> {
+        &self.checkpoint
     }
 
-    /// Runs one from the end of the stem to its own end.
-    pub fn run(&mut self, schedule: &S) -> Outcome {
-        assert_eq!(*schedule.stem(), self.stem, "a history has one stem");
+    /// Executes one run from the checkpoint.
+    pub fn run(&mut self, schedule: &E::Schedule) -> Outcome {
+        assert_eq!(
+            *schedule.checkpoint(),
+            self.checkpoint,
+            "a worker has one checkpoint"
+        );
         let asked = serde_json::to_string(schedule)
             .map_err(std::io::Error::from)
             .and_then(|line| writeln!(self.schedules, "{line}"))
@@ -72,14 +66,14 @@ impl<S: Script> Histories<S> {
                 let _ = self.process.kill();
                 let ended = self.process.wait();
                 let ended = ended.map_or_else(|e| e.to_string(), |status| status.to_string());
-                let text = format!("the process of the stem said nothing more: {ended}");
+                let text = format!("the worker process ended without a result: {ended}");
                 Outcome::broken("dies", text)
             }
         }
     }
 }
 
-impl<S: Script> Drop for Histories<S> {
+impl<E: Simulation> Drop for Worker<E> {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();

@@ -1,74 +1,77 @@
-//! `farshore-sim`: rehearses disasters, one for each seed.
+//! `farshore-sim`: deterministic simulation of each engine, one run for each seed.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Parser;
-use farshore_sim::court::{self, Court};
-use farshore_sim::histories::{Histories, SERVE};
+use farshore_lab::rng::Rng;
+use farshore_ramen_sim::Ramen;
 use farshore_sim::outcome::{Outcome, Violation};
-use farshore_sim::schedule::Schedule;
-use farshore_sim::script::Script;
-use farshore_sim::{draw, moments, ramen, serve, shrink, stage, testudo, trace, world};
+use farshore_sim::runner::{self, Runner};
+use farshore_sim::schedule::AnySchedule;
+use farshore_sim::simulation::Simulation;
+use farshore_sim::worker::{SERVE, Worker};
+use farshore_sim::{serve, shrink, trace};
+use farshore_site_recovery_sim::SiteRecovery;
+use farshore_site_recovery_sim::generate::with_a_lost_site;
+use farshore_testudo_sim::Testudo;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Histories that are run to make a schedule shorter.
+/// The most runs that are spent on shortening a schedule.
 const TRIES: usize = 60;
 
 #[derive(Parser)]
 #[command(
     name = "farshore-sim",
     version,
-    about = "Rehearses disasters in virtual time: one seed, one history, every promise checked"
+    about = "Simulate disasters in virtual time and check the safety invariants. One seed gives one run"
 )]
 struct Cli {
-    /// Whose disasters.
+    /// The engine to simulate.
     #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
     story: Story,
-    /// Seeds to run, `A..B` without B; 0..100 unless given. With --every-moment, only the histories of these numbers.
+    /// Seeds to run, as `A..B` (B is excluded). Default: 0..100. With --every-moment, the numbers of the crash points.
     #[arg(long, value_parser = seeds)]
     seeds: Option<Range<u64>>,
-    /// Histories at a time; 0 for one on each core.
+    /// Number of parallel runs; 0 means one per core.
     #[arg(long, default_value_t = 0)]
     threads: usize,
-    /// In place of seeds, disturb a protection, a planned and an unplanned failover and a test of one at every moment:
-    /// each process dies at each of its writes, the link and each API server go away in each state. For Testudo: syncs,
-    /// failovers, a reprotect, an undo and a drill; either site and the object store go away. For Ramen: each
-    /// flow of a global group on both transports; each cluster goes away.
+    /// Run every crash point instead of seeds: each process dies at each of its writes, and each cluster, link or
+    /// object store goes down in each state of the engine's main flows.
     #[arg(long, conflicts_with = "schedule")]
     every_moment: bool,
-    /// In each history, a site loses power and is left by an unplanned failover.
+    /// Site Recovery only: lose a site in every run, followed by an unplanned failover.
     #[arg(long)]
     lost_sites: bool,
-    /// Print the log of each history.
+    /// Print the log of each run.
     #[arg(long)]
     trace: bool,
-    /// Replay a schedule, as a violation prints it, in place of seeds.
+    /// Replay a schedule from a file instead of seeds. A violation prints its schedule.
     #[arg(long)]
     schedule: Option<PathBuf>,
-    /// Run each history once, without comparing it to its repetition in a second round.
+    /// Run each seed once. By default it runs twice, and the two logs must be equal.
     #[arg(long)]
     once: bool,
     /// Stop at the first violation.
     #[arg(long)]
     first: bool,
-    /// Begin no more seeds after so many seconds, and say which were left out.
+    /// Start no more runs after this time, and list the seeds that were skipped.
     #[arg(long, value_name = "SECONDS")]
     within: Option<u64>,
-    /// Print violations as they were found, without looking for a shorter schedule.
+    /// Do not search for a shorter schedule with the same violation.
     #[arg(long)]
     no_shrink: bool,
-    /// What the processes log to stderr, as in RUST_LOG.
+    /// Log filter for stderr, in the syntax of RUST_LOG.
     #[arg(long, env = "FARSHORE_LOG", default_value = "off")]
     log: String,
-    /// Be a process in which the histories of one stem run.
+    /// Be the worker process of one checkpoint.
     #[arg(long = SERVE.trim_start_matches('-'), hide = true)]
-    serve_stem: bool,
+    worker: bool,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -81,8 +84,11 @@ enum Story {
 fn seeds(text: &str) -> Result<Range<u64>, String> {
     let (from, to) = text
         .split_once("..")
-        .ok_or("seeds are given as A..B, for example 0..100")?;
-    let number = |t: &str| t.parse::<u64>().map_err(|_| format!("{t:?} is no number"));
+        .ok_or("expected A..B, such as 0..100")?;
+    let number = |t: &str| {
+        t.parse::<u64>()
+            .map_err(|_| format!("{t:?} is not a number"))
+    };
     Ok(number(from)?..number(to)?)
 }
 
@@ -94,14 +100,16 @@ fn main() -> ExitCode {
         .with_writer(std::io::stderr)
         .without_time()
         .init();
-    if cli.serve_stem {
-        return match cli.story {
-            Story::SiteRecovery => serve::serve(world::history),
-            Story::Testudo => serve::serve(testudo::world::history),
-            Story::Ramen => serve::serve(ramen::world::history),
-        };
-    }
-    match run(&cli) {
+    let passed = match cli.story {
+        Story::SiteRecovery if cli.lost_sites => run::<SiteRecovery>(&cli, with_a_lost_site),
+        _ if cli.lost_sites => Err(anyhow::anyhow!(
+            "--lost-sites applies only to Site Recovery; the other engines lose sites by default"
+        )),
+        Story::SiteRecovery => run::<SiteRecovery>(&cli, SiteRecovery::generate),
+        Story::Testudo => run::<Testudo>(&cli, Testudo::generate),
+        Story::Ramen => run::<Ramen>(&cli, Ramen::generate),
+    };
+    match passed {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -111,145 +119,113 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(cli: &Cli) -> anyhow::Result<bool> {
-    let program = std::env::current_exe().context("finding this program")?;
-    let seeds = cli.seeds.clone().unwrap_or(0..100);
-    match (cli.story, &cli.schedule) {
-        (Story::SiteRecovery, Some(file)) => replay::<Schedule>(cli, &program, file),
-        (Story::SiteRecovery, None) if cli.every_moment => every_moment(cli, &program),
-        (Story::SiteRecovery, None) if cli.lost_sites => {
-            judge(cli, &program, seeds.map(draw::with_a_lost_site))
-        }
-        (Story::SiteRecovery, None) => judge(cli, &program, seeds.map(draw::schedule)),
-        (_, _) if cli.lost_sites => {
-            bail!("--lost-sites is for Site Recovery; the other stories lose sites without it")
-        }
-        (Story::Testudo, Some(file)) => replay::<testudo::schedule::Schedule>(cli, &program, file),
-        (Story::Testudo, None) if cli.every_moment => {
-            use testudo::moments::{disturbed, stories};
-            every_scene(cli, &program, stories(), disturbed, |s| &mut s.seed)
-        }
-        (Story::Testudo, None) => judge(cli, &program, seeds.map(testudo::draw::schedule)),
-        (Story::Ramen, Some(file)) => replay::<ramen::schedule::Schedule>(cli, &program, file),
-        (Story::Ramen, None) if cli.every_moment => {
-            use ramen::moments::{disturbed, stories};
-            every_scene(cli, &program, stories(), disturbed, |s| &mut s.seed)
-        }
-        (Story::Ramen, None) => judge(cli, &program, seeds.map(ramen::draw::schedule)),
+/// Returns whether there was no violation.
+fn run<E: Simulation>(cli: &Cli, generate: fn(u64) -> E::Schedule) -> anyhow::Result<bool> {
+    if cli.worker {
+        return Ok(serve::serve::<E>() == ExitCode::SUCCESS);
     }
+    let program = &std::env::current_exe().context("finding this program")?;
+    let schedules = match &cli.schedule {
+        Some(file) => return replay::<E>(cli, program, file),
+        None if cli.every_moment => crash_points::<E>(cli, program)?,
+        None => cli.seeds.clone().unwrap_or(0..100).map(generate).collect(),
+    };
+    run_all::<E>(cli, program, schedules)
 }
 
-fn replay<S: Script>(cli: &Cli, program: &Path, file: &Path) -> anyhow::Result<bool> {
+fn replay<E: Simulation>(cli: &Cli, program: &Path, file: &Path) -> anyhow::Result<bool> {
     let text =
         std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))?;
-    let schedule: S = serde_json::from_str(&text)
-        .with_context(|| format!("{} is no schedule of --story {}", file.display(), S::STORY))?;
+    let schedule: E::Schedule = serde_json::from_str(&text).with_context(|| {
+        format!(
+            "{} is not a schedule of --story {}",
+            file.display(),
+            E::STORY
+        )
+    })?;
     let mut outcome =
-        Histories::logging(program, schedule.stem().clone(), &cli.log)?.run(&schedule);
+        Worker::<E>::start(program, schedule.checkpoint().clone(), &cli.log)?.run(&schedule);
     if !cli.once {
         outcome
             .violations
-            .extend(court::compare(program, &schedule, &outcome)?);
+            .extend(runner::compare::<E>(program, &schedule, &outcome)?);
     }
     print(cli, &schedule, &outcome);
     Ok(outcome.violations.is_empty())
 }
 
-/// All stories are judged together, so `--within` is for all of them.
-fn every_scene<S: Script>(
-    cli: &Cli,
-    program: &Path,
-    stories: Vec<(impl std::fmt::Display, S)>,
-    disturbed: fn(&S, &[String]) -> Vec<S>,
-    seed: fn(&mut S) -> &mut u64,
-) -> anyhow::Result<bool> {
+/// The crash points of all flows. They are numbered in a mixed order, so that any range is a sample of all flows and faults.
+fn crash_points<E: Simulation>(cli: &Cli, program: &Path) -> anyhow::Result<Vec<E::Schedule>> {
     let mut all = Vec::new();
-    for (name, story) in stories {
-        let quiet = Histories::of(program, story.stem().clone())?.run(&story);
-        print(cli, &story, &quiet);
-        let disturbed = disturbed(&story, &quiet.lines);
-        if !quiet.violations.is_empty() || disturbed.is_empty() {
-            bail!("{name} goes wrong although nothing disturbs it");
-        }
-        println!("{name}: {} moments", disturbed.len());
-        all.extend(disturbed);
+    for (name, flow) in E::flows() {
+        let outcome = Worker::<E>::start(program, flow.checkpoint().clone(), "off")?.run(&flow);
+        print(cli, &flow, &outcome);
+        let points = E::crash_points(&flow, &outcome.lines);
+        ensure!(
+            outcome.violations.is_empty() && !points.is_empty(),
+            "{name} fails without any fault"
+        );
+        println!("{name}: {} crash points", points.len());
+        all.extend(points);
     }
-    println!("{} moments in all", all.len());
-    stage::number(&mut all, seed);
-    judge(cli, program, all)
+    println!("{} crash points in total", all.len());
+    let mut rng = Rng::new(0, "moments");
+    all.sort_by_cached_key(|_| rng.number());
+    for (number, schedule) in (0..).zip(&mut all) {
+        schedule.set_seed(number);
+    }
+    all.retain(|s| {
+        cli.seeds
+            .as_ref()
+            .is_none_or(|seeds| seeds.contains(&s.seed()))
+    });
+    Ok(all)
 }
 
-fn every_moment(cli: &Cli, program: &Path) -> anyhow::Result<bool> {
-    let mut kept = true;
-    for (name, story) in moments::stories() {
-        let quiet = Histories::of(program, story.stem.clone())?.run(&story);
-        print(cli, &story, &quiet);
-        let disturbed = moments::disturbed(&story, &quiet.lines);
-        println!("{name}, disturbed at {} moments:", disturbed.len());
-        kept &= quiet.violations.is_empty() && !disturbed.is_empty();
-        kept &= judge(cli, program, disturbed)?;
-    }
-    Ok(kept)
-}
-
-/// Runs histories on all threads, tells of them, and returns whether every promise was kept.
-fn judge<S: Script>(
+/// Executes runs on all threads, prints the result, and returns whether there was no violation.
+fn run_all<E: Simulation>(
     cli: &Cli,
     program: &Path,
-    schedules: impl IntoIterator<Item = S>,
+    schedules: Vec<E::Schedule>,
 ) -> anyhow::Result<bool> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let court = Court {
+    let runner = Runner::<E> {
         program,
         threads: if cli.threads == 0 { cores } else { cli.threads },
         rounds: if cli.once { 1 } else { 2 },
         within: cli.within.map(Duration::from_secs),
         first: cli.first,
         log: &cli.log,
-        tell: &|schedule: &S, outcome| print(cli, schedule, outcome),
+        on_outcome: &|schedule, outcome| print(cli, schedule, outcome),
     };
-    let wanted = |s: &S| {
-        cli.seeds
-            .as_ref()
-            .is_none_or(|seeds| seeds.contains(&s.seed()))
-    };
-    let verdict = court.judge(schedules.into_iter().filter(wanted))?;
-    println!("{}", verdict.figures(court.threads));
-    for (what, seeds) in [
-        ("NOT JUDGED", &verdict.late),
-        ("NOT RUN A SECOND TIME", &verdict.once),
-    ] {
+    let report = runner.run_all(schedules)?;
+    println!("{}", report.throughput(runner.threads));
+    for (what, seeds) in [("NOT RUN", &report.late), ("NOT REPEATED", &report.once)] {
         if let (Some(from), Some(to)) = (seeds.first(), seeds.last())
-            && (verdict.failed.is_empty() || !cli.first)
+            && (report.failed.is_empty() || !cli.first)
         {
             println!(
-                "{what}: {} of the seeds, {from} to {to} among them, for which no time was left",
+                "{what}: {} seeds between {from} and {to}; the time limit was reached",
                 seeds.len()
             );
         }
     }
-    if verdict.histories == 0 {
-        bail!(
-            "no history was run, so nothing is known: give it more time with --within, and seeds with --seeds"
-        );
+    if report.runs == 0 {
+        bail!("nothing was run; check --seeds and --within");
     }
-    if verdict.failed.is_empty() {
-        println!("every promise was kept");
+    let Some(first) = report.failed.first() else {
+        println!("no violations");
         return Ok(true);
-    }
-    let names: Vec<String> = verdict
-        .failed
-        .iter()
-        .map(|s| s.seed().to_string())
-        .collect();
-    println!("promises were broken with seeds {}", names.join(", "));
-    if let Some(schedule) = verdict.failed.first().filter(|_| !cli.no_shrink) {
-        explain(program, schedule)?;
+    };
+    let seeds = Vec::from_iter(report.failed.iter().map(|s| s.seed().to_string()));
+    println!("violations with seeds {}", seeds.join(", "));
+    if !cli.no_shrink {
+        explain::<E>(program, first)?;
     }
     Ok(false)
 }
 
-fn print(cli: &Cli, schedule: &impl Script, outcome: &Outcome) {
+fn print(cli: &Cli, schedule: &impl AnySchedule, outcome: &Outcome) {
     if cli.trace {
         println!("{}", outcome.lines.join("\n"));
     }
@@ -271,23 +247,23 @@ fn print(cli: &Cli, schedule: &impl Script, outcome: &Outcome) {
     }
 }
 
-/// Prints the shortest schedule that breaks the same promise, and its story.
-fn explain<S: Script>(program: &Path, schedule: &S) -> anyhow::Result<()> {
-    let mut histories = Histories::of(program, schedule.stem().clone())?;
-    let outcome = histories.run(schedule);
+/// Prints the shortest schedule that violates the same invariant, and a summary of its log.
+fn explain<E: Simulation>(program: &Path, schedule: &E::Schedule) -> anyhow::Result<()> {
+    let mut worker = Worker::<E>::start(program, schedule.checkpoint().clone(), "off")?;
+    let outcome = worker.run(schedule);
     let Some(first) = outcome.violations.first() else {
         return Ok(());
     };
     let (short, ended) = shrink::shrink(schedule, TRIES, |shorter| {
-        if shorter.stem() != histories.stem() {
-            histories = Histories::of(program, shorter.stem().clone())?;
+        if shorter.checkpoint() != worker.checkpoint() {
+            worker = Worker::<E>::start(program, shorter.checkpoint().clone(), "off")?;
         }
-        let outcome = histories.run(shorter);
+        let outcome = worker.run(shorter);
         let same = |v: &Violation| v.invariant == first.invariant;
         Ok(outcome.violations.iter().any(same).then_some(outcome))
     })?;
     println!(
-        "seed {}: {} is broken by {} of {} things that happen:\n{}",
+        "seed {}: {} is still violated with {} of the {} actions and faults:\n{}",
         schedule.seed(),
         first.invariant,
         short.size(),
@@ -295,7 +271,7 @@ fn explain<S: Script>(program: &Path, schedule: &S) -> anyhow::Result<()> {
         serde_json::to_string_pretty(&short)?
     );
     let ended = ended.unwrap_or(outcome);
-    for line in trace::story(&ended.lines) {
+    for line in trace::summary(&ended.lines, E::KEY_CHANGES) {
         println!("{line}");
     }
     Ok(())

@@ -1,20 +1,28 @@
 //! `farshore`: the lab. Three clusters, their simulators and every operator on one machine.
 
+mod web_console;
+
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::Context;
+use clap::builder::PossibleValuesParser;
 use clap::{Parser, Subcommand};
-use farshore_lab::engine::Engine;
-use farshore_lab::faults::Words;
+use farshore_lab::faults::{WireArgs, short};
 use farshore_lab::lab::{Lab, LabOptions};
-use farshore_lab::{
-    bench, bench_api, bench_memory, control, demo, drbd, logs, ramen, sim, testudo, web_console,
-};
+use farshore_lab::processes::Program;
+use farshore_lab::servers::ServerKind;
+use farshore_lab::{bench, control, logs};
+use farshore_ramen_lab as ramen;
 use farshore_runtime::Clock;
+use farshore_site_recovery_lab::{self as site_recovery, SiteRecoveryLab};
+use farshore_testudo_lab as testudo;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::prelude::*;
 
@@ -29,7 +37,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
     about = "Disaster recovery for Kubernetes, on three clusters inside one process"
 )]
 struct Cli {
-    /// What the processes log to stderr, as in RUST_LOG.
+    /// Log filter for stderr, in the syntax of RUST_LOG.
     #[arg(
         long,
         env = "FARSHORE_LOG",
@@ -43,64 +51,61 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Start the lab and keep it running until Ctrl-C; drive it with kubectl from another terminal.
+    /// Start a lab and run it until Ctrl-C. Use it with kubectl from another terminal.
     Up {
         #[command(flatten)]
-        place: Place,
-        /// A lab for Testudo, with Velero and an object store, in place of one for Site Recovery.
+        args: LabArgs,
+        /// Start a lab for Testudo instead of Site Recovery, with Velero and an object store.
         #[arg(long)]
         testudo: bool,
-        /// A lab for Ramen, with a replicating storage array, object stores and GitOps.
+        /// Start a lab for Ramen instead of Site Recovery, with a storage array, object stores and GitOps.
         #[arg(long, conflicts_with = "testudo")]
         ramen: bool,
-        /// Leave the zone controller or the operators of Testudo or Ramen out, to install them yourself as docs/install.md says.
+        /// Do not install the operators, so that you can install them yourself (see docs/install).
         #[arg(long)]
         bare: bool,
-        /// Serve the web console on this loopback port, and print a token to log in with.
+        /// Serve the web console on this loopback port, and print a login token.
         #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true, default_missing_value = "8480")]
         console: Option<u16>,
     },
-    /// Tell a story: protect a workload, move it to the other site, move it back.
+    /// Run a demo: protect a workload, fail over and fail back.
     Demo {
         #[command(flatten)]
-        place: Place,
-        /// Which one.
+        args: LabArgs,
+        /// The engine to demonstrate.
         #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
         story: Story,
     },
     /// Inject a fault into a running lab.
     #[command(disable_help_subcommand = true)]
     Fault {
-        /// Folder of the lab.
+        /// Folder of the running lab.
         #[arg(long, default_value = ".farshore", global = true)]
         dir: PathBuf,
         /// `<cluster> down|up`, `link cut|heal`, `node <cluster>/<node> down|up`, `restart <process>`, `slow <cluster> <ms>`.
         ///
-        /// A process is named by its image: `tsr-manager`, `protectionzone`, `workload-manager`, `drbd-node-agent`. It
-        /// starts again by itself. `slow <cluster> 0` takes the delay away.
+        /// `slow <cluster> 0` removes the delay. Labs for Testudo and Ramen also have `store down|up`.
         ///
-        /// A Testudo lab has `store down|up`, and the processes `testudo-operator`, `velero` and `node-agent`. A Ramen
-        /// lab has `store down|up`, and the processes `ramen-hub` and `ramen-dr-cluster`.
+        /// A killed process restarts automatically. Site Recovery has `protectionzone`, `tsr-manager`, `workload-manager`
+        /// and `drbd-node-agent`. Testudo has `testudo-operator`, `velero` and `node-agent`. Ramen has `ramen-hub` and
+        /// `ramen-dr-cluster`.
         #[arg(num_args = 0..)]
         what: Vec<String>,
         #[command(subcommand)]
         wire: Option<Wire>,
     },
-    /// Print figures: start time, API writes of a failover, writes of an idle lab.
+    /// Run a benchmark. Without a name: the start time, and the API writes when idle and in a failover.
     Bench {
-        /// `apiserver`: the API servers of both engines side by side; wants KUBEBUILDER_ASSETS.
-        /// `site-recovery`: many VMs in one zone and one group, in virtual time, and then `memory`: the same in real
-        /// time, with each process as a program of its own. `testudo`: many instances with a one-minute schedule.
-        /// `ramen`: many applications in one global group, and their failover.
+        /// The benchmark to run.
         #[arg(value_enum)]
         what: Option<Bench>,
-        /// Number of VMs. Each disk takes one of a zone's 1001 ports.
+        /// Number of VMs. A zone has 1001 ports, and each disk needs one.
         #[arg(long, default_value_t = 1000)]
         vms: usize,
-        /// Number of Testudo's instances.
+        /// Number of Testudo instances.
         #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..))]
         instances: u16,
-        /// Number of Ramen's VolumeReplicationGroups on each site.
+        /// Number of Ramen VolumeReplicationGroups on each site.
         #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u16).range(1..))]
         vrgs: u16,
         /// How Ramen's hub reaches east and west.
@@ -112,20 +117,24 @@ enum Command {
 /// The fault that has options.
 #[derive(Subcommand)]
 enum Wire {
-    /// Let requests of the lab's processes to its API servers suffer: late, lost, refused, unanswered.
+    /// Inject a network fault: delay, drop or reject the requests of Farshore's processes.
     ///
-    /// Only Farshore's processes are hit; kubectl and the lab's own parts are not. Several faults
-    /// can be in force at once. Each ends by itself.
-    Wire(Words),
+    /// Requests of kubectl and of the simulators are not affected. Several faults can be active at once. Each one expires.
+    #[command(mut_arg("process", |process| process.value_parser(process_names())))]
+    Wire(WireArgs),
 }
 
-/// What can be measured beside the lab as a whole.
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Bench {
+    /// The embedded API server beside the real one. Needs KUBEBUILDER_ASSETS.
     Apiserver,
+    /// Many VMs in one group, in virtual time, followed by `memory`.
     SiteRecovery,
+    /// Many VMs in one group, in real time, with the peak memory of each process.
     Memory,
+    /// Many instances that sync every minute.
     Testudo,
+    /// The failover of many applications in one global group.
     Ramen,
 }
 
@@ -133,21 +142,21 @@ enum Bench {
 enum Story {
     /// Virtual machines, replicated by DRBD.
     SiteRecovery,
-    /// A namespace, copied by Velero on a schedule.
+    /// A namespace, replicated by Velero on a schedule.
     Testudo,
     /// Applications that share one replication group of a storage array.
     Ramen,
 }
 
 #[derive(clap::Args)]
-struct Place {
+struct LabArgs {
     /// Folder for kubeconfigs and the control socket.
     #[arg(long, default_value = ".farshore")]
     dir: PathBuf,
-    /// The API servers.
-    #[arg(long, value_enum, default_value_t = Engine::Embedded)]
-    engine: Engine,
-    /// Worker nodes of each workload cluster.
+    /// The kind of API server.
+    #[arg(long, value_enum, default_value_t = ServerKind::Embedded)]
+    engine: ServerKind,
+    /// Number of worker nodes in east and in west.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=20))]
     nodes: u8,
     /// How Ramen's hub reaches east and west.
@@ -159,7 +168,7 @@ fn main() -> ExitCode {
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("error: starting the threads of this program: {error}");
+            eprintln!("error: cannot start the async runtime: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -195,7 +204,7 @@ async fn begin() -> ExitCode {
 async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Up {
-            place,
+            args,
             testudo,
             ramen,
             bare,
@@ -206,24 +215,18 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 (_, true) => Story::Ramen,
                 _ => Story::SiteRecovery,
             };
-            up(place, story, bare, console).await
+            up(args, story, bare, console).await
         }
-        Command::Demo { place, story } => {
-            let begun = tokio::time::Instant::now();
+        Command::Demo { args, story } => {
             let mut interrupts = Interrupts::listen()?;
-            let lab = start(&place, story, false, &mut interrupts).await?;
-            let telling = match story {
-                Story::SiteRecovery => demo::run(&lab, &place.dir, begun),
-                Story::Testudo => testudo::demo::run(lab.clone(), &place.dir, begun),
-                Story::Ramen => ramen::demo::run(lab.clone(), &place.dir, begun),
-            };
-            let told = tokio::select! {
+            let (lab, demo) = start(&args, story, false, &mut interrupts).await?;
+            let passed = tokio::select! {
                 biased;
                 () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-                told = telling => told,
+                passed = demo => passed,
             };
-            end(&place, &lab);
-            Ok(if told? {
+            end(&args, &lab);
+            Ok(if passed? {
                 ExitCode::SUCCESS
             } else {
                 ExitCode::FAILURE
@@ -231,7 +234,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Fault { dir, what, wire } => {
             let fault = match wire {
-                Some(Wire::Wire(words)) => control::Fault::Wire(words.order()?),
+                Some(Wire::Wire(arguments)) => control::Fault::Wire(arguments.command()?),
                 None => what.join(" ").parse()?,
             };
             println!("{}", control::send(&dir, &fault).await?);
@@ -245,15 +248,15 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             transport,
         } => {
             match what {
-                None => bench::run().await?,
-                Some(Bench::Apiserver) => bench_api::run().await?,
+                None => site_recovery::bench::overview().await?,
+                Some(Bench::Apiserver) => bench::apiserver::run().await?,
                 Some(Bench::SiteRecovery) => {
-                    bench::scale(vms)?;
-                    bench_memory::run(vms).await?;
+                    site_recovery::bench::scale(vms)?;
+                    site_recovery::bench::memory(vms).await?;
                 }
                 Some(Bench::Testudo) => testudo::bench::run(instances.into()).await?,
                 Some(Bench::Ramen) => ramen::bench::run(vrgs.into(), transport).await?,
-                Some(Bench::Memory) => bench_memory::run(vms).await?,
+                Some(Bench::Memory) => site_recovery::bench::memory(vms).await?,
             }
             Ok(ExitCode::SUCCESS)
         }
@@ -261,19 +264,19 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 async fn up(
-    place: Place,
+    args: LabArgs,
     story: Story,
     bare: bool,
     console: Option<u16>,
 ) -> anyhow::Result<ExitCode> {
-    let begun = tokio::time::Instant::now();
+    let begun = Instant::now();
     let mut interrupts = Interrupts::listen()?;
-    let lab = start(&place, story, bare, &mut interrupts).await?;
+    let (lab, _) = start(&args, story, bare, &mut interrupts).await?;
     if let Some(port) = console {
         let url = web_console::install(&lab, port)
             .await
-            .inspect_err(|_| end(&place, &lab))?;
-        say(&format!(
+            .inspect_err(|_| end(&args, &lab))?;
+        print(&format!(
             "console: {url}\n  login token: {}",
             lab.cluster("hub").token
         ));
@@ -281,38 +284,104 @@ async fn up(
     let next = match story {
         Story::Testudo => format!(
             "apply -f {}",
-            place.dir.join(testudo::REGISTRATION).display()
+            args.dir.join(testudo::REGISTRATION).display()
         ),
         Story::Ramen => "apply -f examples/ramen/1-policy.yaml".into(),
         Story::SiteRecovery => "get pz,pr,pg,fr,rgs -A".into(),
     };
-    say(&format!(
+    print(&format!(
         "lab is ready ({:.2} s)\n  export KUBECONFIG={}\n  kubectl --context hub {next}",
         begun.elapsed().as_secs_f64(),
-        place.dir.join("kubeconfig").display()
+        args.dir.join("kubeconfig").display()
     ));
     interrupts.any().await;
-    say("stopping");
-    end(&place, &lab);
-    say("stopped; nothing of this lab is left");
+    print("stopping");
+    end(&args, &lab);
+    print("stopped and cleaned up");
     Ok(ExitCode::SUCCESS)
 }
 
-/// Tells whoever listens; one who has gone is no reason to fail.
-fn say(words: &str) {
+/// Prints a line. A closed stdout is not an error.
+fn print(words: &str) {
     let _ = writeln!(std::io::stdout(), "{words}");
 }
 
+/// The programs of all engines: every lab runs whatever is installed in it.
+fn programs() -> impl Iterator<Item = Program> {
+    let engines = site_recovery::programs()
+        .into_iter()
+        .chain(testudo::programs())
+        .chain(ramen::programs());
+    engines.chain([web_console::program()])
+}
+
+fn process_names() -> PossibleValuesParser {
+    let others = programs()
+        .map(|program| program.image)
+        .filter(|image| !site_recovery::IMAGES.contains(image));
+    PossibleValuesParser::new(site_recovery::IMAGES.into_iter().chain(others).map(short))
+}
+
+/// A lab, and its demo, which runs only if it is awaited.
+type Started = (Arc<Lab>, BoxFuture<'static, anyhow::Result<bool>>);
+
+async fn start_engine(
+    args: &LabArgs,
+    story: Story,
+    bare: bool,
+    options: LabOptions,
+    shutdown: CancellationToken,
+) -> anyhow::Result<Started> {
+    let (dir, begun) = (args.dir.clone(), Instant::now());
+    Ok(match story {
+        Story::SiteRecovery => {
+            let start = if bare {
+                SiteRecoveryLab::bare
+            } else {
+                SiteRecoveryLab::start
+            };
+            let lab = start(options, shutdown).await?;
+            (
+                lab.base.clone(),
+                async move { site_recovery::demo::run(&lab, &dir, begun).await }.boxed(),
+            )
+        }
+        Story::Testudo => {
+            let own = testudo::Options {
+                operator: !bare,
+                ..Default::default()
+            };
+            let user = testudo::User::start(options, own, shutdown).await?;
+            (
+                user.lab.clone(),
+                async move { testudo::demo::run(&user, &dir, begun).await }.boxed(),
+            )
+        }
+        Story::Ramen => {
+            let own = ramen::Options {
+                transport: args.transport,
+                operators: !bare,
+                ..Default::default()
+            };
+            let user = ramen::User::start(options, own, shutdown).await?;
+            (
+                user.lab.clone(),
+                async move { ramen::demo::run(&user, &dir, begun).await }.boxed(),
+            )
+        }
+    })
+}
+
 async fn start(
-    place: &Place,
+    args: &LabArgs,
     story: Story,
     bare: bool,
     interrupts: &mut Interrupts,
-) -> anyhow::Result<Arc<Lab>> {
-    if control::answers(&place.dir).await {
+) -> anyhow::Result<Started> {
+    if control::is_running(&args.dir).await {
         anyhow::bail!(
-            "a lab runs in {} already; stop it, or choose another folder with --dir",
-            place.dir.display()
+            "a lab is already running in {}; stop it, or choose another folder with --dir",
+            args.dir.display()
         );
     }
     let shutdown = CancellationToken::new();
@@ -320,61 +389,37 @@ async fn start(
     let drawn = farshore_runtime::secret::generate(&clock, "lab")
         .context("reading the system's source of randomness")?;
     let options = LabOptions {
-        engine: place.engine,
-        nodes: place.nodes.into(),
-        dir: Some(place.dir.clone()),
-        timings: sim::Timings::default(),
-        drbd: drbd::Options::default(),
+        engine: args.engine,
+        nodes: args.nodes.into(),
+        dir: Some(args.dir.clone()),
         clock,
-        seed: u64::from_str_radix(&drawn[..16], 16)?,
-        webhooks: true,
-    };
-    let begin = if story == Story::Testudo {
-        let testudo = testudo::Options {
-            operator: !bare,
-            ..Default::default()
-        };
-        Lab::with_testudo(options, testudo, shutdown.clone())
-    } else if story == Story::Ramen {
-        let ramen = ramen::Options {
-            transport: place.transport,
-            operators: !bare,
-            ..Default::default()
-        };
-        Lab::with_ramen(options, ramen, shutdown.clone())
-    } else if bare {
-        Lab::bare(options, shutdown.clone())
-    } else {
-        Lab::start(options, shutdown.clone())
+        ..LabOptions::virtual_time(u64::from_str_radix(&drawn[..16], 16)?)
     };
     let started = tokio::select! {
         biased;
         () = interrupts.any() => Err(anyhow::anyhow!("interrupted")),
-        started = begin => started.context("the lab could not start"),
+        started = start_engine(args, story, bare, options, shutdown.clone()) => started.context("the lab could not start"),
     };
-    let lab = match started {
-        Ok(lab) => Arc::new(lab),
-        Err(error) => {
-            shutdown.cancel();
-            clean(place);
-            return Err(error);
-        }
-    };
+    let (lab, demo) = started.inspect_err(|_| {
+        shutdown.cancel();
+        clean(args);
+    })?;
+    lab.processes.add(programs());
     tokio::spawn(control::serve(
         lab.clone(),
-        control::socket(&place.dir),
+        control::socket(&args.dir),
         shutdown,
     ));
-    Ok(lab)
+    Ok((lab, demo))
 }
 
 /// Ends the lab and removes what it wrote.
-fn end(place: &Place, lab: &Lab) {
+fn end(args: &LabArgs, lab: &Lab) {
     lab.stop();
-    clean(place);
+    clean(args);
 }
 
-fn clean(place: &Place) {
+fn clean(args: &LabArgs) {
     for name in [
         "kubeconfig",
         "hub.kubeconfig",
@@ -385,10 +430,10 @@ fn clean(place: &Place) {
         testudo::REGISTRATION,
         "control.sock",
     ] {
-        let _ = std::fs::remove_file(place.dir.join(name));
+        let _ = std::fs::remove_file(args.dir.join(name));
     }
     // Only if it is empty: it may hold files of the user.
-    let _ = std::fs::remove_dir(&place.dir);
+    let _ = std::fs::remove_dir(&args.dir);
 }
 
 /// SIGINT and SIGTERM, listened to from the beginning: one that comes between two waits is not lost.

@@ -1,12 +1,28 @@
 //! The web console in a lab: its chart on the hub, and its pod on a loopback port.
 
 use anyhow::{Context, Result, ensure};
-use farshore_chart::{CONSOLE, Chart, Release};
+use farshore_chart::CONSOLE;
+use farshore_lab::lab::Lab;
+use farshore_lab::processes::Program;
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_lab::SYSTEM_NAMESPACE;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::lab::{Lab, SYSTEM_NAMESPACE, apply};
-use crate::story::eventually;
+/// The console's program.
+pub fn program() -> Program {
+    Program::new(
+        farshore_site_recovery_api::meta::images::CONSOLE,
+        |process, _| {
+            farshore_console::run(
+                process.env,
+                process.connector,
+                process.clock,
+                process.shutdown,
+            )
+        },
+    )
+}
 
 /// Installs it, and returns its URL when it answers there. With port 0 the system finds a free one.
 pub async fn install(lab: &Lab, port: u16) -> Result<String> {
@@ -17,7 +33,7 @@ pub async fn install(lab: &Lab, port: u16) -> Result<String> {
     let free = TcpListener::bind(("127.0.0.1", port)).await;
     let address = free
         .with_context(|| {
-            format!("opening port {port} for the console; --console=PORT names another")
+            format!("cannot open port {port} for the console; choose another with --console=PORT")
         })?
         .local_addr()?;
     let url = format!("http://{address}");
@@ -26,19 +42,9 @@ pub async fn install(lab: &Lab, port: u16) -> Result<String> {
         "hub": {"server": hub.url, "authority": hub.authority},
         "env": {"CONSOLE_ADDRESS": address.to_string(), "CONSOLE_URL": url},
     });
-    let release = Release {
-        name: "console".into(),
-        namespace: SYSTEM_NAMESPACE.into(),
-    };
-    let namespace =
-        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SYSTEM_NAMESPACE}});
-    for manifest in [namespace]
-        .into_iter()
-        .chain(Chart::embedded(CONSOLE)?.render(&release, &values)?)
-    {
-        apply(&lab.cluster("hub").admin, &manifest).await?;
-    }
-    eventually("the console listening", || async {
+    lab.install_chart("hub", CONSOLE, ("console", SYSTEM_NAMESPACE), &values)
+        .await?;
+    eventually("the console to listen", || async {
         Ok(Some(TcpStream::connect(address).await?))
     })
     .await?;

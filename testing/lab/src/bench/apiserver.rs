@@ -20,7 +20,7 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::engine::RealServer;
+use crate::servers::RealServer;
 
 /// Where the objects of the bench lie.
 const NAMESPACE: &str = "bench";
@@ -32,10 +32,10 @@ const CHANGES: usize = 100;
 /// Objects that are in memory when it is looked at.
 const HELD: usize = 10_000;
 /// How long anything may take before the bench gives up.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// What one engine did. Rates are per second.
-struct Figures {
+struct Results {
     start: Duration,
     /// Creates, updates and applies, for each of the rounds.
     writes: Vec<[f64; 3]>,
@@ -80,7 +80,7 @@ async fn compare() -> anyhow::Result<()> {
         real.fan_out,
         ours.fan_out / real.fan_out,
     );
-    let millis = |f: &Figures| f.start.as_secs_f64() * 1000.0;
+    let millis = |f: &Results| f.start.as_secs_f64() * 1000.0;
     row(
         "start, ms",
         millis(&ours),
@@ -95,13 +95,13 @@ async fn compare() -> anyhow::Result<()> {
         mib(real.resident) / mib(ours.resident),
     );
     println!(
-        "The embedded server shares its process with the clients of this bench; its objects alone took {:.1} MiB.",
+        "The embedded figure includes the benchmark's clients. The objects alone took {:.1} MiB.",
         mib(ours.grown)
     );
     Ok(())
 }
 
-async fn embedded() -> anyhow::Result<Figures> {
+async fn embedded() -> anyhow::Result<Results> {
     let shutdown = CancellationToken::new();
     let begun = Instant::now();
     // The first random number of a process takes longer than the server: it gathers entropy.
@@ -129,7 +129,7 @@ async fn embedded() -> anyhow::Result<Figures> {
     figures
 }
 
-async fn kube() -> anyhow::Result<Figures> {
+async fn kube() -> anyhow::Result<Results> {
     let shutdown = CancellationToken::new();
     let begun = Instant::now();
     let mut servers = RealServer::start_all(&["bench"], None, &Clock::system(), &shutdown).await?;
@@ -169,7 +169,7 @@ async fn measure(
     client: &Client,
     start: Duration,
     memory: impl Fn() -> u64,
-) -> anyhow::Result<Figures> {
+) -> anyhow::Result<Results> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let namespace = serde_json::from_value(json!({ "metadata": { "name": NAMESPACE } }))?;
     namespaces
@@ -201,7 +201,7 @@ async fn measure(
         .await?;
         writes.push([creates, updates, applies]);
     }
-    let fan_out = tokio::time::timeout(PATIENCE, fan_out(&maps))
+    let fan_out = tokio::time::timeout(TIMEOUT, fan_out(&maps))
         .await
         .context("not every watcher saw every change")??;
     let held: usize = ROUNDS.iter().map(|(_, objects)| objects).sum();
@@ -211,7 +211,7 @@ async fn measure(
     })
     .await?;
     let resident = memory();
-    Ok(Figures {
+    Ok(Results {
         start,
         writes,
         fan_out,

@@ -1,22 +1,18 @@
-//! How people ask for faults on the wire, and how they are told what is in force.
+//! The arguments and the output of `farshore fault wire`.
 
 use std::fmt;
 use std::time::Duration;
 
 use anyhow::bail;
 use clap::ValueEnum;
-use clap::builder::PossibleValuesParser;
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Faults, What, Whom, short};
-use crate::lab::CLUSTERS;
-use crate::processes::OURS;
-use crate::wire::STORE;
+use super::{Fault, FaultKind, Faults, Selector};
 
-/// What `farshore fault wire` understands.
+/// The arguments of `farshore fault wire`.
 #[derive(Clone, Debug, clap::Parser)]
-pub struct Words {
-    /// What goes wrong; `heal` ends everything at once. Without a word, what is in force is said.
+pub struct WireArgs {
+    /// The fault to inject. Without one, list the active faults.
     kind: Option<Kind>,
     #[command(flatten)]
     options: Options,
@@ -25,88 +21,78 @@ pub struct Words {
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 struct Options {
     #[command(flatten)]
-    whom: Whom,
-    /// How many of a hundred requests are hit; all unless told.
+    selector: Selector,
+    /// Percentage of the requests to affect. Default: 100.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=100))]
     percent: Option<u64>,
-    /// With `latency`, how much longer each way takes; 200ms unless told.
+    /// For `latency`: the delay in each direction. Default: 200ms.
     #[arg(long, value_parser = time)]
     delay: Option<Duration>,
-    /// After which time it ends by itself, such as 30s or 5m; 30s unless told.
+    /// How long the fault lasts, such as 30s or 5m. Default: 30s.
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     lasts: Option<Duration>,
-    /// A number that decides which requests are hit: the same number, the same choice; 0 unless told.
+    /// Seed for the choice of the affected requests. Default: 0.
     #[arg(long)]
     seed: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Kind {
-    /// Requests and answers take longer.
+    /// Delay requests and responses.
     Latency,
-    /// The server answers 500 or 503 and does nothing.
+    /// Reject requests with 500 or 503.
     ServerError,
-    /// The server answers 429, come again in a second, and does nothing.
+    /// Reject requests with 429 and `Retry-After: 1`.
     TooManyRequests,
-    /// The connection breaks before the request has arrived.
+    /// Drop requests before they reach the server.
     Dropped,
-    /// The server does what it is asked, and the connection breaks before the answer.
+    /// Execute requests, then drop their responses.
     AnswerLost,
-    /// Nothing passes in either direction.
+    /// Block all traffic in both directions.
     Partition,
-    /// Watches tell what happens only when it is over.
+    /// Hold back watch events until the fault ends.
     StaleWatch,
-    /// Watches fall silent for good, without an error.
+    /// Stop open watches permanently, without an error.
     SilentWatch,
-    /// Watches end with 410 Expired and must begin anew.
+    /// End watches with 410 Expired.
     ExpiredWatch,
-    /// Updates and patches are answered 409, as if somebody else had been faster.
+    /// Reject updates and patches with 409 Conflict.
     Conflict,
-    /// End all faults on the wire.
+    /// End all network faults.
     Heal,
 }
 
-/// What a lab is to do about its wire.
+/// A change to the network faults of a lab.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Order {
-    /// Say what is in force.
-    Tell,
+pub enum WireCommand {
+    /// List the active faults.
+    List,
     /// End all faults.
     Heal,
-    /// One fault more.
-    Hurt {
-        /// What the draws begin from.
+    /// Add a fault.
+    Add {
+        /// Seed for the choice of requests.
         seed: u64,
         /// The fault.
         fault: Fault,
     },
 }
 
-/// Names of our processes.
-pub(super) fn processes() -> PossibleValuesParser {
-    PossibleValuesParser::new(OURS.map(short))
-}
-
-/// Names of what they call.
-pub(super) fn servers() -> PossibleValuesParser {
-    PossibleValuesParser::new(CLUSTERS.into_iter().chain([STORE]))
-}
-
-/// A time in words.
+/// Parses a duration.
 fn time(text: &str) -> anyhow::Result<Duration> {
     const LONGEST: Duration = Duration::from_secs(24 * 3600);
     let time = text.parse::<jiff::SignedDuration>().ok();
     match time.and_then(|time| Duration::try_from(time).ok()) {
         Some(time) if time >= Duration::from_millis(1) && time <= LONGEST => Ok(time),
-        _ => bail!("say a number and its unit, such as 200ms, 30s or 5m, up to 24h"),
+        _ => bail!("expected a duration such as 200ms, 30s or 5m, up to 24h"),
     }
 }
 
-impl Words {
+impl WireArgs {
     /// What is asked for.
-    pub fn order(self) -> anyhow::Result<Order> {
+    pub fn command(self) -> anyhow::Result<WireCommand> {
         let Options {
-            whom,
+            selector,
             percent,
             delay,
             lasts,
@@ -115,50 +101,50 @@ impl Words {
         let share = percent.unwrap_or(100);
         let what = match self.kind {
             None | Some(Kind::Heal) if self.options != Options::default() => {
-                bail!("say what goes wrong before the options; `heal` ends everything and has none")
+                bail!("these options need a fault to inject; `heal` takes none")
             }
-            None => return Ok(Order::Tell),
-            Some(Kind::Heal) => return Ok(Order::Heal),
+            None => return Ok(WireCommand::List),
+            Some(Kind::Heal) => return Ok(WireCommand::Heal),
             Some(Kind::Latency) => {
                 let ms = delay.map_or(200, |delay| delay.as_millis() as u64);
-                What::Latency {
+                FaultKind::Latency {
                     min_ms: ms,
                     max_ms: ms,
                 }
             }
-            Some(Kind::ServerError) => What::ServerError { percent: share },
-            Some(Kind::TooManyRequests) => What::TooManyRequests {
+            Some(Kind::ServerError) => FaultKind::ServerError { percent: share },
+            Some(Kind::TooManyRequests) => FaultKind::TooManyRequests {
                 percent: share,
                 retry_after_seconds: 1,
             },
-            Some(Kind::Dropped) => What::Dropped { percent: share },
-            Some(Kind::AnswerLost) => What::AnswerLost { percent: share },
-            Some(Kind::Partition) => What::Partition,
-            Some(Kind::StaleWatch) => What::StaleWatch,
-            Some(Kind::SilentWatch) => What::SilentWatch,
-            Some(Kind::ExpiredWatch) => What::ExpiredWatch { percent: share },
-            Some(Kind::Conflict) => What::Conflict { percent: share },
+            Some(Kind::Dropped) => FaultKind::Dropped { percent: share },
+            Some(Kind::AnswerLost) => FaultKind::AnswerLost { percent: share },
+            Some(Kind::Partition) => FaultKind::Partition,
+            Some(Kind::StaleWatch) => FaultKind::StaleWatch,
+            Some(Kind::SilentWatch) => FaultKind::SilentWatch,
+            Some(Kind::ExpiredWatch) => FaultKind::ExpiredWatch { percent: share },
+            Some(Kind::Conflict) => FaultKind::Conflict { percent: share },
         };
-        if delay.is_some() && !matches!(what, What::Latency { .. }) {
-            bail!("--delay belongs to `latency` alone; leave it out");
+        if delay.is_some() && !matches!(what, FaultKind::Latency { .. }) {
+            bail!("--delay applies only to `latency`");
         }
         if percent.is_some() && what.hits_all() {
-            bail!("this fault hits all requests, not a share of them; leave --percent out");
+            bail!("--percent does not apply: this fault affects all requests");
         }
         let lasts = lasts.unwrap_or(Duration::from_secs(30));
-        Ok(Order::Hurt {
+        Ok(WireCommand::Add {
             seed: seed.unwrap_or_default(),
             fault: Fault {
                 from_ms: 0,
                 to_ms: lasts.as_millis() as u64,
-                whom,
+                selector,
                 what,
             },
         })
     }
 }
 
-impl What {
+impl FaultKind {
     fn hits_all(&self) -> bool {
         matches!(
             self,
@@ -168,26 +154,26 @@ impl What {
 }
 
 impl Faults {
-    /// Does as it is told, and says what is in force then, a fault on each line.
-    pub fn obey(&self, order: &Order) -> String {
-        match order {
-            Order::Tell => {}
-            Order::Heal => self.set(0, &[]),
-            Order::Hurt { seed, fault } => self.add(*seed, std::slice::from_ref(fault)),
+    /// Carries out a command, and returns the active faults, one per line.
+    pub fn apply(&self, command: &WireCommand) -> String {
+        match command {
+            WireCommand::List => {}
+            WireCommand::Heal => self.set(0, &[]),
+            WireCommand::Add { seed, fault } => self.add(*seed, std::slice::from_ref(fault)),
         }
         let ahead = self.ahead();
         if ahead.is_empty() {
-            return "nothing is wrong on the wire".into();
+            return "no network faults are active".into();
         }
         let told = ahead.iter().map(|(fault, left)| {
             let seconds = left.as_millis().div_ceil(1000);
-            format!("{}: {}; ends in {seconds} s", fault.whom, fault.what)
+            format!("{}: {}; ends in {seconds} s", fault.selector, fault.what)
         });
         told.collect::<Vec<_>>().join("\n")
     }
 }
 
-impl fmt::Display for Whom {
+impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -201,27 +187,27 @@ impl fmt::Display for Whom {
     }
 }
 
-impl fmt::Display for What {
+impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Latency { min_ms, max_ms } if min_ms == max_ms => {
-                write!(f, "each way takes {min_ms} ms longer")
+                write!(f, "delayed by {min_ms} ms each way")
             }
             Self::Latency { min_ms, max_ms } => {
-                write!(f, "each way takes {min_ms} to {max_ms} ms longer")
+                write!(f, "delayed by {min_ms} to {max_ms} ms each way")
             }
-            Self::ServerError { percent } => write!(f, "{percent} % are answered 500 or 503"),
-            Self::TooManyRequests { percent, .. } => write!(f, "{percent} % are answered 429"),
-            Self::Dropped { percent } => write!(f, "{percent} % do not arrive"),
-            Self::AnswerLost { percent } => write!(f, "{percent} % are done, but not answered"),
-            Self::Partition => write!(f, "nothing passes"),
-            Self::StaleWatch => write!(f, "watches tell nothing until it ends"),
-            Self::SilentWatch => write!(f, "watches fall silent for good"),
+            Self::ServerError { percent } => write!(f, "{percent} % fail with 500 or 503"),
+            Self::TooManyRequests { percent, .. } => write!(f, "{percent} % fail with 429"),
+            Self::Dropped { percent } => write!(f, "{percent} % are dropped"),
+            Self::AnswerLost { percent } => write!(f, "{percent} % lose their response"),
+            Self::Partition => write!(f, "blocked"),
+            Self::StaleWatch => write!(f, "watch events are held back"),
+            Self::SilentWatch => write!(f, "open watches stop without an error"),
             Self::ExpiredWatch { percent } => {
                 write!(f, "open watches, and {percent} % of new ones, end with 410")
             }
             Self::Conflict { percent } => {
-                write!(f, "{percent} % of updates and patches are answered 409")
+                write!(f, "{percent} % of updates and patches fail with 409")
             }
         }
     }
@@ -233,37 +219,37 @@ mod tests {
 
     use super::*;
 
-    fn order(text: &str) -> anyhow::Result<Order> {
+    fn command(text: &str) -> anyhow::Result<WireCommand> {
         let words = ["wire"].into_iter().chain(text.split_whitespace());
-        Words::try_parse_from(words)?.order()
+        WireArgs::try_parse_from(words)?.command()
     }
 
     #[test]
-    fn a_fault_is_read_with_whom_it_hits_how_often_and_how_long() {
+    fn a_fault_is_read_with_what_it_hits_how_often_and_how_long() {
         let text =
             "answer-lost --process tsr-manager --on hub --to east --percent 20 --for 5m --seed 7";
         let fault = Fault {
             from_ms: 0,
             to_ms: 300_000,
-            whom: Whom {
+            selector: Selector {
                 process: Some("tsr-manager".into()),
                 on: Some("hub".into()),
                 to: Some("east".into()),
             },
-            what: What::AnswerLost { percent: 20 },
+            what: FaultKind::AnswerLost { percent: 20 },
         };
-        assert_eq!(order(text).unwrap(), Order::Hurt { seed: 7, fault });
-        assert_eq!(order("").unwrap(), Order::Tell);
-        assert_eq!(order("heal").unwrap(), Order::Heal);
+        assert_eq!(command(text).unwrap(), WireCommand::Add { seed: 7, fault });
+        assert_eq!(command("").unwrap(), WireCommand::List);
+        assert_eq!(command("heal").unwrap(), WireCommand::Heal);
     }
 
     #[test]
     fn every_kind_has_an_end_without_being_told() {
         for kind in Kind::value_variants() {
             let name = kind.to_possible_value().unwrap().get_name().to_owned();
-            match order(&name).unwrap() {
-                Order::Hurt { fault, .. } => assert_eq!(fault.to_ms, 30_000, "{name}"),
-                other => assert_eq!((other, *kind), (Order::Heal, Kind::Heal)),
+            match command(&name).unwrap() {
+                WireCommand::Add { fault, .. } => assert_eq!(fault.to_ms, 30_000, "{name}"),
+                other => assert_eq!((other, *kind), (WireCommand::Heal, Kind::Heal)),
             }
         }
     }
@@ -275,10 +261,6 @@ mod tests {
                 "lost",
                 "latency, server-error, too-many-requests, dropped, answer-lost",
             ),
-            (
-                "dropped --process manager",
-                "protectionzone, tsr-manager, workload-manager",
-            ),
             ("dropped --on north", "hub, east, west"),
             ("dropped --to north", "hub, east, west"),
             ("dropped --percent 0", "1..=100"),
@@ -286,12 +268,12 @@ mod tests {
             ("dropped --for 30", "30s or 5m"),
             ("dropped --for 0s", "30s or 5m"),
             ("dropped --for 25h", "up to 24h"),
-            ("dropped --delay 1s", "leave it out"),
-            ("partition --percent 5", "leave --percent out"),
-            ("heal --to east", "`heal` ends everything"),
-            ("--to east", "say what goes wrong"),
+            ("dropped --delay 1s", "applies only to `latency`"),
+            ("partition --percent 5", "--percent does not apply"),
+            ("heal --to east", "`heal` takes none"),
+            ("--to east", "need a fault"),
         ] {
-            let error = order(text).unwrap_err().to_string();
+            let error = command(text).unwrap_err().to_string();
             assert!(error.contains(hint), "{text}: {error}");
         }
     }
@@ -299,16 +281,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_is_in_force_is_said_until_it_ends_or_is_healed() {
         let faults = Faults::default();
-        let obey = |text: &str| faults.obey(&order(text).unwrap());
-        obey("partition --on hub --for 10s");
+        let apply = |text: &str| faults.apply(&command(text).unwrap());
+        apply("partition --on hub --for 10s");
         tokio::time::sleep(Duration::from_secs(4)).await;
         assert_eq!(
-            obey("conflict --process tsr-manager --to east --percent 20"),
-            "requests of all processes on hub to all clusters: nothing passes; ends in 6 s\n\
-             requests of tsr-manager to east: 20 % of updates and patches are answered 409; ends in 30 s"
+            apply("conflict --process tsr-manager --to east --percent 20"),
+            "requests of all processes on hub to all clusters: blocked; ends in 6 s\n\
+             requests of tsr-manager to east: 20 % of updates and patches fail with 409; ends in 30 s"
         );
         tokio::time::sleep(Duration::from_secs(6)).await;
-        assert_eq!(obey("").lines().count(), 1);
-        assert_eq!(obey("heal"), "nothing is wrong on the wire");
+        assert_eq!(apply("").lines().count(), 1);
+        assert_eq!(apply("heal"), "no network faults are active");
     }
 }

@@ -15,7 +15,7 @@ use serde_json::json;
 use tokio::time::Instant;
 use tower::{BoxError, Layer, Service};
 
-use super::{Faults, Instead, Kind, Misery, Route, Traffic, Window};
+use super::{Faults, InjectedResponse, Kind, Route, Traffic, WatchFault, Window};
 
 /// How long a client waits for an answer, as the product's clients do over a network.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
@@ -25,7 +25,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 pub struct FaultLayer {
     /// The faults.
     pub faults: Faults,
-    /// From whom to whom.
+    /// Sender and server.
     pub route: Route,
 }
 
@@ -135,28 +135,28 @@ where
     B: Send + 'static,
 {
     heal(faults, route).await;
-    let fate = faults.fate(route, kind);
-    if fate.dropped {
+    let effects = faults.effects(route, kind);
+    if effects.dropped {
         return Err(broken("before the request was sent"));
     }
-    let answer = match fate.answer {
+    let answer = match effects.answer {
         Some(instead) => {
-            tokio::time::sleep(fate.there).await;
+            tokio::time::sleep(effects.there).await;
             Ok(respond(instead)?)
         }
         None => {
             // From here on it lands, whatever becomes of the client.
             let work = tokio::spawn(async move {
-                tokio::time::sleep(fate.there).await;
+                tokio::time::sleep(effects.there).await;
                 inner.call(request).await
             });
             work.await.map_err(|e| broken(&e.to_string()))?
         }
     };
-    if fate.lost {
+    if effects.lost {
         return Err(broken("before the answer was received"));
     }
-    tokio::time::sleep(fate.back).await;
+    tokio::time::sleep(effects.back).await;
     heal(faults, route).await;
     answer
 }
@@ -191,27 +191,27 @@ fn expired() -> Bytes {
     ))
 }
 
-fn respond(instead: Instead) -> Result<Response<ApiBody>, http::Error> {
+fn respond(instead: InjectedResponse) -> Result<Response<ApiBody>, http::Error> {
     let builder = Response::builder().header("content-type", "application/json");
     let (builder, text) = match instead {
-        Instead::Expired => (builder.status(200), expired()),
-        Instead::ServerError(code) => {
+        InjectedResponse::Expired => (builder.status(200), expired()),
+        InjectedResponse::ServerError(code) => {
             let reason = if code == 500 {
                 "InternalError"
             } else {
                 "ServiceUnavailable"
             };
-            let status = status(code, reason, "the server is out of order (injected)");
+            let status = status(code, reason, "the server is out of command (injected)");
             (builder.status(code), Bytes::from(status.to_string()))
         }
-        Instead::TooMany(seconds) => {
+        InjectedResponse::TooMany(seconds) => {
             let status = status(429, "TooManyRequests", "too many requests (injected)");
             let builder = builder
                 .status(429)
                 .header("retry-after", seconds.to_string());
             (builder, Bytes::from(status.to_string()))
         }
-        Instead::Conflict => {
+        InjectedResponse::Conflict => {
             let message = "the object has been modified; please apply your changes to the latest version and try again (injected)";
             let status = status(409, "Conflict", message);
             (builder.status(409), Bytes::from(status.to_string()))
@@ -224,7 +224,7 @@ fn respond(instead: Instead) -> Result<Response<ApiBody>, http::Error> {
 }
 
 /// An open watch and the bad times ahead of it.
-struct Suffering {
+struct FaultyWatch {
     body: ApiBody,
     faults: Faults,
     route: Route,
@@ -238,7 +238,7 @@ struct Suffering {
 
 fn suffering(body: ApiBody, faults: Faults, route: Route) -> ApiBody {
     let born = (Instant::now(), faults.plan());
-    let state = Suffering {
+    let state = FaultyWatch {
         born,
         plan: born.1,
         windows: faults.windows(&route, born),
@@ -253,7 +253,7 @@ fn suffering(body: ApiBody, faults: Faults, route: Route) -> ApiBody {
     StreamBody::new(frames).boxed_unsync()
 }
 
-impl Suffering {
+impl FaultyWatch {
     async fn next(&mut self) -> Option<Result<Frame<Bytes>, BoxError>> {
         loop {
             if self.over {
@@ -267,15 +267,15 @@ impl Suffering {
             if self.windows.first().is_some_and(|w| w.from <= now) {
                 let window = self.windows.remove(0);
                 match window.how {
-                    Misery::Stale => outlast(&self.faults, self.plan, &window).await,
+                    WatchFault::Stale => outlast(&self.faults, self.plan, &window).await,
                     // Nobody brings back a connection that lost its other end.
-                    Misery::Silent => std::future::pending().await,
-                    Misery::Partition => {
+                    WatchFault::Silent => std::future::pending().await,
+                    WatchFault::Partition => {
                         heal(&self.faults, &self.route).await;
                         self.over = true;
                         return Some(Err(broken("after a partition")));
                     }
-                    Misery::Expired => {
+                    WatchFault::Expired => {
                         self.over = true;
                         return Some(Ok(Frame::data(expired())));
                     }

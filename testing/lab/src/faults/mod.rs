@@ -1,13 +1,13 @@
-//! Faults on the way between a process and an API server, as data: what, whom, from when to when.
+//! Faults on the way between a process and an API server, as data: their kind, the requests that they hit, and their time.
 //!
 //! A request that is on the wire lands even if its client dies: the server's work runs on a task of
 //! its own. Every draw comes from a stream of its own for each client, server and kind of fault, so
 //! that one fault less leaves all others as they were.
 
+mod command;
 mod layer;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,11 +16,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::draw::Draw;
-use crate::lab::CLUSTERS;
-use crate::pulse::Pulse;
+use crate::notify::OrderedNotify;
+use crate::rng::Rng;
+use crate::topology::{CLUSTERS, STORE};
+pub use command::{WireArgs, WireCommand};
 pub use layer::FaultLayer;
-pub use words::{Order, Words};
 
 /// One fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -30,27 +30,27 @@ pub struct Fault {
     pub from_ms: u64,
     /// When it has healed.
     pub to_ms: u64,
-    /// Whom it hits.
+    /// Which requests it hits.
     #[serde(flatten)]
-    pub whom: Whom,
+    pub selector: Selector,
     /// What happens.
-    pub what: What,
+    pub what: FaultKind,
 }
 
-/// Which requests a fault hits. What is not named hits all.
+/// Which requests a fault hits. An unset field matches all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[serde(rename_all = "camelCase")]
-pub struct Whom {
-    /// Hit only requests of this process.
-    #[arg(long, value_parser = words::processes())]
+pub struct Selector {
+    /// Affect only the requests of this process.
+    #[arg(long)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
-    /// Hit only requests of processes that run on this cluster.
+    /// Affect only the requests of processes on this cluster.
     #[arg(long, value_parser = CLUSTERS)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
-    /// Hit only requests to the API server of this cluster, or to the object store.
-    #[arg(long, value_parser = words::servers())]
+    /// Affect only the requests to this cluster, or to the object store.
+    #[arg(long, value_parser = [CLUSTERS[0], CLUSTERS[1], CLUSTERS[2], STORE])]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
@@ -58,7 +58,7 @@ pub struct Whom {
 /// What a fault does. Percentages are of the requests that could be hit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum What {
+pub enum FaultKind {
     /// Each way takes a drawn time, in milliseconds.
     #[serde(rename_all = "camelCase")]
     Latency {
@@ -108,7 +108,7 @@ pub enum What {
     },
 }
 
-/// From whom to whom a request goes.
+/// The sender and the server of a request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Route {
     /// Image of the process.
@@ -126,11 +126,11 @@ impl std::fmt::Display for Route {
 }
 
 /// The name of a process without its registry.
-fn short(image: &str) -> &str {
+pub fn short(image: &str) -> &str {
     image.rsplit('/').next().unwrap_or(image)
 }
 
-impl Whom {
+impl Selector {
     /// Whether a route is meant.
     pub fn covers(&self, route: &Route) -> bool {
         let fits = |wanted: &Option<String>, is: &str| wanted.as_deref().is_none_or(|w| w == is);
@@ -142,7 +142,7 @@ impl Whom {
 
 /// One answered request, for whoever listens on the wire.
 pub struct Traffic<'a> {
-    /// From whom to whom.
+    /// Sender and server.
     pub route: &'a Route,
     /// Method.
     pub method: &'a str,
@@ -156,14 +156,14 @@ type Listener = Arc<dyn Fn(&Traffic<'_>) + Send + Sync>;
 
 /// The faults of a lab; none until they are set. Clones share them.
 #[derive(Clone, Default)]
-pub struct Faults(Arc<Mutex<Inner>>, Arc<Pulse>);
+pub struct Faults(Arc<Mutex<Inner>>, Arc<OrderedNotify>);
 
 #[derive(Default)]
 struct Inner {
     listeners: Vec<Listener>,
     seed: u64,
     faults: Vec<Planned>,
-    streams: BTreeMap<(Route, &'static str), Draw>,
+    streams: BTreeMap<(Route, &'static str), Rng>,
 }
 
 /// A fault and its time.
@@ -177,13 +177,13 @@ struct Planned {
 
 impl Planned {
     fn hits(&self, route: &Route, now: Instant) -> bool {
-        self.from <= now && now < self.to && self.fault.whom.covers(route)
+        self.from <= now && now < self.to && self.fault.selector.covers(route)
     }
 }
 
 /// What happens to one request.
 #[derive(Debug, Default)]
-pub(crate) struct Fate {
+pub(crate) struct Effects {
     /// Time on the way there.
     pub there: Duration,
     /// Time on the way back.
@@ -193,12 +193,12 @@ pub(crate) struct Fate {
     /// The connection breaks after.
     pub lost: bool,
     /// What is answered in place of the server.
-    pub answer: Option<Instead>,
+    pub answer: Option<InjectedResponse>,
 }
 
 /// An answer that does not come from the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Instead {
+pub(crate) enum InjectedResponse {
     ServerError(u16),
     TooMany(u64),
     Conflict,
@@ -210,11 +210,11 @@ pub(crate) enum Instead {
 pub(crate) struct Window {
     pub from: Instant,
     pub to: Instant,
-    pub how: Misery,
+    pub how: WatchFault,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Misery {
+pub(crate) enum WatchFault {
     Partition,
     Stale,
     Silent,
@@ -246,7 +246,7 @@ impl Faults {
             plan: self.plan() + 1,
             fault: fault.clone(),
         }));
-        self.1.ring();
+        self.1.notify();
     }
 
     /// What happens now or will, with the time until it is over.
@@ -293,59 +293,59 @@ impl Faults {
         let partitions = inner
             .faults
             .iter()
-            .filter(|f| f.fault.what == What::Partition && f.hits(route, now));
+            .filter(|f| f.fault.what == FaultKind::Partition && f.hits(route, now));
         partitions.map(|f| f.to).max()
     }
 
     /// Draws what happens to a request.
-    pub(crate) fn fate(&self, route: &Route, kind: Kind) -> Fate {
+    pub(crate) fn effects(&self, route: &Route, kind: Kind) -> Effects {
         let now = Instant::now();
         let mut inner = self.lock();
-        let active: Vec<What> = inner
+        let active: Vec<FaultKind> = inner
             .faults
             .iter()
             .filter(|f| f.hits(route, now))
             .map(|f| f.fault.what.clone())
             .collect();
-        let mut fate = Fate::default();
+        let mut effects = Effects::default();
         for what in active {
             let mut draw = |purpose| inner.stream(route, purpose).number() % 100;
             match what {
-                What::Latency { min_ms, max_ms } => {
+                FaultKind::Latency { min_ms, max_ms } => {
                     let mut way = || inner.stream(route, "latency").between(min_ms, max_ms);
-                    fate.there += Duration::from_millis(way());
-                    fate.back += Duration::from_millis(way());
+                    effects.there += Duration::from_millis(way());
+                    effects.back += Duration::from_millis(way());
                 }
-                What::ServerError { percent } => {
+                FaultKind::ServerError { percent } => {
                     if draw("error") < percent {
                         let code = if draw("error") < 50 { 500 } else { 503 };
-                        fate.answer = Some(Instead::ServerError(code));
+                        effects.answer = Some(InjectedResponse::ServerError(code));
                     }
                 }
-                What::TooManyRequests {
+                FaultKind::TooManyRequests {
                     percent,
                     retry_after_seconds,
                 } => {
                     if draw("busy") < percent {
-                        fate.answer = Some(Instead::TooMany(retry_after_seconds));
+                        effects.answer = Some(InjectedResponse::TooMany(retry_after_seconds));
                     }
                 }
-                What::Dropped { percent } => fate.dropped |= draw("dropped") < percent,
-                What::AnswerLost { percent } => fate.lost |= draw("lost") < percent,
-                What::ExpiredWatch { percent } => {
+                FaultKind::Dropped { percent } => effects.dropped |= draw("dropped") < percent,
+                FaultKind::AnswerLost { percent } => effects.lost |= draw("lost") < percent,
+                FaultKind::ExpiredWatch { percent } => {
                     if kind == Kind::Watch && draw("expired") < percent {
-                        fate.answer = Some(Instead::Expired);
+                        effects.answer = Some(InjectedResponse::Expired);
                     }
                 }
-                What::Conflict { percent } => {
+                FaultKind::Conflict { percent } => {
                     if kind == Kind::Change && draw("conflict") < percent {
-                        fate.answer = Some(Instead::Conflict);
+                        effects.answer = Some(InjectedResponse::Conflict);
                     }
                 }
-                What::Partition | What::StaleWatch | What::SilentWatch => {}
+                FaultKind::Partition | FaultKind::StaleWatch | FaultKind::SilentWatch => {}
             }
         }
-        fate
+        effects
     }
 
     /// What an open watch will meet that was opened at this moment, under this plan.
@@ -355,15 +355,15 @@ impl Faults {
         let mut windows: Vec<Window> = inner
             .faults
             .iter()
-            .filter(|f| now < f.to && f.fault.whom.covers(route))
+            .filter(|f| now < f.to && f.fault.selector.covers(route))
             .filter_map(|f| {
                 let how = match f.fault.what {
-                    What::Partition => Misery::Partition,
-                    What::StaleWatch => Misery::Stale,
-                    What::SilentWatch => Misery::Silent,
+                    FaultKind::Partition => WatchFault::Partition,
+                    FaultKind::StaleWatch => WatchFault::Stale,
+                    FaultKind::SilentWatch => WatchFault::Silent,
                     // One that was opened in the middle of a storm had its draw already.
-                    What::ExpiredWatch { .. } if born.1 < f.plan || f.from > born.0 => {
-                        Misery::Expired
+                    FaultKind::ExpiredWatch { .. } if born.1 < f.plan || f.from > born.0 => {
+                        WatchFault::Expired
                     }
                     _ => return None,
                 };
@@ -389,10 +389,10 @@ pub(crate) enum Kind {
 }
 
 impl Inner {
-    fn stream(&mut self, route: &Route, purpose: &'static str) -> &mut Draw {
+    fn stream(&mut self, route: &Route, purpose: &'static str) -> &mut Rng {
         let seed = self.seed;
         self.streams
             .entry((route.clone(), purpose))
-            .or_insert_with(|| Draw::new(seed, &format!("{route} {purpose}")))
+            .or_insert_with(|| Rng::new(seed, &format!("{route} {purpose}")))
     }
 }

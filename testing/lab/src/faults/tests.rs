@@ -1,4 +1,4 @@
-//! Each fault does what it says, to whom it says, for as long as it says.
+//! Each fault does what it says, to the requests that it selects, for as long as it says.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use tower::Layer;
 
 use super::*;
-use crate::fence::{Fence, Moment};
+use crate::fence::{CrashPoint, Fence};
 
 struct Bench {
     server: ApiServer,
@@ -69,11 +69,11 @@ async fn create(maps: &Api<ConfigMap>, name: &str) -> kube::Result<ConfigMap> {
     maps.create(&PostParams::default(), &map(name)).await
 }
 
-fn fault(from: u64, to: u64, what: What) -> Fault {
+fn fault(from: u64, to: u64, what: FaultKind) -> Fault {
     Fault {
         from_ms: from * 1000,
         to_ms: to * 1000,
-        whom: Whom::default(),
+        selector: Selector::default(),
         what,
     }
 }
@@ -107,7 +107,7 @@ async fn second(n: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn latency_is_suffered_in_both_directions() {
-    let latency = What::Latency {
+    let latency = FaultKind::Latency {
         min_ms: 2000,
         max_ms: 3000,
     };
@@ -120,7 +120,7 @@ async fn latency_is_suffered_in_both_directions() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_error_does_nothing() {
-    let bench = Bench::with(&[fault(0, 10, What::ServerError { percent: 100 })]);
+    let bench = Bench::with(&[fault(0, 10, FaultKind::ServerError { percent: 100 })]);
     let error = create(&bench.maps(), "a").await.unwrap_err();
     assert!(matches!(code(&error), 500 | 503), "{error}");
     assert!(bench.names().await.is_empty());
@@ -130,7 +130,7 @@ async fn a_server_error_does_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn too_many_requests_say_when_to_come_again() {
-    let what = What::TooManyRequests {
+    let what = FaultKind::TooManyRequests {
         percent: 100,
         retry_after_seconds: 7,
     };
@@ -146,7 +146,7 @@ async fn too_many_requests_say_when_to_come_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_dropped_request_never_arrives() {
-    let bench = Bench::with(&[fault(0, 10, What::Dropped { percent: 100 })]);
+    let bench = Bench::with(&[fault(0, 10, FaultKind::Dropped { percent: 100 })]);
     let error = create(&bench.maps(), "a").await.unwrap_err();
     assert_eq!(code(&error), 0, "{error}");
     assert!(bench.names().await.is_empty());
@@ -154,7 +154,7 @@ async fn a_dropped_request_never_arrives() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_answer_leaves_the_work_done() {
-    let bench = Bench::with(&[fault(0, 10, What::AnswerLost { percent: 100 })]);
+    let bench = Bench::with(&[fault(0, 10, FaultKind::AnswerLost { percent: 100 })]);
     let error = create(&bench.maps(), "a").await.unwrap_err();
     assert_eq!(code(&error), 0, "{error}");
     assert_eq!(bench.names().await, ["a"]);
@@ -163,8 +163,8 @@ async fn a_lost_answer_leaves_the_work_done() {
 #[tokio::test(start_paused = true)]
 async fn a_partition_swallows_requests_until_it_is_healed() {
     let bench = Bench::with(&[
-        fault(0, 10, What::Partition),
-        fault(20, 100, What::Partition),
+        fault(0, 10, FaultKind::Partition),
+        fault(20, 100, FaultKind::Partition),
     ]);
     let begun = Instant::now();
     create(&bench.maps(), "a").await.unwrap();
@@ -182,7 +182,7 @@ async fn a_partition_swallows_requests_until_it_is_healed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_watch_falls_silent_in_a_partition_and_breaks_when_it_is_healed() {
-    let bench = Bench::with(&[fault(5, 20, What::Partition)]);
+    let bench = Bench::with(&[fault(5, 20, FaultKind::Partition)]);
     let mut events = watch(&bench.maps()).await;
     create(&bench.maps(), "a").await.unwrap();
     assert_eq!(events.next().await.unwrap(), "a");
@@ -195,7 +195,7 @@ async fn a_watch_falls_silent_in_a_partition_and_breaks_when_it_is_healed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stale_watch_tells_later_what_it_held_back() {
-    let bench = Bench::with(&[fault(5, 20, What::StaleWatch)]);
+    let bench = Bench::with(&[fault(5, 20, FaultKind::StaleWatch)]);
     let mut events = watch(&bench.maps()).await;
     let begun = Instant::now();
     second(6).await;
@@ -206,7 +206,7 @@ async fn a_stale_watch_tells_later_what_it_held_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_watch_tells_nothing_any_more() {
-    let bench = Bench::with(&[fault(5, 6, What::SilentWatch)]);
+    let bench = Bench::with(&[fault(5, 6, FaultKind::SilentWatch)]);
     let mut events = watch(&bench.maps()).await;
     second(10).await;
     create(&bench.maps(), "a").await.unwrap();
@@ -220,12 +220,12 @@ async fn faults_that_are_set_while_a_watch_is_open_reach_it_and_those_that_are_t
     let bench = Bench::with(&[]);
     let mut events = watch(&bench.maps()).await;
     let begun = Instant::now();
-    bench.faults.set(1, &[fault(5, 20, What::StaleWatch)]);
+    bench.faults.set(1, &[fault(5, 20, FaultKind::StaleWatch)]);
     second(6).await;
     create(&bench.maps(), "a").await.unwrap();
     assert_eq!(events.next().await.unwrap(), "a");
     assert_eq!(begun.elapsed(), Duration::from_secs(20));
-    bench.faults.set(2, &[fault(5, 20, What::SilentWatch)]);
+    bench.faults.set(2, &[fault(5, 20, FaultKind::SilentWatch)]);
     second(1).await;
     bench.faults.set(3, &[]);
     second(10).await;
@@ -239,14 +239,14 @@ async fn bad_times_that_begin_with_their_plan_reach_open_watches_and_end_with_th
     let bench = Bench::with(&[]);
     let mut stale = watch(&bench.maps()).await;
     let begun = Instant::now();
-    bench.faults.set(1, &[fault(0, 60, What::StaleWatch)]);
+    bench.faults.set(1, &[fault(0, 60, FaultKind::StaleWatch)]);
     create(&bench.maps(), "a").await.unwrap();
     let held = tokio::time::timeout(Duration::from_secs(5), stale.next()).await;
     assert!(held.is_err(), "{held:?}");
     bench.faults.set(2, &[]);
     assert_eq!(stale.next().await.unwrap(), "a");
     assert_eq!(begun.elapsed(), Duration::from_secs(5));
-    let storm = fault(0, 20, What::ExpiredWatch { percent: 100 });
+    let storm = fault(0, 20, FaultKind::ExpiredWatch { percent: 100 });
     bench.faults.set(3, &[storm]);
     assert_eq!(stale.next().await.unwrap(), "error 410");
 }
@@ -256,7 +256,7 @@ async fn what_waits_for_the_end_of_a_partition_goes_on_when_it_is_healed_before(
     let bench = Bench::with(&[]);
     let maps = bench.maps();
     let mut events = watch(&maps).await;
-    bench.faults.set(1, &[fault(0, 20, What::Partition)]);
+    bench.faults.set(1, &[fault(0, 20, FaultKind::Partition)]);
     let begun = Instant::now();
     let healer = async {
         second(5).await;
@@ -270,11 +270,11 @@ async fn what_waits_for_the_end_of_a_partition_goes_on_when_it_is_healed_before(
 
 #[tokio::test(start_paused = true)]
 async fn one_fault_more_leaves_those_in_force_as_they_are() {
-    let bench = Bench::with(&[fault(0, 20, What::Partition)]);
+    let bench = Bench::with(&[fault(0, 20, FaultKind::Partition)]);
     let begun = Instant::now();
     let more = async {
         second(5).await;
-        let storm = fault(0, 60, What::ExpiredWatch { percent: 0 });
+        let storm = fault(0, 60, FaultKind::ExpiredWatch { percent: 0 });
         bench.faults.add(2, &[storm]);
     };
     let maps = bench.maps();
@@ -285,7 +285,7 @@ async fn one_fault_more_leaves_those_in_force_as_they_are() {
     let mut events = watch(&maps).await;
     bench
         .faults
-        .add(3, &[fault(0, 60, What::Conflict { percent: 100 })]);
+        .add(3, &[fault(0, 60, FaultKind::Conflict { percent: 100 })]);
     assert_eq!(events.next().await.unwrap(), "a");
     create(&maps, "b").await.unwrap();
     assert_eq!(events.next().await.unwrap(), "b");
@@ -293,7 +293,7 @@ async fn one_fault_more_leaves_those_in_force_as_they_are() {
 
 #[tokio::test(start_paused = true)]
 async fn a_410_storm_ends_open_watches_and_new_ones_in_the_stream() {
-    let bench = Bench::with(&[fault(5, 20, What::ExpiredWatch { percent: 100 })]);
+    let bench = Bench::with(&[fault(5, 20, FaultKind::ExpiredWatch { percent: 100 })]);
     let mut open = watch(&bench.maps()).await;
     second(5).await;
     assert_eq!(open.next().await.unwrap(), "error 410");
@@ -309,7 +309,7 @@ async fn a_410_storm_ends_open_watches_and_new_ones_in_the_stream() {
 
 #[tokio::test(start_paused = true)]
 async fn a_conflict_hits_changes_alone_and_changes_nothing() {
-    let bench = Bench::with(&[fault(0, 10, What::Conflict { percent: 100 })]);
+    let bench = Bench::with(&[fault(0, 10, FaultKind::Conflict { percent: 100 })]);
     let maps = bench.maps();
     create(&maps, "a").await.unwrap();
     let patch = Patch::Merge(json!({ "data": { "n": "1" } }));
@@ -322,7 +322,7 @@ async fn a_conflict_hits_changes_alone_and_changes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_on_the_wire_lands_although_its_client_gave_up() {
-    let latency = What::Latency {
+    let latency = FaultKind::Latency {
         min_ms: 2000,
         max_ms: 2000,
     };
@@ -338,25 +338,25 @@ async fn a_request_on_the_wire_lands_although_its_client_gave_up() {
 #[tokio::test(start_paused = true)]
 async fn only_those_who_are_meant_are_hit() {
     let cases = [
-        (Whom::default(), true),
-        (whom(Some("p"), None, None), true),
-        (whom(Some("q"), None, None), false),
-        (whom(None, Some("hub"), Some("east")), true),
-        (whom(None, Some("hub"), Some("west")), false),
-        (whom(None, Some("east"), None), false),
+        (Selector::default(), true),
+        (selector(Some("p"), None, None), true),
+        (selector(Some("q"), None, None), false),
+        (selector(None, Some("hub"), Some("east")), true),
+        (selector(None, Some("hub"), Some("west")), false),
+        (selector(None, Some("east"), None), false),
     ];
-    for (whom, hit) in cases {
+    for (selector, hit) in cases {
         let bench = Bench::with(&[Fault {
-            whom: whom.clone(),
-            ..fault(0, 10, What::Dropped { percent: 100 })
+            selector: selector.clone(),
+            ..fault(0, 10, FaultKind::Dropped { percent: 100 })
         }]);
         let answer = create(&bench.maps(), "a").await;
-        assert_eq!(answer.is_err(), hit, "{whom:?}");
+        assert_eq!(answer.is_err(), hit, "{selector:?}");
     }
 }
 
-fn whom(process: Option<&str>, on: Option<&str>, to: Option<&str>) -> Whom {
-    Whom {
+fn selector(process: Option<&str>, on: Option<&str>, to: Option<&str>) -> Selector {
+    Selector {
         process: process.map(Into::into),
         on: on.map(Into::into),
         to: to.map(Into::into),
@@ -366,9 +366,9 @@ fn whom(process: Option<&str>, on: Option<&str>, to: Option<&str>) -> Whom {
 #[tokio::test(start_paused = true)]
 async fn one_fault_less_leaves_all_others_as_they_were() {
     let half = [
-        fault(0, 10, What::Dropped { percent: 50 }),
-        fault(0, 10, What::AnswerLost { percent: 50 }),
-        fault(0, 10, What::ServerError { percent: 50 }),
+        fault(0, 10, FaultKind::Dropped { percent: 50 }),
+        fault(0, 10, FaultKind::AnswerLost { percent: 50 }),
+        fault(0, 10, FaultKind::ServerError { percent: 50 }),
     ];
     let route = Route {
         process: "farshore/p".into(),
@@ -379,7 +379,7 @@ async fn one_fault_less_leaves_all_others_as_they_were() {
         let all = Faults::default();
         all.set(9, faults);
         (0..200)
-            .map(|_| all.fate(&route, Kind::Change).lost)
+            .map(|_| all.effects(&route, Kind::Change).lost)
             .collect()
     };
     let (with, without) = (lost(&half), lost(&half[1..2]));
@@ -390,26 +390,26 @@ async fn one_fault_less_leaves_all_others_as_they_were() {
 #[tokio::test(start_paused = true)]
 async fn a_plan_can_be_written_down_and_read_again() {
     let all = [
-        What::Latency {
+        FaultKind::Latency {
             min_ms: 1,
             max_ms: 2,
         },
-        What::ServerError { percent: 3 },
-        What::TooManyRequests {
+        FaultKind::ServerError { percent: 3 },
+        FaultKind::TooManyRequests {
             percent: 4,
             retry_after_seconds: 5,
         },
-        What::Dropped { percent: 6 },
-        What::AnswerLost { percent: 7 },
-        What::Partition,
-        What::StaleWatch,
-        What::SilentWatch,
-        What::ExpiredWatch { percent: 8 },
-        What::Conflict { percent: 9 },
+        FaultKind::Dropped { percent: 6 },
+        FaultKind::AnswerLost { percent: 7 },
+        FaultKind::Partition,
+        FaultKind::StaleWatch,
+        FaultKind::SilentWatch,
+        FaultKind::ExpiredWatch { percent: 8 },
+        FaultKind::Conflict { percent: 9 },
     ];
     for what in all {
         let fault = Fault {
-            whom: whom(Some("p"), None, Some("east")),
+            selector: selector(Some("p"), None, Some("east")),
             ..fault(1, 2, what)
         };
         let text = serde_json::to_string(&fault).unwrap();
@@ -424,8 +424,8 @@ async fn a_plan_can_be_written_down_and_read_again() {
 #[tokio::test(start_paused = true)]
 async fn a_process_dies_before_or_after_its_chosen_write() {
     for (moment, there) in [
-        (Moment::BeforeSent, vec!["a"]),
-        (Moment::AfterApplied, vec!["a", "b"]),
+        (CrashPoint::BeforeSent, vec!["a"]),
+        (CrashPoint::AfterApplied, vec!["a", "b"]),
     ] {
         let bench = Bench::with(&[]);
         let fence = Fence::of("farshore/p", "hub");

@@ -1,27 +1,41 @@
-//! The objects of each cluster, and the pods on its nodes.
+//! Records a lab, and restores its clusters from a recording.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use serde_json::Value;
+use farshore_runtime::Clock;
+use serde_json::{Value, json};
 
-use super::Recording;
-use crate::engine::Server;
-use crate::lab::{CLUSTERS, Lab};
-use crate::objects::{Objects, items, label, name_of, text};
-use crate::processes::our_image;
-use crate::sim::Sim;
+use super::{Lab, LabOptions};
+use crate::objects::{items, label, name_of, text, uid_of};
+use crate::recording::{Recording, parse};
+use crate::servers::Server;
+use crate::simulators::Sim;
 
 const DEFINITION: &str = "CustomResourceDefinition";
 const ONLY_EMBEDDED: &str = "only embedded API servers can be recorded and resumed";
+/// Differs from the seed of every recorded lab, so that no uid is issued twice.
+const SEED: u64 = 1000;
 
-/// The kinds that the oracles follow. Each comes after those that it is judged by.
-const JUDGED: &str = "PodVolumeBackup DataSync DisasterInstance PersistentVolume PersistentVolumeClaim Pod \
-    VolumeAttachment VolumeGroupReplication VolumeReplicationGroup DRPlacementControl PlacementDecision";
+impl LabOptions {
+    /// Options of a lab that starts in the state of a recording, in virtual time.
+    ///
+    /// The recorded pods of our operators run nothing until they are replaced: their release is not in this program.
+    pub fn resuming(recording: &Recording) -> Result<Self> {
+        Ok(Self {
+            clock: Clock::virtual_from(parse(recording.get("time"))?),
+            recording: Some(recording.clone()),
+            ..Self::virtual_time(SEED)
+        })
+    }
+}
 
-impl Recording {
-    pub(super) fn record_clusters(&mut self, lab: &Lab) -> Result<()> {
-        for (name, cluster) in &lab.clusters {
+impl Lab {
+    /// The state of the lab now. On one thread nothing runs meanwhile, so it is what a crash of every process would leave.
+    pub fn record(&self) -> Result<Recording> {
+        let mut recording = Recording::default();
+        recording.insert("time", json!(self.clock.now()));
+        for (name, cluster) in &self.clusters {
             let mut dump = cluster.server.embedded().context(ONLY_EMBEDDED)?.dump();
             dump.retain(|key, object| {
                 let built_in = label(object, "kubernetes.io/bootstrapping") == "rbac-defaults";
@@ -30,80 +44,55 @@ impl Recording {
             for definition in dump.values_mut().filter(|o| o["kind"] == DEFINITION) {
                 let mut spec = definition["spec"].take();
                 remove_descriptions(&mut spec);
-                self.add("definitions", [(name_of(definition).into(), spec)]);
+                recording.add("definitions", [(name_of(definition).into(), spec)]);
             }
-            self.add(&format!("{name}/api"), dump);
+            recording.add(&format!("{name}/api"), dump);
             if let Some(apps) = &cluster.sim.apps {
-                self.add(&format!("{name}/apps"), apps.dump());
+                recording.add(&format!("{name}/apps"), apps.dump());
             }
         }
-        Ok(())
+        for (name, bucket, store) in &self.stores {
+            recording.record_bucket(name, store, bucket);
+        }
+        self.plugin().record(&mut recording);
+        Ok(recording)
     }
 
-    /// Fills a cluster before its simulators start.
-    pub(crate) fn restore_cluster(&self, server: &Server, sim: &Sim) -> Result<()> {
-        let name = &sim.cluster;
-        let mut dump = BTreeMap::new();
-        for (key, object) in self.below(&format!("{name}/api")) {
-            let mut object = object.clone();
-            if object["kind"] == DEFINITION {
-                let spec = self.get(&format!("definitions/{}", name_of(&object)));
-                object["spec"] = spec.clone();
-            }
-            dump.insert(key.to_owned(), object);
-        }
-        server.embedded().context(ONLY_EMBEDDED)?.load(dump);
-        for pod in self.objects(name, "Pod") {
-            if let Ok(address) = text(&pod["status"]["podIP"]).parse() {
-                sim.addresses.reserve(uid(pod), address);
-            }
-        }
-        for pod in self.operator_pods(name) {
-            sim.processes.keep_idle(uid(pod));
-        }
-        let apps = self.below(&format!("{name}/apps"));
-        sim.apps.as_ref().map_or(Ok(()), |own| own.load(&apps))
-    }
-
-    /// The objects of a kind on a cluster.
-    pub fn objects(&self, cluster: &str, kind: &str) -> Vec<&Value> {
-        let all = self.below(&format!("{cluster}/api")).into_values();
-        all.filter(|object| object["kind"] == kind).collect()
-    }
-
-    /// The pods on a cluster that run a process of ours.
-    pub fn operator_pods(&self, cluster: &str) -> Vec<&Value> {
-        let is_ours = |container: &Value| our_image(text(&container["image"])).is_some();
-        let mut pods = self.objects(cluster, "Pod");
+    /// The recorded pods on a cluster that run a process of ours.
+    pub fn operator_pods<'a>(&self, recording: &'a Recording, cluster: &str) -> Vec<&'a Value> {
+        let is_ours = |container: &Value| self.processes.has_program(text(&container["image"]));
+        let mut pods = recording.objects(cluster, "Pod");
         pods.retain(|pod| items(&pod["spec"]["containers"]).any(is_ours));
         pods
     }
 
-    /// Shows the oracle of a resumed lab the objects that it has not seen being written.
-    ///
-    /// Its verdicts so far are dropped, because it knew nothing of what came before them.
-    pub(crate) fn brief_oracle(&self, lab: &Lab) {
-        for kind in JUDGED.split_whitespace().filter_map(Objects::known) {
-            for cluster in CLUSTERS {
-                for object in self.objects(cluster, kind) {
-                    if let Ok(testudo) = lab.testudo() {
-                        testudo.oracle.see(cluster, kind, object);
-                    } else if let Ok(ramen) = lab.ramen() {
-                        ramen.oracle.see(cluster, kind, object, false);
-                    }
-                }
-            }
-        }
-        if let Ok(testudo) = lab.testudo() {
-            testudo.oracle.take_violations();
-        } else if let Ok(ramen) = lab.ramen() {
-            ramen.oracle.take_violations();
-        }
+    /// The state of the lab now, if it was resumed from a recording.
+    pub fn record_if_resumed(&self) -> Result<Option<Recording>> {
+        self.recording.as_ref().map(|_| self.record()).transpose()
     }
 }
 
-fn uid(object: &Value) -> &str {
-    text(&object["metadata"]["uid"])
+/// Fills a cluster before its simulators start.
+pub(super) fn restore(recording: &Recording, server: &Server, sim: &Sim) -> Result<()> {
+    let name = &sim.cluster;
+    let mut dump = BTreeMap::new();
+    for (key, object) in recording.below(&format!("{name}/api")) {
+        let mut object = object.clone();
+        if object["kind"] == DEFINITION {
+            let spec = recording.get(&format!("definitions/{}", name_of(&object)));
+            object["spec"] = spec.clone();
+        }
+        dump.insert(key.to_owned(), object);
+    }
+    server.embedded().context(ONLY_EMBEDDED)?.load(dump);
+    for pod in recording.objects(name, "Pod") {
+        if let Ok(address) = text(&pod["status"]["podIP"]).parse() {
+            sim.addresses.reserve(uid_of(pod), address);
+        }
+        sim.processes.keep_idle(uid_of(pod));
+    }
+    let apps = recording.below(&format!("{name}/apps"));
+    sim.apps.as_ref().map_or(Ok(()), |own| own.load(&apps))
 }
 
 fn remove_descriptions(schema: &mut Value) {

@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
 use super::snapshot::Snapshot;
-use super::{audit, keeper};
+use super::{audit, spawner};
 
 /// Names the folder with the programs, by the ecosystem's convention.
 const ASSETS: &str = "KUBEBUILDER_ASSETS";
@@ -50,12 +50,12 @@ impl Assets {
     }
 
     fn at(folder: Option<PathBuf>) -> anyhow::Result<Self> {
-        const HINT: &str = "`export KUBEBUILDER_ASSETS=$(hack/kube-assets)` provides them";
+        const HINT: &str = "Run: export KUBEBUILDER_ASSETS=$(hack/kube-assets)";
         let folder = folder
             .filter(|f| !f.as_os_str().is_empty())
             .with_context(|| {
                 format!(
-                    "the engine kube needs {ASSETS} to name a folder with {}; {HINT}",
+                    "--engine kube needs {ASSETS}, a folder with {}. {HINT}",
                     PROGRAMS.join(", ")
                 )
             })?;
@@ -65,7 +65,7 @@ impl Assets {
             .collect();
         if !missing.is_empty() {
             bail!(
-                "{ASSETS} names {}, where {} is missing; {HINT}",
+                "{ASSETS} ({}) lacks {}. {HINT}",
                 folder.display(),
                 missing.join(", ")
             );
@@ -116,7 +116,7 @@ pub fn private(path: &Path) -> anyhow::Result<PathBuf> {
 }
 
 /// One running control plane. Dropping it kills its processes and removes their files.
-pub struct Plane {
+pub struct ControlPlane {
     dir: PathBuf,
     /// Folder of the socket behind which Services are; a short path, as sockets need.
     services: PathBuf,
@@ -133,7 +133,7 @@ pub struct Plane {
     new: Option<Snapshot>,
 }
 
-impl Plane {
+impl ControlPlane {
     /// Starts one in a folder of its own and returns when it is ready.
     pub async fn start(assets: &Assets, dir: PathBuf, clock: &Clock) -> anyhow::Result<Self> {
         let own = free_port().await?;
@@ -257,13 +257,16 @@ impl Plane {
 
     /// Brings it back to what it was when it was new.
     pub fn renew(&self) -> anyhow::Result<()> {
-        let new = self.new.as_ref().context("it was not remembered")?;
+        let new = self
+            .new
+            .as_ref()
+            .context("the control plane has no snapshot")?;
         if let Some(status) = self
             .children()
             .iter_mut()
             .find_map(|child| child.try_wait().ok().flatten())
         {
-            bail!("a process of it ended ({status})");
+            bail!("a process of the control plane ended ({status})");
         }
         new.restore(&self.store())
     }
@@ -335,7 +338,7 @@ impl Plane {
             .stdin(Stdio::null())
             .stdout(log.try_clone().context("opening a log file")?)
             .stderr(log);
-        let child = keeper::spawn(command)
+        let child = spawner::spawn(command)
             .with_context(|| format!("running {program} with setpriv of util-linux"))?;
         self.children().push(child);
         Ok(())
@@ -382,9 +385,7 @@ impl Plane {
             .lines()
             .filter(|l| !l.starts_with("-----"))
             .collect();
-        BASE64_STANDARD
-            .decode(body)
-            .context("reading the authority")
+        BASE64_STANDARD.decode(body).context("reading the CA")
     }
 
     /// Fails if the newest process ended or the deadline passed, with the end of its log.
@@ -403,11 +404,11 @@ impl Plane {
         let log = std::fs::read_to_string(self.log_of(program)).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         let last = lines[lines.len().saturating_sub(5)..].join("\n");
-        bail!("{why}; its last words:\n{last}")
+        bail!("{why}; its log ends with:\n{last}")
     }
 }
 
-impl Drop for Plane {
+impl Drop for ControlPlane {
     fn drop(&mut self) {
         self.end();
     }

@@ -2,12 +2,12 @@
 //! Everything else in the lab uses them through [`Server`] and does not know which they are.
 
 mod audit;
-mod gate;
-mod keeper;
-mod plane;
+mod control_plane;
+mod pool;
 mod real;
-mod reserve;
+mod relay;
 mod snapshot;
+mod spawner;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,20 +16,20 @@ use farshore_apiserver::{ApiServer, Hooks, LogEntry, Options};
 use farshore_runtime::Clock;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use plane::{private, temporary};
+pub(crate) use control_plane::{private, temporary};
 pub use real::RealServer;
 
 /// Which API servers a lab has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum Engine {
-    /// The API server of this project, inside this process.
+pub enum ServerKind {
+    /// Farshore's own API server, inside this process.
     #[default]
     Embedded,
     /// The real kube-apiserver with etcd and kube-controller-manager, from the folder in KUBEBUILDER_ASSETS.
     Kube,
 }
 
-impl Engine {
+impl ServerKind {
     /// Whether the servers can run in virtual time; real ones live in the machine's.
     pub fn is_virtual(self) -> bool {
         self == Self::Embedded
@@ -85,7 +85,7 @@ impl Server {
     pub fn set_down(&self, down: bool) {
         match self {
             Self::Embedded(server) => server.set_down(down),
-            Self::Kube(server) => server.gate().set_down(down),
+            Self::Kube(server) => server.relay().set_down(down),
         }
     }
 
@@ -93,7 +93,7 @@ impl Server {
     pub fn set_latency(&self, latency: Duration) {
         match self {
             Self::Embedded(server) => server.set_latency(latency),
-            Self::Kube(server) => server.gate().set_latency(latency),
+            Self::Kube(server) => server.relay().set_latency(latency),
         }
     }
 

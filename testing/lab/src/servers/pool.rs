@@ -4,21 +4,21 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::plane::Plane;
+use super::control_plane::ControlPlane;
 
-static RESERVE: Mutex<Vec<Plane>> = Mutex::new(Vec::new());
+static RESERVE: Mutex<Vec<ControlPlane>> = Mutex::new(Vec::new());
 
-fn reserve() -> MutexGuard<'static, Vec<Plane>> {
+fn reserve() -> MutexGuard<'static, Vec<ControlPlane>> {
     RESERVE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Keeps a control plane.
-pub fn put(plane: Plane) {
+pub fn put(plane: ControlPlane) {
     reserve().push(plane);
 }
 
 /// A control plane as new, if one is kept.
-pub fn take() -> Option<Plane> {
+pub fn take() -> Option<ControlPlane> {
     loop {
         let plane = reserve().pop()?;
         match plane.renew() {

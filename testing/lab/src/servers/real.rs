@@ -1,4 +1,4 @@
-//! A real API server as a lab uses it: a control plane, and a road to it that can be closed.
+//! A real API server in a lab: a control plane behind a relay.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,16 +9,16 @@ use farshore_runtime::Clock;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::gate::Gate;
-use super::plane::{self, Assets, Plane};
-use super::{audit, reserve};
-use crate::doors::Proxy;
+use super::control_plane::{self, Assets, ControlPlane};
+use super::relay::Relay;
+use super::{audit, pool};
+use crate::pod_network::Proxy;
 
 /// One running control plane with its road. Dropping it ends both.
 pub struct RealServer {
-    gate: Gate,
+    relay: Relay,
     proxy: Proxy,
-    /// Where clients connect: the gate.
+    /// Where clients connect: the relay.
     port: u16,
     authority: String,
     admin: String,
@@ -26,7 +26,7 @@ pub struct RealServer {
     log: PathBuf,
     /// Where the audit log stood when this began.
     begun: u64,
-    plane: Mutex<Option<Plane>>,
+    plane: Mutex<Option<ControlPlane>>,
 }
 
 impl RealServer {
@@ -48,13 +48,14 @@ impl RealServer {
                         let dir = dir.join("kube").join(name);
                         // A lab that was killed could not clean up.
                         let _ = std::fs::remove_dir_all(&dir);
-                        Plane::start(assets, dir, clock).await?
+                        ControlPlane::start(assets, dir, clock).await?
                     }
-                    None => match reserve::take() {
+                    None => match pool::take() {
                         Some(plane) => plane,
                         None => {
                             let mut plane =
-                                Plane::start(assets, plane::temporary()?, clock).await?;
+                                ControlPlane::start(assets, control_plane::temporary()?, clock)
+                                    .await?;
                             plane.remember().await?;
                             plane
                         }
@@ -74,17 +75,17 @@ impl RealServer {
     }
 
     /// Opens the road to a control plane.
-    async fn on(plane: Plane, shutdown: &CancellationToken) -> anyhow::Result<Self> {
+    async fn on(plane: ControlPlane, shutdown: &CancellationToken) -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")
             .await
             .context("opening a loopback port")?;
-        let gate = Gate::default();
+        let relay = Relay::default();
         let port = listener.local_addr()?.port();
-        tokio::spawn(gate.clone().relay(listener, plane.port, shutdown.clone()));
+        tokio::spawn(relay.clone().relay(listener, plane.port, shutdown.clone()));
         let log = plane.audit_log();
         let proxy = Proxy::listen(&plane.egress(), shutdown.clone())?;
         Ok(Self {
-            gate,
+            relay,
             proxy,
             port,
             authority: plane.authority.clone(),
@@ -97,8 +98,8 @@ impl RealServer {
     }
 
     /// The switch on the road of all clients.
-    pub fn gate(&self) -> &Gate {
-        &self.gate
+    pub fn relay(&self) -> &Relay {
+        &self.relay
     }
 
     /// Its way to Services.
@@ -141,21 +142,21 @@ impl RealServer {
     pub fn processes(&self) -> Vec<u32> {
         self.plane()
             .as_ref()
-            .map(Plane::processes)
+            .map(ControlPlane::processes)
             .unwrap_or_default()
     }
 
     /// Takes the server away from its clients for good. A control plane that can be made new is kept
     /// for the next lab, unless a test failed on it; others end.
     pub fn stop(&self) {
-        self.gate.set_down(true);
+        self.relay.set_down(true);
         let plane = self.plane().take();
         if let Some(plane) = plane.filter(|p| p.is_remembered() && !std::thread::panicking()) {
-            reserve::put(plane);
+            pool::put(plane);
         }
     }
 
-    fn plane(&self) -> MutexGuard<'_, Option<Plane>> {
+    fn plane(&self) -> MutexGuard<'_, Option<ControlPlane>> {
         self.plane.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

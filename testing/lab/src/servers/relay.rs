@@ -1,5 +1,5 @@
-//! The road to a real API server: a relay on a loopback port that can be closed, as when a site is
-//! lost, or made slow. The server behind it goes on, as it does behind a broken network.
+//! A TCP relay in front of a real API server. It can be closed, as when a site is lost, or slowed down. The server
+//! behind it keeps running.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,15 +19,15 @@ const PIECE: usize = 32 * 1024;
 struct State {
     down: bool,
     latency: Duration,
-    /// Cancelled when the gate closes; replaced when it opens.
+    /// Cancelled when the relay closes; replaced when it opens.
     open: CancellationToken,
 }
 
 /// The switch of one relay; clones share it.
 #[derive(Clone)]
-pub struct Gate(Arc<Mutex<State>>);
+pub struct Relay(Arc<Mutex<State>>);
 
-impl Default for Gate {
+impl Default for Relay {
     fn default() -> Self {
         Self(Arc::new(Mutex::new(State {
             down: false,
@@ -37,12 +37,12 @@ impl Default for Gate {
     }
 }
 
-impl Gate {
+impl Relay {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Closes the gate, which breaks every connection through it, or opens it.
+    /// Closes the relay, which breaks every connection through it, or opens it.
     pub fn set_down(&self, down: bool) {
         let mut state = self.state();
         if down && !state.down {
@@ -78,20 +78,20 @@ impl Gate {
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             };
-            let (gate, open, shutdown) = (self.clone(), self.open(), shutdown.clone());
+            let (relay, open, shutdown) = (self.clone(), self.open(), shutdown.clone());
             tokio::spawn(async move {
                 tokio::select! {
                     biased;
                     () = shutdown.cancelled() => {}
                     () = open.cancelled() => {}
-                    _ = connect(&gate, client, port) => {}
+                    _ = connect(&relay, client, port) => {}
                 }
             });
         }
     }
 }
 
-async fn connect(gate: &Gate, client: TcpStream, port: u16) -> std::io::Result<()> {
+async fn connect(relay: &Relay, client: TcpStream, port: u16) -> std::io::Result<()> {
     let server = TcpStream::connect(("127.0.0.1", port)).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
@@ -100,7 +100,7 @@ async fn connect(gate: &Gate, client: TcpStream, port: u16) -> std::io::Result<(
     let (late, due) = mpsc::channel(IN_FLIGHT);
     tokio::try_join!(
         ask(from_client, to_server),
-        hear(gate, from_server, late),
+        hear(relay, from_server, late),
         tell(due, to_client),
     )?;
     Ok(())
@@ -114,14 +114,14 @@ async fn ask(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> std::io::Result
 
 /// What the server says, with the moment at which the client may hear it.
 async fn hear(
-    gate: &Gate,
+    relay: &Relay,
     mut from: OwnedReadHalf,
     late: mpsc::Sender<(Instant, Vec<u8>)>,
 ) -> std::io::Result<()> {
     loop {
         let mut piece = Vec::with_capacity(PIECE);
         let read = from.read_buf(&mut piece).await?;
-        let sent = late.send((Instant::now() + gate.latency(), piece)).await;
+        let sent = late.send((Instant::now() + relay.latency(), piece)).await;
         if read == 0 || sent.is_err() {
             return Ok(());
         }
@@ -147,8 +147,8 @@ async fn tell(
 mod tests {
     use super::*;
 
-    /// An echo server behind a gate, and the gate's address.
-    async fn echo(gate: &Gate) -> std::net::SocketAddr {
+    /// An echo server behind a relay, and the relay's address.
+    async fn echo(relay: &Relay) -> std::net::SocketAddr {
         let behind = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = behind.local_addr().unwrap().port();
         tokio::spawn(async move {
@@ -159,7 +159,7 @@ mod tests {
         });
         let front = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = front.local_addr().unwrap();
-        tokio::spawn(gate.clone().relay(front, port, CancellationToken::new()));
+        tokio::spawn(relay.clone().relay(front, port, CancellationToken::new()));
         address
     }
 
@@ -173,25 +173,25 @@ mod tests {
 
     #[tokio::test]
     async fn a_closed_gate_breaks_open_connections_and_lets_no_new_one_through() {
-        let gate = Gate::default();
-        let address = echo(&gate).await;
+        let relay = Relay::default();
+        let address = echo(&relay).await;
         let mut old = TcpStream::connect(address).await.unwrap();
         ping(&mut old).await.unwrap();
-        gate.set_down(true);
+        relay.set_down(true);
         assert!(ping(&mut old).await.is_err());
         let mut new = TcpStream::connect(address).await.unwrap();
         assert!(ping(&mut new).await.is_err());
-        gate.set_down(false);
+        relay.set_down(false);
         let mut again = TcpStream::connect(address).await.unwrap();
         ping(&mut again).await.unwrap();
     }
 
     #[tokio::test]
     async fn a_slow_gate_is_late_and_keeps_the_order() {
-        let gate = Gate::default();
-        let address = echo(&gate).await;
+        let relay = Relay::default();
+        let address = echo(&relay).await;
         let mut stream = TcpStream::connect(address).await.unwrap();
-        gate.set_latency(Duration::from_millis(50));
+        relay.set_latency(Duration::from_millis(50));
         let begun = Instant::now();
         ping(&mut stream).await.unwrap();
         assert!(begun.elapsed() >= Duration::from_millis(50));

@@ -8,14 +8,14 @@ use std::process::{Child, Command};
 use std::sync::LazyLock;
 use std::sync::mpsc::{Sender, channel};
 
-type Wish = (Command, Sender<io::Result<Child>>);
+type Constraints = (Command, Sender<io::Result<Child>>);
 
 #[expect(
     clippy::disallowed_methods,
     reason = "real processes live in the machine's time, as does who starts them"
 )]
-static KEEPER: LazyLock<Sender<Wish>> = LazyLock::new(|| {
-    let (wish, wishes) = channel::<Wish>();
+static KEEPER: LazyLock<Sender<Constraints>> = LazyLock::new(|| {
+    let (wish, wishes) = channel::<Constraints>();
     std::thread::spawn(move || {
         for (mut command, tell) in wishes {
             let _ = tell.send(command.spawn());

@@ -15,8 +15,8 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::Sim;
-use crate::doors::Way;
 use crate::logs::Lines;
+use crate::pod_network::Routing;
 
 /// Lets the API server find the kubelet of a node.
 pub async fn serve(sim: &Arc<Sim>, node: String) -> anyhow::Result<()> {
@@ -25,11 +25,11 @@ pub async fn serve(sim: &Arc<Sim>, node: String) -> anyhow::Result<()> {
         sim: Arc::downgrade(sim),
         node,
     };
-    match sim.doors.way() {
-        Way::Inside(hooks) => {
+    match sim.network.routing() {
+        Routing::InProcess(hooks) => {
             hooks.serve(&host, tower::service_fn(move |r| kubelet.clone().answer(r)))
         }
-        Way::Outside(proxy) => {
+        Routing::Proxied(proxy) => {
             let listener = TcpListener::bind("127.0.0.1:0")
                 .await
                 .context("opening a loopback port")?;
@@ -80,7 +80,7 @@ impl Kubelet {
 
     fn log(&self, uri: &Uri) -> (StatusCode, Bytes) {
         let Some(sim) = self.sim.upgrade().filter(|sim| sim.is_up(&self.node)) else {
-            let why = format!("node {} does not answer", self.node);
+            let why = format!("node {} is unreachable", self.node);
             return (StatusCode::INTERNAL_SERVER_ERROR, why.into());
         };
         let ["", "containerLogs", namespace, pod, container] =

@@ -1,16 +1,13 @@
-//! Simulators of what surrounds the API server in a real cluster: the controller manager, the
-//! scheduler, the kubelets, the volume provisioner and KubeVirt. Each works through the API like the
-//! thing it stands for.
+//! Simulators of what surrounds the API server in a real cluster: the controller manager, the scheduler, the kubelets
+//! and the volume provisioner. Each works through the API like the thing it stands for.
 
 mod addresses;
 pub mod apps;
 pub(crate) mod kubelet;
-mod kubevirt;
-mod kubevirt_crds;
 mod nodes;
-mod placement;
+pub mod placement;
 mod pods;
-mod snapshots;
+pub mod snapshots;
 mod volumes;
 mod workloads;
 
@@ -19,24 +16,33 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::{Future, StreamExt};
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt};
+use kube::api::{ApiResource, DynamicObject};
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::watcher;
-use kube::{Client, Resource};
+use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::doors::Doors;
-use crate::drbd::World;
-use crate::guests::Guests;
-use crate::processes::Processes;
+use crate::pod_network::PodNetwork;
+use crate::processes::{Host, Processes};
 use crate::storage::Storage;
 
 pub use addresses::Addresses;
-pub use kubevirt::{vm_resource, vmi_resource};
-pub use nodes::{node_address, node_names};
+pub use nodes::SCHEDULABLE;
 
+/// The lab's default storage class.
+const CLASS: &str = "lab-block";
+/// The provisioner of the lab's storage classes.
+const PROVISIONER: &str = "lab.farshore.io";
+/// Annotation by which the scheduler tells a claim the node of its first consumer.
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+/// Label with the hash of the template that a pod was made from.
+const TEMPLATE_HASH: &str = "pod-template-hash";
 /// Field manager and user of the simulators.
 pub const MANAGER: &str = "lab";
 
@@ -47,7 +53,7 @@ pub struct Timings {
     pub pod_start: Duration,
     /// From a VMI on its node to a booted guest.
     pub vm_boot: Duration,
-    /// From the wish to stop to a guest that is off.
+    /// From the request to stop to a guest that is off.
     pub vm_stop: Duration,
     /// Between two writes of a guest to each disk.
     pub guest_write: Duration,
@@ -77,16 +83,12 @@ pub struct Sim {
     pub client: Client,
     /// Bytes of the lab's volumes.
     pub storage: Storage,
-    /// DRBD on all nodes.
-    pub world: World,
-    /// Running guests of all clusters.
-    pub guests: Guests,
-    /// Files and containers of applications, on the workload clusters of a lab for Testudo or Ramen.
+    /// Files and containers of applications, if the cluster runs any.
     pub apps: Option<Arc<apps::Apps>>,
     /// Running processes of ours.
     pub processes: Processes,
-    /// Where they answer.
-    pub doors: Doors,
+    /// How the API server reaches them.
+    pub network: PodNetwork,
     /// Of the pods.
     pub addresses: Addresses,
     /// How long things take.
@@ -110,10 +112,16 @@ pub enum SimError {
     Other(String),
 }
 
+impl From<anyhow::Error> for SimError {
+    fn from(error: anyhow::Error) -> Self {
+        Self::Other(format!("{error:#}"))
+    }
+}
+
 /// A peer's CRD as it is installed.
-fn peer_crd<Crd: DeserializeOwned>(own: serde_json::Value) -> Result<Crd, SimError> {
+pub fn peer_crd<Crd: DeserializeOwned>(own: Value) -> Result<Crd, SimError> {
     let crd = crate::upstream::or_own(own).and_then(|crd| Ok(serde_json::from_value(crd)?));
-    crd.map_err(|error| SimError::Other(format!("{error:#}")))
+    Ok(crd?)
 }
 
 impl Sim {
@@ -128,19 +136,14 @@ impl Sim {
         down.get(node).map(Instant::elapsed)
     }
 
-    /// Creates what a cluster has from the start: nodes, storage class, and KubeVirt if it runs VMs.
-    pub async fn install(&self, nodes: usize, vms: bool) -> Result<(), SimError> {
+    /// Creates what a cluster has from the start: nodes and storage classes.
+    pub(crate) async fn install(&self, nodes: usize) -> Result<(), SimError> {
         nodes::install(self, nodes).await?;
-        volumes::install(self).await?;
-        if vms {
-            kubevirt_crds::install(self).await?;
-            snapshots::install(self).await?;
-        }
-        Ok(())
+        volumes::install(self).await
     }
 
     /// Starts the simulators; they end with the lab.
-    pub fn start(self: &Arc<Self>, nodes: usize, vms: bool) {
+    pub(crate) fn start(self: &Arc<Self>, nodes: usize) {
         tokio::spawn(nodes::heartbeats(self.clone(), nodes));
         workloads::start(self);
         pods::start(self);
@@ -150,14 +153,10 @@ impl Sim {
         if let Some(apps) = &self.apps {
             tokio::spawn(apps::write(self.clone(), apps.clone()));
         }
-        if vms {
-            kubevirt::start(self);
-            snapshots::start(self);
-        }
     }
 
     /// Cuts or restores the power of a node.
-    pub async fn set_node(self: &Arc<Self>, node: &str, up: bool) -> Result<(), SimError> {
+    pub(crate) async fn set_node(self: &Arc<Self>, node: &str, up: bool) -> Result<(), SimError> {
         {
             let mut down = self.down.lock().expect("no panic while held");
             if up {
@@ -166,47 +165,106 @@ impl Sim {
                 down.insert(node.to_string(), Instant::now());
             }
         }
-        self.world.set_node(&self.cluster, node, up);
         if let Some(apps) = &self.apps {
             apps.set_node(node, up);
         }
         if !up {
-            self.guests.kill_on(&self.cluster, node);
             self.processes.kill_on(&self.cluster, node);
         }
         nodes::report(self, node).await
     }
+
+    fn host<'a>(&'a self, node: &'a str) -> Host<'a> {
+        Host {
+            cluster: &self.cluster,
+            node,
+            client: &self.client,
+            network: &self.network,
+        }
+    }
+
+    fn all(&self, kind: &ApiResource) -> Api<DynamicObject> {
+        Api::all_with(self.client.clone(), kind)
+    }
+
+    /// A controller of a kind. It is untyped, so that kube's controller is not compiled once for each kind.
+    pub fn controller(&self, kind: ApiResource) -> Controller<DynamicObject> {
+        Controller::new_with(self.all(&kind), watch(), kind)
+    }
+
+    /// A controller that also watches the objects that its own objects own.
+    pub fn owner_controller(
+        &self,
+        kind: ApiResource,
+        owned: ApiResource,
+    ) -> Controller<DynamicObject> {
+        self.controller(kind)
+            .owns_with(self.all(&owned), owned, watch())
+    }
 }
 
-/// Runs one simulator: `reconcile` is called for each object that changed, and again after the
-/// duration that it returns or a second after an error.
-fn drive<K, F, Fut>(sim: &Arc<Sim>, name: &'static str, controller: Controller<K>, reconcile: F)
-where
-    K: Clone + Resource + DeserializeOwned + Debug + Send + Sync + 'static,
-    K::DynamicType: Clone + Debug + Default + Eq + std::hash::Hash + Unpin + Send + Sync,
-    F: Fn(Arc<Sim>, Arc<K>) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<Option<Duration>, SimError>> + Send + 'static,
-{
-    drive_any(sim, name, controller, reconcile);
+/// When to reconcile an object again, if it does not change before.
+type Requeue = Result<Option<Duration>, SimError>;
+type Reconcile<K> = Box<dyn Fn(Arc<Sim>, Arc<K>) -> BoxFuture<'static, Requeue> + Send + Sync>;
+
+/// Runs one simulator. `reconcile` is called for each object that changed, and again after the duration that it
+/// returns, or a second after an error.
+pub fn drive_dynamic<Fut: Future<Output = Requeue> + Send + 'static>(
+    sim: &Arc<Sim>,
+    name: &'static str,
+    controller: Controller<DynamicObject>,
+    reconcile: impl Fn(Arc<Sim>, Arc<DynamicObject>) -> Fut + Send + Sync + 'static,
+) {
+    run_dynamic(
+        sim,
+        name,
+        controller,
+        Box::new(move |sim, object| reconcile(sim, object).boxed()),
+    );
 }
 
-fn drive_any<K, F, Fut>(sim: &Arc<Sim>, name: &'static str, controller: Controller<K>, reconcile: F)
+/// As [`drive_dynamic`], for a `reconcile` that takes a typed object.
+fn drive<
+    K: DeserializeOwned + Send + Sync + 'static,
+    Fut: Future<Output = Requeue> + Send + 'static,
+>(
+    sim: &Arc<Sim>,
+    name: &'static str,
+    controller: Controller<DynamicObject>,
+    reconcile: fn(Arc<Sim>, Arc<K>) -> Fut,
+) {
+    let typed = move |sim, object: Arc<DynamicObject>| {
+        let object = serde_json::from_value(json!(*object)).map_err(anyhow::Error::from);
+        async move { reconcile(sim, Arc::new(object?)).await }.boxed()
+    };
+    run_dynamic(sim, name, controller, Box::new(typed));
+}
+
+/// Not generic, so that other crates use this crate's instance of [`run`].
+fn run_dynamic(
+    sim: &Arc<Sim>,
+    name: &'static str,
+    controller: Controller<DynamicObject>,
+    reconcile: Reconcile<DynamicObject>,
+) {
+    run(sim, name, controller, reconcile);
+}
+
+fn run<K>(sim: &Arc<Sim>, name: &'static str, controller: Controller<K>, reconcile: Reconcile<K>)
 where
     K: Clone + Resource + DeserializeOwned + Debug + Send + Sync + 'static,
     K::DynamicType: Clone + Debug + Eq + std::hash::Hash + Unpin + Send + Sync,
-    F: Fn(Arc<Sim>, Arc<K>) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<Option<Duration>, SimError>> + Send + 'static,
 {
-    let reconcile = Arc::new(reconcile);
     let shutdown = sim.shutdown.clone();
     let stream = controller
         .graceful_shutdown_on(shutdown.clone().cancelled_owned())
         .run(
             move |object, sim: Arc<Sim>| {
-                let reconcile = reconcile.clone();
+                let reconciled = reconcile(sim, object);
                 async move {
-                    let again = reconcile(sim, object).await?;
-                    Ok(again.map_or_else(Action::await_change, Action::requeue))
+                    Ok(reconciled
+                        .await?
+                        .map_or_else(Action::await_change, Action::requeue))
                 }
             },
             |_, _: &SimError, _| Action::requeue(Duration::from_secs(1)),
@@ -227,7 +285,7 @@ fn watch() -> watcher::Config {
 }
 
 /// `not found` is no error.
-fn absent_is_fine<T>(result: kube::Result<T>) -> Result<Option<T>, SimError> {
+pub fn absent_is_fine<T>(result: kube::Result<T>) -> Result<Option<T>, SimError> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
@@ -236,10 +294,16 @@ fn absent_is_fine<T>(result: kube::Result<T>) -> Result<Option<T>, SimError> {
 }
 
 /// `already exists` is no error.
-fn present_is_fine<T>(result: kube::Result<T>) -> Result<(), SimError> {
+pub fn present_is_fine<T>(result: kube::Result<T>) -> Result<(), SimError> {
     match result {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
         Err(error) => Err(error.into()),
     }
+}
+
+/// Tells one pod template from another.
+fn hash_of(template: &Value) -> String {
+    let digest = Sha256::digest(template.to_string());
+    digest.iter().take(4).map(|b| format!("{b:02x}")).collect()
 }

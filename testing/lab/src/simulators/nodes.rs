@@ -9,19 +9,10 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::{MANAGER, Sim, SimError, absent_is_fine, present_is_fine};
+use crate::topology::{node_address, node_names};
 
 /// virt-handler sets this label, and every launcher pod selects it.
-pub(super) const SCHEDULABLE: &str = "kubevirt.io/schedulable";
-
-/// Names of a cluster's nodes: `<cluster>-1`, `<cluster>-2`, …
-pub fn node_names(cluster: &str, count: usize) -> impl Iterator<Item = String> {
-    (1..=count).map(move |n| format!("{cluster}-{n}"))
-}
-
-/// Address of a cluster's n-th node, from 1.
-pub fn node_address(cluster_index: usize, n: usize) -> String {
-    format!("10.{}.0.{n}", cluster_index + 1)
-}
+pub const SCHEDULABLE: &str = "kubevirt.io/schedulable";
 
 pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
     let nodes: Api<Node> = Api::all(sim.client.clone());

@@ -8,13 +8,11 @@ use kube::Api;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::apps::selects;
-use super::volumes::SELECTED_NODE;
-use super::{Sim, SimError, absent_is_fine};
-use crate::objects::{Objects, items, text};
+use super::{SELECTED_NODE, Sim, SimError, absent_is_fine};
+use crate::objects::{Objects, items, selects, text};
 
 /// What restricts the choice of a node.
-pub struct Wish<'a> {
+pub struct Constraints<'a> {
     /// Namespace of the claims.
     pub namespace: &'a str,
     /// Labels that the node must have.
@@ -36,20 +34,20 @@ pub enum Choice {
 }
 
 /// Chooses the first node in name order that fits, and tells it to the claims that wait for their first consumer.
-pub async fn choose(sim: &Sim, wish: &Wish<'_>) -> Result<Choice, SimError> {
-    choose_unless(sim, wish, &|_| None).await
+pub async fn choose(sim: &Sim, constraints: &Constraints<'_>) -> Result<Choice, SimError> {
+    choose_unless(sim, constraints, &|_| None).await
 }
 
 /// The same, where there can be a further `objection` to a node.
 pub async fn choose_unless(
     sim: &Sim,
-    wish: &Wish<'_>,
+    constraints: &Constraints<'_>,
     objection: &(dyn Fn(&Node) -> Option<String> + Sync),
 ) -> Result<Choice, SimError> {
-    let claims = Objects::new(&sim.client, "PersistentVolumeClaim", wish.namespace);
+    let claims = Objects::new(&sim.client, "PersistentVolumeClaim", constraints.namespace);
     let (mut topologies, mut late) = (Vec::new(), Vec::new());
-    for name in wish.claims {
-        if let Some(volume) = bound_volume(sim, wish.namespace, name).await? {
+    for name in constraints.claims {
+        if let Some(volume) = bound_volume(sim, constraints.namespace, name).await? {
             let affinity = json!(volume.spec.and_then(|s| s.node_affinity));
             topologies.push(affinity["required"]["nodeSelectorTerms"].clone());
         } else if let Some(class) = waiting_class(sim, &claims.get(name).await?).await? {
@@ -58,7 +56,7 @@ pub async fn choose_unless(
         } else {
             return Ok(Choice::Wait(format!(
                 "PersistentVolumeClaim {}/{name} is not bound",
-                wish.namespace
+                constraints.namespace
             )));
         }
     }
@@ -67,7 +65,7 @@ pub async fn choose_unless(
     for node in nodes.list(&ListParams::default()).await?.items {
         let name = node.metadata.name.clone().unwrap_or_default();
         if let Some(reason) =
-            refusal(sim, &node, &name, wish, &topologies).or_else(|| objection(&node))
+            refusal(sim, &node, &name, constraints, &topologies).or_else(|| objection(&node))
         {
             why = format!("node {name} {reason}");
             continue;
@@ -110,12 +108,12 @@ fn refusal(
     sim: &Sim,
     node: &Node,
     name: &str,
-    wish: &Wish<'_>,
+    constraints: &Constraints<'_>,
     topologies: &[Value],
 ) -> Option<String> {
     let labels = json!(node.metadata.labels);
     let spec = node.spec.clone().unwrap_or_default();
-    let tolerated = |taint: &Taint| wish.tolerations.iter().any(|t| tolerates(t, taint));
+    let tolerated = |taint: &Taint| constraints.tolerations.iter().any(|t| tolerates(t, taint));
     if !sim.is_up(name) {
         return Some("is down".into());
     }
@@ -127,14 +125,15 @@ fn refusal(
     if spec.unschedulable == Some(true) && !tolerated(&cordon) {
         return Some("is cordoned".into());
     }
-    if let Some((key, value)) = wish.selector.iter().find(|(k, v)| labels[k] != *v) {
+    if let Some((key, value)) = constraints.selector.iter().find(|(k, v)| labels[k] != *v) {
         return Some(format!("does not have the label {key}={value}"));
     }
     let mut taints = spec.taints.iter().flatten();
     if let Some(taint) = taints.find(|t| t.effect != "PreferNoSchedule" && !tolerated(t)) {
         return Some(format!("has the taint {}:{}", taint.key, taint.effect));
     }
-    let required = &wish.affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    let required =
+        &constraints.affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     if !admits(&required["nodeSelectorTerms"], &labels, name) {
         return Some("does not match the pod's node affinity".into());
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::Controller;
@@ -11,9 +12,9 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::apps::{containers, scheduler};
-use super::placement::{Choice, Wish, bound_volume, choose};
+use super::placement::{Choice, Constraints, bound_volume, choose};
 use super::workloads::{JOB_DURATION, JOB_EXIT_CODE, is_ready};
-use super::{MANAGER, Sim, SimError, absent_is_fine, drive, watch};
+use super::{MANAGER, Sim, SimError, absent_is_fine, watch};
 
 const RETRY: Duration = Duration::from_millis(500);
 
@@ -21,14 +22,16 @@ const RETRY: Duration = Duration::from_millis(500);
 const SHUTDOWN_SECONDS: i64 = 2;
 
 /// How long pods tolerate a node that does not report, unless they say otherwise (DefaultTolerationSeconds).
-const PATIENCE: Duration = Duration::from_secs(300);
+const DEFAULT_TOLERATION: Duration = Duration::from_secs(300);
 
 /// How long a pod stays on a node that does not report.
-fn patience(pod: &Pod) -> Duration {
+fn toleration(pod: &Pod) -> Duration {
     let tolerations = pod.spec.iter().flat_map(|s| s.tolerations.iter().flatten());
     let silent = tolerations.filter(|t| t.key.as_deref() == Some("node.kubernetes.io/unreachable"));
     let seconds = silent.filter_map(|t| u64::try_from(t.toleration_seconds?).ok());
-    seconds.min().map_or(PATIENCE, Duration::from_secs)
+    seconds
+        .min()
+        .map_or(DEFAULT_TOLERATION, Duration::from_secs)
 }
 
 /// Whether a pod waits for its node for ever: those of DaemonSets do, and those that tolerate everything.
@@ -43,7 +46,9 @@ fn stays(pod: &Pod) -> bool {
 
 pub(super) fn start(sim: &Arc<Sim>) {
     let pods: Api<Pod> = Api::all(sim.client.clone());
-    drive(sim, "kubelet", Controller::new(pods, watch()), reconcile);
+    // Typed, unlike the others: it looks at every pod every few seconds.
+    let kubelet = Box::new(|sim, pod| reconcile(sim, pod).boxed());
+    super::run(sim, "kubelet", Controller::new(pods, watch()), kubelet);
     tokio::spawn(collect(sim.clone()));
 }
 
@@ -80,10 +85,10 @@ async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Result<Option<Duration>, Sim
         return schedule(&sim, &pod, &pods).await;
     };
     if let Some(down) = sim.down_for(&node) {
-        if down >= patience(&pod) && !stays(&pod) {
+        if down >= toleration(&pod) && !stays(&pod) {
             absent_is_fine(pods.delete(&pod.name_any(), &DeleteParams::default()).await)?;
         } else if is_ready(&pod) {
-            tell_ready(&sim, &pod, &pods, false).await?;
+            set_ready(&sim, &pod, &pods, false).await?;
         }
         return Ok(Some(RETRY));
     }
@@ -108,7 +113,7 @@ async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Result<Option<Duration>, Sim
 async fn schedule(sim: &Sim, pod: &Pod, pods: &Api<Pod>) -> Result<Option<Duration>, SimError> {
     let spec = pod.spec.clone().unwrap_or_default();
     let namespace = pod.namespace().unwrap_or_default();
-    let wish = Wish {
+    let constraints = Constraints {
         namespace: &namespace,
         selector: spec
             .node_selector
@@ -123,9 +128,9 @@ async fn schedule(sim: &Sim, pod: &Pod, pods: &Api<Pod>) -> Result<Option<Durati
     let (_turn, choice) = match &sim.apps {
         Some(apps) => (
             Some(apps.scheduling.lock().await),
-            Box::pin(scheduler::choose(sim, &json!(pod), wish)).await?,
+            Box::pin(scheduler::choose(sim, &json!(pod), constraints)).await?,
         ),
-        None => (None, choose(sim, &wish).await?),
+        None => (None, choose(sim, &constraints).await?),
     };
     match choice {
         Choice::Node(node) => {
@@ -168,7 +173,7 @@ async fn schedule(sim: &Sim, pod: &Pod, pods: &Api<Pod>) -> Result<Option<Durati
 }
 
 /// Says whether a pod that runs is ready. One whose node does not report is not, as the node controller says.
-async fn tell_ready(sim: &Sim, pod: &Pod, pods: &Api<Pod>, ready: bool) -> Result<(), SimError> {
+async fn set_ready(sim: &Sim, pod: &Pod, pods: &Api<Pod>, ready: bool) -> Result<(), SimError> {
     let mut conditions = pod
         .status
         .as_ref()
@@ -206,7 +211,7 @@ async fn run(
         Some(true) => node_address(sim, node),
         _ => sim.addresses.of(pod),
     };
-    sim.processes.start(sim, pod, node, &address).await?;
+    sim.processes.start(sim.host(node), pod, &address).await?;
     let now = sim.clock.now().to_string();
     let status = json!({ "status": {
         "phase": "Running", "startTime": now, "hostIP": node_address(sim, node), "podIP": address,
@@ -275,13 +280,13 @@ async fn continue_running(
         }
         let address = pod.status.as_ref().and_then(|s| s.pod_ip.as_deref());
         let address = address.unwrap_or_default();
-        sim.processes.start(sim, pod, node, address).await?;
+        sim.processes.start(sim.host(node), pod, address).await?;
         let containers = pod
             .status
             .as_ref()
             .and_then(|s| s.container_statuses.as_ref());
         if !is_ready(pod) && containers.is_none_or(|all| all.iter().all(|c| c.ready)) {
-            tell_ready(sim, pod, pods, true).await?;
+            set_ready(sim, pod, pods, true).await?;
         }
         return Ok(Some(Duration::from_secs(5)));
     }
@@ -368,7 +373,7 @@ fn node_address(sim: &Sim, node: &str) -> String {
         .next()
         .and_then(|n| n.parse().ok())
         .unwrap_or(1);
-    super::node_address(sim.index, n)
+    crate::topology::node_address(sim.index, n)
 }
 
 fn container_statuses(pod: &Pod, state: Value, ready: bool, restarts: i32) -> Value {

@@ -10,13 +10,12 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::{
     ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams,
 };
-use kube::runtime::Controller;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::placement::bound_volume;
-use super::volumes::{CLASS, PROVISIONER};
-use super::{MANAGER, Sim, SimError, absent_is_fine, drive_any, present_is_fine, watch};
+use super::{CLASS, PROVISIONER};
+use super::{MANAGER, Sim, SimError, absent_is_fine, drive_dynamic, present_is_fine};
 use crate::storage::Volume;
 
 const GROUP: &str = "snapshot.storage.k8s.io";
@@ -40,8 +39,7 @@ fn snapshots(sim: &Sim, namespace: &str) -> Api<DynamicObject> {
     Api::namespaced_with(sim.client.clone(), namespace, &kind("VolumeSnapshot"))
 }
 
-/// Creates the kinds and the class.
-pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
+async fn install(sim: &Sim) -> Result<(), SimError> {
     let crds: Api<CustomResourceDefinition> = Api::all(sim.client.clone());
     for (name, short, scope) in [
         ("VolumeSnapshot", "vs", "Namespaced"),
@@ -97,16 +95,23 @@ fn crd(name: &str, short: &str, scope: &str) -> Value {
     })
 }
 
-pub(super) fn start(sim: &Arc<Sim>) {
-    let all: Api<DynamicObject> = Api::all_with(sim.client.clone(), &kind("VolumeSnapshot"));
-    drive_any(
+/// Installs the kinds and the class, and starts the controller.
+pub async fn start(sim: &Arc<Sim>) -> Result<(), SimError> {
+    install(sim).await?;
+    let controller = |name| sim.controller(kind(name));
+    drive_dynamic(
         sim,
         "snapshot-controller",
-        Controller::new_with(all, watch(), kind("VolumeSnapshot")),
+        controller("VolumeSnapshot"),
         snapshot,
     );
-    let controller = Controller::new_with(contents(sim), watch(), kind("VolumeSnapshotContent"));
-    drive_any(sim, "snapshot-reclaimer", controller, content);
+    drive_dynamic(
+        sim,
+        "snapshot-reclaimer",
+        controller("VolumeSnapshotContent"),
+        content,
+    );
+    Ok(())
 }
 
 /// The bytes of a snapshot are kept beside the volumes, under its handle.

@@ -9,23 +9,19 @@ use farshore_common::quantity;
 use k8s_openapi::api::core::v1::{Node, PersistentVolume, PersistentVolumeClaim};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
-use kube::runtime::Controller;
+use kube::api::{ApiResource, DeleteParams, Patch, PatchParams, PostParams};
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
 use super::apps::claims::{self, Source};
-use super::{MANAGER, Sim, SimError, absent_is_fine, drive, present_is_fine, snapshots, watch};
+use super::{
+    CLASS, MANAGER, PROVISIONER, SELECTED_NODE, Sim, SimError, absent_is_fine, drive,
+    present_is_fine, snapshots, watch,
+};
 
-/// The lab's storage class.
-pub const CLASS: &str = "lab-block";
 /// The class whose volumes belong to the node of their first consumer, as those of LVM or of local disks do.
 const LOCAL_CLASS: &str = "lab-local";
-/// The provisioner of both.
-pub(super) const PROVISIONER: &str = "lab.farshore.io";
-/// Annotation by which the scheduler tells a claim the node of its first consumer.
-pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
 pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
     let classes: Api<StorageClass> = Api::all(sim.client.clone());
@@ -48,19 +44,24 @@ pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
 }
 
 pub(super) fn start(sim: &Arc<Sim>) {
-    let claims: Api<PersistentVolumeClaim> = Api::all(sim.client.clone());
-    let volumes: Api<PersistentVolume> = Api::all(sim.client.clone());
-    let controller = Controller::new(claims, watch()).watches(volumes.clone(), watch(), |volume| {
-        let claim = volume.spec.and_then(|s| s.claim_ref)?;
-        Some(ObjectRef::new(&claim.name?).within(&claim.namespace?))
-    });
-    drive(sim, "pvc-binder", controller, bind);
-    drive(
-        sim,
-        "pv-reclaimer",
-        Controller::new(volumes, watch()),
-        reclaim,
+    let (claims, volumes) = (
+        ApiResource::erase::<PersistentVolumeClaim>(&()),
+        ApiResource::erase::<PersistentVolume>(&()),
     );
+    let binder = sim.controller(claims.clone()).watches_with(
+        sim.all(&volumes),
+        volumes.clone(),
+        watch(),
+        move |volume| {
+            let claim = &volume.data["spec"]["claimRef"];
+            Some(
+                ObjectRef::new_with(claim["name"].as_str()?, claims.clone())
+                    .within(claim["namespace"].as_str()?),
+            )
+        },
+    );
+    drive(sim, "pvc-binder", binder, bind);
+    drive(sim, "pv-reclaimer", sim.controller(volumes), reclaim);
 }
 
 async fn bind(

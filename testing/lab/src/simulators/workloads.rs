@@ -6,65 +6,58 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Node, Pod, PodTemplateSpec};
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use kube::api::{ApiResource, DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::core::NamespaceResourceScope;
-use kube::runtime::Controller;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::ObjectRef;
 use kube::{Api, Resource, ResourceExt};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
-use super::{MANAGER, Sim, SimError, absent_is_fine, drive, present_is_fine, watch};
+use super::{
+    MANAGER, Sim, SimError, TEMPLATE_HASH, absent_is_fine, drive, hash_of, present_is_fine, watch,
+};
 
 /// Annotation on a Job or its pod template: seconds that its pod runs.
 pub const JOB_DURATION: &str = "lab.farshore.io/duration-seconds";
 /// Annotation on a Job or its pod template: exit code of its pod.
 pub const JOB_EXIT_CODE: &str = "lab.farshore.io/exit-code";
-/// Label with the hash of the template that a pod was made from.
-pub(super) const TEMPLATE_HASH: &str = "pod-template-hash";
 
 pub(super) fn start(sim: &Arc<Sim>) {
-    let client = || sim.client.clone();
-    let pods = || Api::<Pod>::all(client());
+    let owner_of_pods = |kind| sim.owner_controller(kind, ApiResource::erase::<Pod>(&()));
     if sim.apps.is_some() {
         tokio::spawn(super::apps::replicas::run(sim.clone()));
     } else {
         drive(
             sim,
             "deployments",
-            Controller::new(Api::<Deployment>::all(client()), watch()).owns(pods(), watch()),
+            owner_of_pods(ApiResource::erase::<Deployment>(&())),
             deployment,
         );
         drive(
             sim,
             "statefulsets",
-            Controller::new(Api::<StatefulSet>::all(client()), watch()).owns(pods(), watch()),
+            owner_of_pods(ApiResource::erase::<StatefulSet>(&())),
             stateful_set,
         );
     }
     drive(
         sim,
         "jobs",
-        Controller::new(Api::<Job>::all(client()), watch()).owns(pods(), watch()),
+        owner_of_pods(ApiResource::erase::<Job>(&())),
         job,
     );
-    let daemon_sets = Controller::new(Api::<DaemonSet>::all(client()), watch());
-    let every = daemon_sets.store();
-    let daemon_sets =
-        daemon_sets
-            .owns(pods(), watch())
-            .watches(Api::<Node>::all(client()), watch(), move |_| all_of(&every));
+    let (kind, nodes) = (
+        ApiResource::erase::<DaemonSet>(&()),
+        ApiResource::erase::<Node>(&()),
+    );
+    let daemon_sets = owner_of_pods(kind.clone());
+    let store = daemon_sets.store();
+    let daemon_sets = daemon_sets.watches_with(sim.all(&nodes), nodes, watch(), move |_| {
+        let all = store.state().into_iter();
+        let mut refs = Vec::from_iter(all.map(|set| ObjectRef::from_obj_with(&*set, kind.clone())));
+        refs.sort_by_key(|r| (r.namespace.clone(), r.name.clone()));
+        refs
+    });
     drive(sim, "daemonsets", daemon_sets, daemon_set);
-}
-
-fn all_of(store: &Store<DaemonSet>) -> Vec<ObjectRef<DaemonSet>> {
-    let mut refs: Vec<_> = store
-        .state()
-        .iter()
-        .map(|d| ObjectRef::from_obj(d.as_ref()))
-        .collect();
-    refs.sort_by_key(|r| (r.namespace.clone(), r.name.clone()));
-    refs
 }
 
 async fn deployment(sim: Arc<Sim>, object: Arc<Deployment>) -> Result<Option<Duration>, SimError> {
@@ -326,12 +319,6 @@ where
         present_is_fine(pods.create(&PostParams::default(), &pod).await)?;
     }
     Ok(count)
-}
-
-/// Tells one pod template from another.
-pub(super) fn hash_of(template: &Value) -> String {
-    let digest = Sha256::digest(template.to_string());
-    digest.iter().take(4).map(|b| format!("{b:02x}")).collect()
 }
 
 async fn owned<K: Resource<DynamicType = ()>>(sim: &Sim, owner: &K) -> Result<Vec<Pod>, SimError> {

@@ -3,14 +3,17 @@
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use farshore_lab::lab::{CLUSTERS, Lab};
-use farshore_lab::objects::{items, name_of, namespace_of};
-use farshore_lab::recording::Recording;
 
+use crate::lab::Lab;
+use crate::objects::{items, name_of, namespace_of};
+use crate::recording::Recording;
+use crate::topology::CLUSTERS;
+
+/// The metrics that the recorded operator pods serve.
 pub async fn scrape(lab: &Lab, state: &Recording) -> Result<BTreeSet<String>> {
     let mut lines = BTreeSet::new();
     for cluster in CLUSTERS {
-        for pod in state.operator_pods(cluster) {
+        for pod in lab.operator_pods(state, cluster) {
             let ports = items(&pod["spec"]["containers"][0]["ports"]);
             for port in ports.filter(|port| port["name"] == "metrics") {
                 let path = format!(

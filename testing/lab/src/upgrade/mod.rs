@@ -1,38 +1,33 @@
-//! Today's code on what each release has stored and promised. See docs/development/releases.md.
-//!
-//! With `FARSHORE_RECORD=<version>` each test first records its part of that release.
+//! What the upgrade tests of all engines share. They run today's code on what each release has stored; see
+//! docs/development/releases.md. With `FARSHORE_RECORD=<version>` each test first records its part of that release.
 
-mod interfaces;
-mod metrics;
-mod node;
-mod public_items;
-mod ramen;
-#[path = "../../../../../testing/releases/recorded.rs"]
-mod recorded;
-mod site_recovery;
-mod testudo;
+pub mod metrics;
+#[allow(clippy::unwrap_used, reason = "only tests call it")]
+#[path = "../../../releases/recorded.rs"]
+pub mod recorded;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use farshore_lab::lab::{CLUSTERS, Lab};
-use farshore_lab::objects::{Objects, name_of, namespace_of, text};
-use farshore_lab::recording::Recording;
-use farshore_lab::story::eventually;
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
+
+use crate::lab::Lab;
+use crate::objects::{name_of, namespace_of, uid_of};
+use crate::recording::Recording;
+use crate::topology::CLUSTERS;
+use crate::wait::eventually;
 
 /// Long enough for a new leader to reconcile every object, and for its periodic checks.
-const OBSERVATION: Duration = Duration::from_secs(60);
+pub const OBSERVATION: Duration = Duration::from_secs(60);
 
 /// Writes the states of one story, each as its changes since the one before.
-struct Recorder<'a> {
+pub struct Recorder<'a> {
     lab: &'a Lab,
     folder: PathBuf,
-    last: Recording,
+    /// The state that was recorded last.
+    pub last: Recording,
     count: usize,
 }
 
@@ -40,7 +35,7 @@ impl<'a> Recorder<'a> {
     const LATENCY: Duration = Duration::from_millis(20);
 
     /// Slows the API servers from here on: otherwise most steps of a failover take no virtual time.
-    fn new(lab: &'a Lab, folder: PathBuf) -> Self {
+    pub fn new(lab: &'a Lab, folder: PathBuf) -> Self {
         for cluster in lab.clusters.values() {
             cluster.server.set_latency(Self::LATENCY);
         }
@@ -53,20 +48,20 @@ impl<'a> Recorder<'a> {
     }
 
     /// Records the state after it has settled.
-    async fn at_rest(&mut self, name: &str) -> Result<()> {
+    pub async fn at_rest(&mut self, name: &str) -> Result<()> {
         sleep(Duration::from_secs(20)).await;
         self.when(name, &|_| true).await
     }
 
     /// Records the first state that is as wanted.
-    async fn when(&mut self, name: &str, wanted: &dyn Fn(&Recording) -> bool) -> Result<()> {
+    pub async fn when(&mut self, name: &str, wanted: &dyn Fn(&Recording) -> bool) -> Result<()> {
         let servers = self.lab.clusters.values();
         let servers = Vec::from_iter(servers.filter_map(|cluster| cluster.server.embedded()));
         let (deadline, mut seen) = (Instant::now() + Duration::from_secs(300), 0);
         while Instant::now() < deadline {
             let revisions = servers.iter().map(|server| server.revision()).sum();
             if std::mem::replace(&mut seen, revisions) != revisions {
-                let state = Recording::of(self.lab)?;
+                let state = self.lab.record()?;
                 if wanted(&state) {
                     self.count += 1;
                     let file = self.folder.join(format!("{}-{name}.json", self.count));
@@ -82,7 +77,7 @@ impl<'a> Recorder<'a> {
 }
 
 /// The recorded states of an engine in a release, with their files' names. The first and the last are at rest.
-fn states(release: &Path, engine: &str) -> Result<Vec<(String, Recording)>> {
+pub fn states(release: &Path, engine: &str) -> Result<Vec<(String, Recording)>> {
     let (mut all, mut state) = (Vec::new(), Recording::default());
     for file in recorded::entries(&release.join(engine)) {
         state = state.with_changes(&recorded::read(&file))?;
@@ -92,16 +87,12 @@ fn states(release: &Path, engine: &str) -> Result<Vec<(String, Recording)>> {
     Ok(all)
 }
 
-async fn resume(state: &Recording) -> Result<Lab> {
-    Lab::resume(state.clone(), CancellationToken::new()).await
-}
-
 /// Deletes the release's operator pods, as the rollout of a new image does.
-async fn restart_operators(lab: &Lab, state: &Recording) -> Result<()> {
+pub async fn restart_operators(lab: &Lab, state: &Recording) -> Result<()> {
     for cluster in CLUSTERS {
-        for pod in state.operator_pods(cluster) {
-            let pods = Objects::new(&lab.cluster(cluster).admin, "Pod", namespace_of(pod));
-            if uid(&pods.get(name_of(pod)).await?) == uid(pod) {
+        for pod in lab.operator_pods(state, cluster) {
+            let pods = lab.objects(cluster, "Pod", namespace_of(pod));
+            if uid_of(&pods.get(name_of(pod)).await?) == uid_of(pod) {
                 pods.delete(name_of(pod)).await?;
             }
         }
@@ -110,13 +101,13 @@ async fn restart_operators(lab: &Lab, state: &Recording) -> Result<()> {
 }
 
 /// Waits until every operator pod of the release has been replaced.
-async fn rolled_out(lab: &Lab, state: &Recording) -> Result<()> {
+pub async fn rolled_out(lab: &Lab, state: &Recording) -> Result<()> {
     for cluster in CLUSTERS {
-        for pod in state.operator_pods(cluster) {
-            let pods = Objects::new(&lab.cluster(cluster).admin, "Pod", namespace_of(pod));
+        for pod in lab.operator_pods(state, cluster) {
+            let pods = lab.objects(cluster, "Pod", namespace_of(pod));
             let what = format!("the replacement of pod {} on {cluster}", name_of(pod));
             eventually(&what, async || {
-                Ok((uid(&pods.get(name_of(pod)).await?) != uid(pod)).then_some(()))
+                Ok((uid_of(&pods.get(name_of(pod)).await?) != uid_of(pod)).then_some(()))
             })
             .await?;
         }
@@ -124,30 +115,26 @@ async fn rolled_out(lab: &Lab, state: &Recording) -> Result<()> {
     Ok(())
 }
 
-fn uid(object: &Value) -> &str {
-    text(&object["metadata"]["uid"])
-}
-
 fn uids<'a>(state: &'a Recording, folder: &str) -> BTreeSet<&'a str> {
-    state.below(folder).into_values().map(uid).collect()
+    state.below(folder).into_values().map(uid_of).collect()
 }
 
 /// Fails if an object in a folder of the recording was deleted or recreated since.
-fn ensure_survived(folder: &str, before: &Recording, after: &Recording) -> Result<()> {
+pub fn ensure_survived(folder: &str, before: &Recording, after: &Recording) -> Result<()> {
     let now = uids(after, folder);
     let mut all = before.below(folder).into_iter();
-    let gone = all.find(|(_, object)| !now.contains(uid(object)));
+    let gone = all.find(|(_, object)| !now.contains(uid_of(object)));
     gone.map_or(Ok(()), |(name, _)| bail!("{folder}/{name} was replaced"))
 }
 
 /// How many objects of a resource were created on a cluster since the lab was resumed.
-fn created(lab: &Lab, cluster: &str, resource: &str) -> usize {
+pub fn created(lab: &Lab, cluster: &str, resource: &str) -> usize {
     let writes = lab.cluster(cluster).server.writes_since(0).into_iter();
     let created = writes.filter(|w| w.resource == resource && w.subresource.is_empty());
     created.filter(|write| write.code == 201).count()
 }
 
 /// The last state of a story: how the release itself ended the failover.
-fn ending(states: &[(String, Recording)]) -> Result<&Recording> {
+pub fn ending(states: &[(String, Recording)]) -> Result<&Recording> {
     Ok(&states.last().context("no state")?.1)
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::classes::{GLOBAL, GLOBAL_2, METRO, OFFLOADED};
-use super::sim::gitops::{APP, DESTINATION, FIRST_CLUSTER, KEEP_CLAIMS, REMOVE_AFTER};
+use super::simulators::gitops::{APP, DESTINATION, FIRST_CLUSTER, KEEP_CLAIMS, REMOVE_AFTER};
 
 /// One Deployment with the claims `<name>-0`, `<name>-1` and so on, all labelled `app: <name>`.
 #[derive(Clone, Debug)]

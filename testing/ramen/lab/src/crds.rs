@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{Transport, VGR, VR};
-use crate::objects::Objects;
+use farshore_lab::objects::Objects;
 
 /// Kind, short name, schema without `status`, and printer columns as name and path.
 type Kind = (

@@ -1,4 +1,4 @@
-//! The promises about what is said, checked at every change of every cluster. The lab's oracle checks what is done.
+//! The invariants about what is said, checked at every change of every cluster. The lab's oracle checks what is done.
 //!
 //! A status tells of what was read some moments before. So a rule asks whether something has been so, not whether it is.
 
@@ -7,18 +7,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_lab::objects::{
     annotation, condition, is_deleting, items, label, name_of, namespace_of, text,
 };
-use farshore_lab::ramen::{DRPC, GLOBAL_VGR, NAMESPACE, PVC, SITES, VGR, VR, VRG, peer_of};
+use farshore_ramen_lab::{DRPC, GLOBAL_VGR, NAMESPACE, PVC, SITES, VGR, VR, VRG, peer_of};
 use serde_json::Value;
 
-use crate::model::{Model, key};
-use crate::stage::{Broken, Cues, promise};
-use crate::trace::Trace;
+use farshore_sim::invariant;
+use farshore_sim::model::{Model, key};
+use farshore_sim::outcome::Broken;
+use farshore_sim::steps::Triggers;
+use farshore_sim::trace::Trace;
 
 /// What it has seen.
 #[derive(Default)]
 pub struct Checker {
     model: Model,
-    pub(super) cues: Cues,
+    pub(super) triggers: Triggers,
     /// The states that VRGs have reported: cluster, name, epoch, state.
     reported: BTreeSet<(String, String, i64, String)>,
     /// By cluster and name of a VRG, what its shared VGR has been asked for since the VRG has its present spec.
@@ -26,10 +28,10 @@ pub struct Checker {
 }
 
 impl Checker {
-    /// One that logs the states of each scene.
+    /// One that logs the states of each step.
     pub fn new(trace: Trace) -> Self {
         Self {
-            cues: Cues::new(trace),
+            triggers: Triggers::new(trace),
             ..Self::default()
         }
     }
@@ -42,7 +44,7 @@ impl Checker {
     /// Takes in a change.
     ///
     /// # Errors
-    /// The promise that it breaks.
+    /// The invariant that it breaks.
     pub fn changed(&mut self, cluster: &str, object: &Value, deleted: bool) -> Result<(), Broken> {
         let kind = text(&object["kind"]);
         if ![DRPC, VRG, VGR, VR, PVC, "DRPolicy", "PlacementDecision"].contains(&kind) {
@@ -54,7 +56,7 @@ impl Checker {
             .unwrap_or_default();
         let now = step(cluster, object);
         if let Some(now) = now.filter(|now| step(cluster, &before).as_ref() != Some(now)) {
-            self.cues.reach(now);
+            self.triggers.reach(now);
         }
         match kind {
             VGR => self.replication(cluster, object, deleted),
@@ -80,10 +82,10 @@ impl Checker {
 
     fn group(&mut self, cluster: &str, before: &Value, vrg: &Value) -> Result<(), Broken> {
         let (name, status, group) = (name_of(vrg), &vrg["status"], label(vrg, GLOBAL_VGR));
-        promise!(
+        invariant!(
             vrg["spec"]["sync"].is_null(),
             "unknown",
-            "VRG {name} on {cluster} takes replicated storage for shared"
+            "VRG {name} on {cluster} treats replicated storage as shared"
         );
         let shared = self
             .model
@@ -110,26 +112,26 @@ impl Checker {
             let mut claims = items(&status["protectedPVCs"]);
             // A secondary without a VGR has nothing to demote.
             let turned = asked.contains(wanted) || (wanted == "secondary" && asked.contains(""));
-            promise!(
+            invariant!(
                 group.is_empty() || claims.len() == 0 || turned,
                 "evaluated",
-                "VRG {name} on {cluster} says DataReady as {wanted}, which its VGR was never asked to be"
+                "VRG {name} on {cluster} reports DataReady as {wanted}, which its VGR was never asked to be"
             );
             let ready =
                 |c: &Value| c["type"] == "DataReady" && c["status"] == "True" && is_current(vrg, c);
-            promise!(
+            invariant!(
                 claims.all(|claim| items(&claim["conditions"]).any(ready)),
                 "evaluated",
-                "VRG {name} on {cluster} says DataReady of a PVC that is not ready in this generation"
+                "VRG {name} on {cluster} reports DataReady of a PVC that is not ready in this generation"
             );
         }
-        promise!(
+        invariant!(
             !holds(vrg, "GlobalState") || message(vrg, "GlobalState").ends_with(wanted),
             "evaluated",
             "VRG {name} on {cluster} repeats the GlobalState of another spec"
         );
         let as_primary = condition(vrg, "GlobalSecondary")["reason"] == "Unused";
-        promise!(
+        invariant!(
             !holds(vrg, "GlobalSecondary") || as_primary == (wanted == "primary"),
             "evaluated",
             "VRG {name} on {cluster} repeats the GlobalSecondary of another spec"
@@ -148,21 +150,21 @@ impl Checker {
             self.reported
                 .contains(&(cluster.into(), name.into(), epoch, state.into()))
         };
-        let (action, target) = wish(drpc);
-        promise!(
+        let (action, target) = requested(drpc);
+        invariant!(
             !holds(drpc, "Available") || home == target,
             "evaluated",
-            "DRPC {name} says Available of a spec that names {target}, and is primary on {home}"
+            "DRPC {name} reports Available of a spec that names {target}, and is primary on {home}"
         );
         // While it is paused, PeerReady says whether a failover is allowed.
         let peer_ready = holds(drpc, "PeerReady") && message(drpc, "PeerReady") == "Ready";
-        promise!(
+        invariant!(
             !peer_ready || has_been(peer_of(home), "Secondary"),
             "evaluated",
-            "DRPC {name} says PeerReady, and {} has not been Secondary since {home} was promoted",
+            "DRPC {name} reports PeerReady, and {} has not been Secondary since {home} was promoted",
             peer_of(home)
         );
-        promise!(
+        invariant!(
             !holds(drpc, "GlobalAction")
                 || message(drpc, "GlobalAction").ends_with(&format!(" {action}")),
             "evaluated",
@@ -172,7 +174,7 @@ impl Checker {
         let leaves = was["stage"] == "Placed"
             && primary["stage"] == "Vacating"
             && was["epoch"] == primary["epoch"];
-        promise!(
+        invariant!(
             !leaves || has_been(peer_of(home), "Secondary"),
             "peer-clean",
             "DRPC {name} began a relocation before {} was Secondary",
@@ -183,12 +185,12 @@ impl Checker {
 
     fn released(&self, drpc: &Value) -> Result<(), Broken> {
         for site in SITES {
-            promise!(
+            invariant!(
                 self.model
                     .get(site, VRG, &key(drpc))
                     .is_none_or(is_deleting),
                 "unknown",
-                "DRPC {} is gone, and has left its VRG on {site}",
+                "DRPC {} was deleted, but its VRG remains on {site}",
                 name_of(drpc)
             );
         }
@@ -196,10 +198,10 @@ impl Checker {
     }
 }
 
-/// No class changes in any history, so a policy that forgets one has taken silence for absence.
+/// No class changes in any run, so a policy that forgets one has taken silence for absence.
 fn policy(before: &Value, policy: &Value) -> Result<(), Broken> {
     let classes = |policy: &Value| items(&policy["status"]["async"]["peerClasses"]).len();
-    promise!(
+    invariant!(
         classes(policy) >= classes(before) && policy["status"]["drType"] != "Metro",
         "unknown",
         "DRPolicy {} has lost peer classes",
@@ -233,7 +235,7 @@ fn role(object: &Value) -> &str {
 }
 
 /// The action of a DRPC, and the cluster that it names.
-pub(super) fn wish(drpc: &Value) -> (&str, &str) {
+pub(super) fn requested(drpc: &Value) -> (&str, &str) {
     let spec = &drpc["spec"];
     match text(&spec["action"]) {
         action @ "Failover" => (action, text(&spec["failoverCluster"])),

@@ -1,10 +1,47 @@
-//! Ramen's histories: people protect, move and release applications while things break.
+//! The simulation of Ramen: users protect, fail over and relocate applications while faults are injected.
 
 pub mod checker;
-pub mod draw;
-pub mod moments;
+mod crash_points;
+pub mod generate;
+mod run;
 pub mod schedule;
-pub mod world;
+
+use farshore_sim::forks::Forks;
+use farshore_sim::outcome::Outcome;
+use farshore_sim::simulation::Simulation;
+
+use schedule::{Checkpoint, Schedule};
+
+/// The simulation of Ramen.
+pub struct Ramen;
+
+impl Simulation for Ramen {
+    const STORY: &str = "ramen";
+    const KEY_CHANGES: &[&str] = &[
+        " DRPlacementControl ",
+        " PlacementDecision ",
+        "Replication ",
+        " VolumeReplicationGroup ",
+        "Node ",
+    ];
+    type Schedule = Schedule;
+
+    fn generate(seed: u64) -> Schedule {
+        generate::schedule(seed)
+    }
+
+    fn flows() -> Vec<(String, Schedule)> {
+        crash_points::flows()
+    }
+
+    fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
+        crash_points::crash_points(flow, log)
+    }
+
+    async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) -> Option<Outcome> {
+        run::run(checkpoint, forks).await
+    }
+}
 
 /// The name of the n-th application, counted from 0.
 fn app_name(n: usize) -> String {

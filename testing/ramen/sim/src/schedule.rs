@@ -1,30 +1,18 @@
 //! What users of Ramen do and what goes wrong meanwhile, as data. Applications are counted from 0.
 
-use farshore_lab::faults::What as Wire;
+use farshore_lab::faults::FaultKind as Wire;
+use farshore_sim::steps::{self, StepSchedule};
 use serde::{Deserialize, Serialize};
 
-use crate::script::Script;
-use crate::stage::leave_out;
+/// Everything that a run is a function of.
+pub type Schedule = StepSchedule<Step>;
+/// Something that goes wrong in a step.
+pub type Fault = steps::Fault<FaultKind>;
 
-/// Everything that a history is a function of.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Schedule {
-    /// How the world comes about.
-    pub stem: Stem,
-    /// Number of the history and, unless it is enumerated, seed of all that is random after the stem.
-    pub seed: u64,
-    /// It repeats an undisturbed history up to its fault, whose moment must come, and must end well without help.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub enumerated: bool,
-    /// One after the other.
-    pub scenes: Vec<Scene>,
-}
-
-/// The beginning of a history, which nothing disturbs.
+/// The beginning of a run, which nothing disturbs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Stem {
+pub struct Checkpoint {
     /// Seed of names and of the order of things.
     pub seed: u64,
     /// Whether the hub reaches the sites by kubeconfigs, without Open Cluster Management.
@@ -51,11 +39,11 @@ pub struct App {
     pub rule: bool,
 }
 
-/// One action, awaited for a while. Its faults are mended before the next.
+/// One action, awaited for a while. Its faults end before the next.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Scene {
-    /// What people do.
+pub struct Step {
+    /// What users do.
     pub action: Action,
     /// Milliseconds from their edit of one DRPC to that of the next.
     pub apart_ms: u64,
@@ -64,14 +52,14 @@ pub struct Scene {
     pub faults: Vec<Fault>,
 }
 
-/// What people do.
+/// What users do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Action {
     /// Deploy and protect the first so many applications, where the others are.
     Enable(usize),
     /// Move all to the other site.
-    Move(How),
+    Move(DrAction),
     /// Fail over from a site that has lost its power, and bring it back.
     Disaster,
     /// Delete the DRPC of one.
@@ -82,32 +70,17 @@ pub enum Action {
 
 /// The action of a DRPC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum How {
+pub enum DrAction {
     /// Without waiting for the source.
     Failover,
     /// Without loss.
     Relocate,
 }
 
-/// Something that goes wrong.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Fault {
-    /// The state at which it strikes, as the log names it; without one, before the action.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at: Option<String>,
-    /// Milliseconds after that.
-    pub after_ms: u64,
-    /// Milliseconds until it is mended.
-    pub for_ms: u64,
-    /// What.
-    pub what: What,
-}
-
 /// What can go wrong.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum What {
+pub enum FaultKind {
     /// The operator of a cluster dies after its n-th write from now, counted from 1.
     KillAtWrite(Place, u32),
     /// A cluster has no power.
@@ -121,28 +94,28 @@ pub enum What {
     /// The operators' requests to a cluster, or else to the stores, suffer.
     Wire(Option<Place>, Wire),
     /// The storage's controller on a site misbehaves.
-    Vendor(Place, Pitfall),
+    Vendor(Place, VendorFault),
     /// ManifestWorks are applied so many milliseconds late.
     SlowWorks(u64),
     /// ManagedClusterViews are so many milliseconds behind.
     SlowViews(u64),
     /// GitOps removes an application nowhere.
     SlowGitOps(usize),
-    /// People change their mind, and ask this of all DRPCs.
-    Ask(How, Place),
+    /// Users change their mind, and ask this of all DRPCs.
+    Ask(DrAction, Place),
     /// Somebody asks it of one.
-    AskOne(usize, How, Place),
+    AskOne(usize, DrAction, Place),
     /// Somebody enables the first so many applications.
     Enable(usize),
     /// Somebody deletes a DRPC.
     Disable(usize),
     /// All DRPCs lose their status.
     StatusLost,
-    /// All DRPCs get the spec that they had when the scene began, and that status or none.
+    /// All DRPCs get the spec that they had when the step began, and that status or none.
     OldBackup(bool),
 }
 
-/// Where a fault strikes. Roles are those at the beginning of the scene.
+/// Where a fault strikes. Roles are those at the beginning of the step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Place {
@@ -157,7 +130,7 @@ pub enum Place {
 /// Knobs of the storage's controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Pitfall {
+pub enum VendorFault {
     /// It does nothing.
     Paused,
     /// It acts late, and resyncs slowly.
@@ -183,7 +156,7 @@ impl Place {
         match self {
             Self::Hub => "hub",
             Self::Primary => primary,
-            Self::Secondary => farshore_lab::ramen::peer_of(primary),
+            Self::Secondary => farshore_ramen_lab::peer_of(primary),
         }
     }
 }
@@ -200,45 +173,18 @@ impl App {
     }
 }
 
-impl Fault {
-    /// One without delay.
-    pub fn new(at: Option<&str>, for_ms: u64, what: What) -> Self {
-        Self {
-            at: at.map(Into::into),
-            after_ms: 0,
-            for_ms,
-            what,
-        }
-    }
-}
+impl steps::Step for Step {
+    type Checkpoint = Checkpoint;
 
-impl Script for Schedule {
-    const STORY: &str = "ramen";
-    type Stem = Stem;
-
-    fn stem(&self) -> &Stem {
-        &self.stem
+    fn checkpoint_seed(checkpoint: &Checkpoint) -> u64 {
+        checkpoint.seed
     }
 
-    fn stem_seed(&self) -> u64 {
-        self.stem.seed
+    fn fault_count(&self) -> usize {
+        self.faults.len()
     }
 
-    fn seed(&self) -> u64 {
-        self.seed
-    }
-
-    fn branch_seed(&self) -> u64 {
-        if self.enumerated { u64::MAX } else { self.seed }
-    }
-
-    fn size(&self) -> usize {
-        self.scenes.iter().map(|s| s.faults.len() + 1).sum()
-    }
-
-    fn without(&self, at: usize) -> Self {
-        let mut shorter = self.clone();
-        leave_out(&mut shorter.scenes, at, |scene| &mut scene.faults);
-        shorter
+    fn remove_fault(&mut self, at: usize) {
+        self.faults.remove(at);
     }
 }

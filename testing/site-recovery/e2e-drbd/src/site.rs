@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::io::Read;
 
 use anyhow::Context;
-use farshore_api::drbd_resource::DRBDResourceStatus;
-use farshore_api::{DRBDResource, names};
+use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
+use farshore_site_recovery_api::{DRBDResource, names};
 use kube::CustomResourceExt;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;

@@ -1,11 +1,11 @@
 //! What happens to the pair. Each chapter begins and ends with both sides in sync, east Primary unless it says otherwise.
 
 use anyhow::{Result, ensure};
-use farshore_api::conditions::resource as condition;
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
-use farshore_api::meta::annotations::{FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN};
 use farshore_runtime::node_report::NodeReport;
+use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
+use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;

@@ -1,31 +1,30 @@
-//! The story of Site Recovery: protect two VMs, rehearse, move them to the other site and back, lose a site with
-//! everything in it, take it in again, and check every promise.
+//! The demo of Site Recovery: protect two VMs, run a test failover, fail over and back, lose a site and recover it.
 
 use std::path::Path;
 use std::time::Duration;
 
-use comfy_table::{Table, presets};
-use console::style;
-use farshore_api::TestFailover;
-use farshore_api::test_failover::TestPhase;
+use anyhow::{Result, bail, ensure};
+use farshore_lab::demo::{Timeline, print_checks, print_table};
+use farshore_lab::objects::{name_of, text};
+use farshore_site_recovery_api::TestFailover;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use futures::StreamExt;
 use futures::future::BoxFuture;
 use kube::api::DeleteParams;
-use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::lab::Lab;
-use crate::measure::{Move, measure};
-use crate::story::{User, Vm};
-use crate::timeline::Timeline;
+use crate::lab::SiteRecoveryLab;
+use crate::measure::{FailoverResult, measure};
+use crate::user::{User, Vm};
 
-const ZONE: &str = include_str!("../../../examples/site-recovery/1-zone.yaml");
-const VMS: &str = include_str!("../../../examples/site-recovery/2-vms.yaml");
-const PROTECTION: &str = include_str!("../../../examples/site-recovery/3-protection.yaml");
-const GROUP: &str = include_str!("../../../examples/site-recovery/4-group.yaml");
-const REHEARSAL: &str = include_str!("../../../examples/site-recovery/8-rehearsal.yaml");
+const ZONE: &str = include_str!("../../../../examples/site-recovery/1-zone.yaml");
+const VMS: &str = include_str!("../../../../examples/site-recovery/2-vms.yaml");
+const PROTECTION: &str = include_str!("../../../../examples/site-recovery/3-protection.yaml");
+const GROUP: &str = include_str!("../../../../examples/site-recovery/4-group.yaml");
+const TEST_FAILOVER: &str = include_str!("../../../../examples/site-recovery/8-rehearsal.yaml");
 
 /// The VMs of `examples/site-recovery`.
-pub fn example_vms() -> Vec<Vm> {
+fn example_vms() -> Vec<Vm> {
     vec![
         Vm {
             namespace: "shop".into(),
@@ -40,198 +39,212 @@ pub fn example_vms() -> Vec<Vm> {
     ]
 }
 
-/// Tells the story; true only if every promise held.
-pub fn run<'a>(lab: &'a Lab, dir: &'a Path, begun: Instant) -> BoxFuture<'a, anyhow::Result<bool>> {
-    Box::pin(tell(lab, dir, begun))
+/// Runs the demo, and returns whether every check passed.
+pub fn run<'a>(
+    lab: &'a SiteRecoveryLab,
+    dir: &'a Path,
+    start: Instant,
+) -> BoxFuture<'a, Result<bool>> {
+    Box::pin(async move {
+        let title = "Start three clusters: hub, east and west";
+        let timeline = &Timeline::begin(start, title, dir, "get pz,pr,pg,fr,rgs -A");
+        let user = &User::new(lab, "metro");
+        tokio::select! {
+            biased;
+            () = follow(lab, timeline) => bail!("the watches of the hub ended"),
+            results = steps(user, timeline) => Ok(report(lab, &results?)),
+        }
+    })
 }
 
-async fn tell(lab: &Lab, dir: &Path, begun: Instant) -> anyhow::Result<bool> {
-    let timeline = Timeline::new(begun);
-    let user = User::new(lab, "metro");
-    let vms = example_vms();
+async fn steps(user: &User<'_>, timeline: &Timeline) -> Result<Vec<FailoverResult>> {
+    let (lab, vms) = (user.lab, &example_vms());
+    let protected = || async {
+        for vm in vms {
+            user.protected(vm).await?;
+        }
+        anyhow::Ok(())
+    };
+    let ready_on = |site: &'static str| async move {
+        user.group_ready("shop").await?;
+        runs_only_on(lab, site, vms).await
+    };
 
-    timeline.chapter("Three clusters in this process: hub, east, west");
-    timeline.say(&format!(
-        "lab is ready; look at it with: kubectl --kubeconfig {} get pz,pr,pg,fr,rgs -A",
-        dir.join("kubeconfig").display()
-    ));
-
-    timeline.chapter("A zone of east and west");
+    timeline.heading("Create a zone of east and west");
     user.create_credentials().await?;
-    let following = tokio::spawn(
-        timeline
-            .clone()
-            .follow(lab.cluster("hub").admin.clone(), user.zone.clone()),
-    );
-    let outcome = story(lab, &user, &timeline, &vms).await;
-    tokio::time::sleep(Duration::from_millis(200)).await; // let the last line be seen
-    following.abort();
-    let moves = outcome?;
-    report(lab, &moves)
-}
-
-async fn story(
-    lab: &Lab,
-    user: &User<'_>,
-    timeline: &Timeline,
-    vms: &[Vm],
-) -> anyhow::Result<Vec<Move>> {
-    apply_all(user, "hub", ZONE).await?;
+    lab.apply_all("hub", ZONE).await?;
     user.zone_condition("Ready", "True").await?;
 
-    timeline.chapter("Two virtual machines on east, each writing numbered blocks");
-    apply_all(user, "east", VMS).await?;
+    timeline.heading("Start two VMs on east; each writes numbered blocks");
+    lab.apply_all("east", VMS).await?;
     for vm in vms {
         user.vm_runs("east", vm).await?;
-        timeline.say(&format!(
-            "VM {} runs on east with {} disk(s)",
-            vm.key(),
-            vm.disks.len()
-        ));
+        timeline.status(&format!("vm {}", vm.key()), "Running on east".into());
     }
 
-    timeline.chapter("Protect them (db01 offline, web01 online)");
-    apply_all(user, "hub", PROTECTION).await?;
-    for vm in vms {
-        user.protected(vm).await?;
-    }
-    apply_all(user, "hub", GROUP).await?;
+    timeline.heading("Protect them: db01 offline, web01 online");
+    lab.apply_all("hub", PROTECTION).await?;
+    protected().await?;
+    lab.apply_all("hub", GROUP).await?;
     user.group_ready("shop").await?;
     for vm in vms {
         user.vm_runs("east", vm).await?;
     }
-    tokio::time::sleep(Duration::from_secs(2)).await; // something to lose
+    runs_only_on(lab, "east", vms).await?;
 
-    timeline.chapter("Rehearse: copies of both on west, while they go on on east");
-    apply_all(user, "hub", REHEARSAL).await?;
+    timeline.heading("Test failover: test VMs start on west, production stays on east");
+    lab.apply_all("hub", TEST_FAILOVER).await?;
     let tested = user.test_in_phase("friday", TestPhase::Running).await?;
     let namespace = tested.test_namespace.unwrap_or_default();
     for vm in vms {
-        let copy = format!("{namespace}/{}", vm.name);
-        anyhow::ensure!(
-            lab.guests.places(&copy) == ["west"],
-            "the copy {copy} does not run on west"
+        let test_vm = format!("{namespace}/{}", vm.name);
+        ensure!(
+            lab.guests.places(&test_vm) == ["west"],
+            "test VM {test_vm} is not running on west"
         );
     }
-    alone(lab, "east", vms).await?;
+    runs_only_on(lab, "east", vms).await?;
     user.api::<TestFailover>()
         .delete("friday", &DeleteParams::default())
         .await?;
     user.test_gone("friday").await?;
     user.group_ready("shop").await?;
 
-    let mut moves = Vec::new();
+    let mut results = Vec::new();
     for (title, name, target) in [
-        ("Fail over to west", "shop-to-west", "west"),
-        ("Fail back to east", "shop-to-east", "east"),
+        ("Planned failover to west", "shop-to-west", "west"),
+        ("Failback to east", "shop-to-east", "east"),
     ] {
-        timeline.chapter(title);
-        let failover = user.fail_over(name, "shop", target);
-        moves.push(measure(user, target, vms, failover).await?);
-        user.group_ready("shop").await?;
-        alone(lab, target, vms).await?;
+        timeline.heading(title);
+        results.push(measure(user, target, vms, user.fail_over(name, "shop", target)).await?);
+        ready_on(target).await?;
     }
 
-    timeline.chapter("Cluster east loses its power: API server, nodes and disks");
+    timeline.heading("East loses power: unplanned failover to west");
     lab.set_site("east", false).await?;
-    let failover = user.leave("east-is-lost", "shop", "west");
-    moves.push(measure(user, "west", vms, failover).await?);
-    alone(lab, "west", vms).await?;
+    let failover = user.fail_over_unplanned("east-is-lost", "shop", "west");
+    results.push(measure(user, "west", vms, failover).await?);
+    runs_only_on(lab, "west", vms).await?;
 
-    timeline.chapter("It has power again, and catches up as the standby");
+    timeline.heading("East returns and resyncs as the standby");
     lab.set_site("east", true).await?;
-    for vm in vms {
-        user.protected(vm).await?;
-    }
-    user.group_ready("shop").await?;
-    alone(lab, "west", vms).await?;
+    protected().await?;
+    ready_on("west").await?;
 
-    timeline.chapter("Home again");
-    let failover = user.fail_over("shop-home", "shop", "east");
-    moves.push(measure(user, "east", vms, failover).await?);
-    user.group_ready("shop").await?;
-    alone(lab, "east", vms).await?;
-    Ok(moves)
+    timeline.heading("Failback to east");
+    results.push(
+        measure(
+            user,
+            "east",
+            vms,
+            user.fail_over("shop-home", "shop", "east"),
+        )
+        .await?,
+    );
+    ready_on("east").await?;
+    Ok(results)
 }
 
-/// Checks that the VMs run here and nowhere else, and lets them write for a while.
-async fn alone(lab: &Lab, cluster: &str, vms: &[Vm]) -> anyhow::Result<()> {
-    for vm in vms {
-        anyhow::ensure!(
-            lab.guests.places(&vm.key()) == [cluster],
-            "VM {} does not run on {cluster} alone",
-            vm.key()
+/// Checks that the VMs run on this site and nowhere else, and lets them write for a while.
+async fn runs_only_on(lab: &SiteRecoveryLab, site: &str, vms: &[Vm]) -> Result<()> {
+    for vm in vms.iter().map(Vm::key) {
+        let places = lab.guests.places(&vm);
+        ensure!(
+            places == [site],
+            "VM {vm} runs on {places:?}, expected only {site}"
         );
     }
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    sleep(Duration::from_secs(2)).await;
     Ok(())
 }
 
-/// Applies every document of a manifest file.
-pub async fn apply_all(user: &User<'_>, cluster: &str, manifests: &str) -> anyhow::Result<()> {
-    for manifest in serde_saphyr::from_multiple::<Value>(manifests)? {
-        user.apply(cluster, &manifest).await?;
-    }
-    Ok(())
-}
-
-fn report(lab: &Lab, moves: &[Move]) -> anyhow::Result<bool> {
-    let mut table = Table::new();
-    table.load_style(presets::UTF8_FULL_CONDENSED);
-    table.set_header([
-        "VM",
-        "moved to",
-        "downtime",
-        "RPO",
-        "blocks acknowledged",
-        "missing after",
-    ]);
-    for one in moves {
-        for vm in &one.vms {
-            table.add_row([
-                vm.vm.clone(),
-                one.target.clone(),
-                format!("{:.1} s", vm.downtime.as_secs_f64()),
-                vm.rpo(),
-                vm.acknowledged.to_string(),
-                vm.lost(),
-            ]);
+/// Prints each change of state on the hub.
+async fn follow(lab: &SiteRecoveryLab, timeline: &Timeline) {
+    let kinds = [
+        "ProtectionZone",
+        "ProtectionRequest",
+        "ProtectionGroup",
+        "ReplicationGroupStatus",
+        "TestFailover",
+        "FailoverRequest",
+    ];
+    let mut changes =
+        futures::stream::select_all(kinds.map(|kind| lab.objects("hub", kind, "").changes()));
+    while let Some((object, _)) = changes.next().await {
+        let (name, spec, status) = (name_of(&object), &object["spec"], &object["status"]);
+        let (subject, state) = match text(&object["kind"]) {
+            "ProtectionZone" => (format!("zone {name}"), text(&status["phase"]).to_owned()),
+            "TestFailover" => (format!("test {name}"), text(&status["phase"]).into()),
+            "FailoverRequest" => (format!("failover {name}"), text(&status["state"]).into()),
+            "ReplicationGroupStatus" => ("replication".into(), text(&status["rpoStatus"]).into()),
+            "ProtectionGroup" => match (
+                status["currentState"].as_str(),
+                status["activeCluster"].as_str(),
+            ) {
+                (Some(state @ ("running" | "stopped")), Some(site)) => {
+                    (format!("group {name}"), format!("{state} on {site}"))
+                }
+                _ => continue,
+            },
+            _ => {
+                let vm = format!(
+                    "vm {}/{}",
+                    text(&spec["vmNamespace"]),
+                    text(&spec["vmName"])
+                );
+                let percent = status["syncPercent"].as_u64().unwrap_or(0);
+                timeline.progress(&vm, (status["phase"] == "Syncing").then_some(percent));
+                (vm, text(&status["phase"]).into())
+            }
+        };
+        if !state.is_empty() {
+            timeline.status(&subject, state);
         }
     }
-    println!("\n{table}\n");
-    for one in moves {
-        let each = one.writes as f64 / one.vms.len().max(1) as f64;
-        println!(
-            "move to {}: {} s of failover, {} API writes ({each:.1} per VM, fixed ones included)",
-            one.target, one.seconds, one.writes
-        );
+}
+
+fn report(lab: &SiteRecoveryLab, results: &[FailoverResult]) -> bool {
+    let (mut rows, mut note) = (Vec::new(), Vec::new());
+    for result in results {
+        let (target, seconds, writes) = (&result.target, result.seconds, result.writes);
+        note.push(format!(
+            "Failover to {target}: {seconds} s, {writes} API writes"
+        ));
+        rows.extend(result.vms.iter().map(|vm| {
+            let downtime = format!("{:.1} s", vm.downtime.as_secs_f64());
+            vec![
+                vm.vm.clone(),
+                target.clone(),
+                downtime,
+                vm.acknowledged.to_string(),
+                vm.lost(),
+            ]
+        }));
     }
+    let header = [
+        "VM",
+        "failover to",
+        "downtime",
+        "blocks acknowledged",
+        "blocks lost",
+    ];
+    print_table(&header, rows, &note.join("\n"));
     let violations = lab.guests.violations();
-    let promises = [
+    let no_loss = results
+        .iter()
+        .flat_map(|r| &r.vms)
+        .all(|vm| vm.is_complete());
+    let in_time = results.len() == 4 && results.iter().all(|r| r.seconds <= 300);
+    let checks = [
+        ("No acknowledged write was lost.".into(), no_loss),
         (
-            "every acknowledged block is on the target after each move",
-            moves.iter().all(|m| m.vms.iter().all(|v| v.is_whole())),
-        ),
-        (
-            "no VM ever ran on two clusters at once",
+            "No VM ran on two clusters at once.".into(),
             violations.is_empty(),
         ),
         (
-            "each failover completed within its budget of 300 s",
-            moves.len() == 4 && moves.iter().all(|m| m.seconds <= 300),
+            "Every failover completed within its timeout of 300 s.".into(),
+            in_time,
         ),
     ];
-    println!();
-    for (promise, held) in promises {
-        let mark = if held {
-            style("kept  ").green()
-        } else {
-            style("BROKEN").red().bold()
-        };
-        println!("  {mark} {promise}");
-    }
-    for violation in violations {
-        println!("         {violation}");
-    }
-    Ok(promises.iter().all(|(_, held)| *held))
+    print_checks(&checks, &violations)
 }

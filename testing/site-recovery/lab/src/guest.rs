@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::drbd::Device;
-use crate::storage::{BLOCK_BYTES, Volume};
+use farshore_lab::storage::{BLOCK_BYTES, Volume};
 
 /// The writer uses at most this many blocks of a disk, as a ring: number n lies in block
 /// n modulo the ring's size.
@@ -80,7 +80,7 @@ pub struct Verdict {
 
 impl Verdict {
     /// Whether nothing that was acknowledged is missing.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.missing.is_empty()
     }
 }
@@ -151,7 +151,7 @@ impl Ledger {
         let account = inner.accounts.get(&(vm.to_string(), disk.to_string()));
         let acknowledged = account.map_or(0, |a| a.acknowledged);
         let found = |block| read(block).and_then(|data| parse(&data, vm, disk));
-        let (present, gone, highest) = check(acknowledged, ring(blocks), found);
+        let (present, gone, highest) = check(acknowledged, notify(blocks), found);
         let mut missing = account.map_or_else(Vec::new, |a| a.lost.clone());
         missing.extend(gone);
         missing.truncate(10);
@@ -172,7 +172,7 @@ impl Ledger {
         read: impl Fn(u64) -> Option<Bytes>,
         blocks: u64,
     ) -> bool {
-        let found = read(number % ring(blocks)).and_then(|data| parse(&data, vm, disk));
+        let found = read(number % notify(blocks)).and_then(|data| parse(&data, vm, disk));
         found.is_some_and(|there| there >= number)
     }
 
@@ -233,7 +233,7 @@ impl Ledger {
     }
 }
 
-fn ring(blocks: u64) -> u64 {
+fn notify(blocks: u64) -> u64 {
     blocks.clamp(1, RING_BLOCKS)
 }
 
@@ -295,13 +295,13 @@ async fn work(vm: &str, disks: &[(String, Disk)], every: Duration, ledger: &Ledg
     let mut next = Vec::new();
     for (name, disk) in disks {
         let numbers = scan(vm, name, disk, every).await;
-        ledger.booted(vm, name, &numbers, ring(disk.blocks()));
+        ledger.booted(vm, name, &numbers, notify(disk.blocks()));
         next.push(numbers.values().max().copied().unwrap_or(0) + 1);
     }
     let mut turn = 0;
     loop {
         if let (Some((name, disk)), Some(number)) = (disks.get(turn), next.get_mut(turn)) {
-            let block = *number % ring(disk.blocks());
+            let block = *number % notify(disk.blocks());
             if disk.write(block, print(*number, vm, name)).await.is_ok() {
                 ledger.acknowledge(vm, name, *number);
                 *number += 1;
@@ -315,7 +315,7 @@ async fn work(vm: &str, disks: &[(String, Disk)], every: Duration, ledger: &Ledg
 /// The numbers on a disk, by block.
 async fn scan(vm: &str, name: &str, disk: &Disk, every: Duration) -> BTreeMap<u64, u64> {
     let mut numbers = BTreeMap::new();
-    for block in 0..ring(disk.blocks()) {
+    for block in 0..notify(disk.blocks()) {
         let data = loop {
             match disk.read(block).await {
                 Ok(data) => break data,

@@ -1,4 +1,4 @@
-//! The disks of VMs, DRBD, and the guests that run.
+//! Records and restores the disks of VMs, DRBD, and the running guests.
 
 use std::collections::BTreeMap;
 
@@ -6,99 +6,106 @@ use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use super::{Recording, parse};
-use crate::drbd::{Metadata, World};
+use crate::drbd::{Drbd, Metadata};
 use crate::guest::Disk;
 use crate::guests::Guests;
-use crate::lab::{CLUSTERS, Lab};
-use crate::objects::{items, name_of, namespace_of, text};
-use crate::sim::Timings;
-use crate::storage::{BLOCK_BYTES, Storage, Volume};
+use farshore_lab::objects::{items, name_of, namespace_of, text};
+use farshore_lab::recording::{Recording, parse};
+use farshore_lab::simulators::Timings;
+use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
+use farshore_lab::topology::CLUSTERS;
 
 /// A guest's block is its number and a checksum, and then the number again and again.
 const NUMBER_BYTES: usize = 8;
 const HEADER_BYTES: usize = 40;
 
-impl Recording {
-    pub(super) fn record_vms(&mut self, lab: &Lab) {
-        let mut entries = Vec::new();
-        let ledger = lab.guests.ledger();
-        for cluster in CLUSTERS {
-            for pv in self.objects(cluster, "PersistentVolume") {
-                if let Some(volume) = lab.storage.volume(cluster, name_of(pv)) {
-                    entries.push((format!("{cluster}/volumes/{}", name_of(pv)), dump(&volume)));
-                }
-            }
-            for vm in self.objects(cluster, "VirtualMachine").into_iter().map(key) {
-                let disks = ledger.disks(&vm).into_iter();
-                let numbers =
-                    disks.map(|disk| (disk.clone(), ledger.last_acknowledged(&vm, &disk)));
-                entries.push((format!("acknowledged/{vm}"), Value::from_iter(numbers)));
-            }
-            for instance in self.objects(cluster, "VirtualMachineInstance") {
-                let (vm, uid) = (key(instance), text(&instance["metadata"]["uid"]));
-                if lab.guests.runs(cluster, &vm, uid) {
-                    let node = &instance["status"]["nodeName"];
-                    let minors = self.minors(cluster, instance);
-                    let guest = json!({ "uid": uid, "node": node, "minors": minors });
-                    entries.push((format!("{cluster}/guests/{vm}"), guest));
-                }
+pub(crate) fn record(recording: &mut Recording, storage: &Storage, drbd: &Drbd, guests: &Guests) {
+    let mut entries = Vec::new();
+    let ledger = guests.ledger();
+    for cluster in CLUSTERS {
+        for pv in recording.objects(cluster, "PersistentVolume") {
+            if let Some(volume) = storage.volume(cluster, name_of(pv)) {
+                entries.push((format!("{cluster}/volumes/{}", name_of(pv)), dump(&volume)));
             }
         }
-        self.0.extend(entries);
-        self.add("drbd", lab.world.dump());
+        for vm in recording
+            .objects(cluster, "VirtualMachine")
+            .into_iter()
+            .map(key)
+        {
+            let disks = ledger.disks(&vm).into_iter();
+            let numbers = disks.map(|disk| (disk.clone(), ledger.last_acknowledged(&vm, &disk)));
+            entries.push((format!("acknowledged/{vm}"), Value::from_iter(numbers)));
+        }
+        for instance in recording.objects(cluster, "VirtualMachineInstance") {
+            let (vm, uid) = (key(instance), text(&instance["metadata"]["uid"]));
+            if guests.runs(cluster, &vm, uid) {
+                let node = &instance["status"]["nodeName"];
+                let minors = minors(recording, cluster, instance);
+                let guest = json!({ "uid": uid, "node": node, "minors": minors });
+                entries.push((format!("{cluster}/guests/{vm}"), guest));
+            }
+        }
     }
+    for (key, value) in entries {
+        recording.insert(&key, value);
+    }
+    recording.insert("system", json!("SiteRecovery"));
+    recording.add("drbd", drbd.dump());
+}
 
-    /// The DRBD minor behind each disk of an instance; `None` for one that is not replicated.
-    fn minors<'a>(&self, cluster: &str, instance: &'a Value) -> BTreeMap<&'a str, Option<i32>> {
-        let minor = |volume: &'a Value| {
-            let claim = volume["persistentVolumeClaim"]["claimName"].as_str()?;
-            let claims = format!("{cluster}/api/persistentvolumeclaims");
-            let claim = self.get(&format!("{claims}/{}/{claim}", namespace_of(instance)));
-            let pv = text(&claim["spec"]["volumeName"]);
-            let pv = self.get(&format!("{cluster}/api/persistentvolumes/{pv}"));
-            let minor = text(&pv["spec"]["local"]["path"]).strip_prefix("/dev/drbd");
-            Some((text(&volume["name"]), minor.and_then(|n| n.parse().ok())))
-        };
-        items(&instance["spec"]["volumes"])
-            .filter_map(minor)
-            .collect()
-    }
+/// The DRBD minor behind each disk of an instance; `None` for one that is not replicated.
+fn minors<'a>(
+    recording: &Recording,
+    cluster: &str,
+    instance: &'a Value,
+) -> BTreeMap<&'a str, Option<i32>> {
+    let minor = |volume: &'a Value| {
+        let claim = volume["persistentVolumeClaim"]["claimName"].as_str()?;
+        let claims = format!("{cluster}/api/persistentvolumeclaims");
+        let claim = recording.get(&format!("{claims}/{}/{claim}", namespace_of(instance)));
+        let pv = text(&claim["spec"]["volumeName"]);
+        let pv = recording.get(&format!("{cluster}/api/persistentvolumes/{pv}"));
+        let minor = text(&pv["spec"]["local"]["path"]).strip_prefix("/dev/drbd");
+        Some((text(&volume["name"]), minor.and_then(|n| n.parse().ok())))
+    };
+    items(&instance["spec"]["volumes"])
+        .filter_map(minor)
+        .collect()
+}
 
-    /// Restores both sites in one step: a guest that wrote before its peer was there would start a resync.
-    pub(crate) fn restore_vms(
-        &self,
-        storage: &Storage,
-        world: &World,
-        guests: &Guests,
-        timings: &Timings,
-    ) -> Result<()> {
-        for cluster in CLUSTERS {
-            for (pv, volume) in self.below(&format!("{cluster}/volumes")) {
-                load(volume)?.place(storage, cluster, pv);
-            }
+/// Restores both sites in one step: a guest that wrote before its peer was there would start a resync.
+pub(crate) fn restore(
+    recording: &Recording,
+    storage: &Storage,
+    drbd: &Drbd,
+    guests: &Guests,
+    timings: &Timings,
+) -> Result<()> {
+    for cluster in CLUSTERS {
+        for (pv, volume) in recording.below(&format!("{cluster}/volumes")) {
+            load(volume)?.place(storage, cluster, pv);
         }
-        world.load(&self.below("drbd"))?;
-        for (vm, numbers) in self.below("acknowledged") {
-            for (disk, number) in parse::<BTreeMap<String, u64>>(numbers)? {
-                guests.ledger().acknowledge(vm, &disk, number);
-            }
-        }
-        for cluster in CLUSTERS {
-            for (vm, guest) in self.below(&format!("{cluster}/guests")) {
-                let (node, uid) = (text(&guest["node"]), text(&guest["uid"]));
-                let mut disks = Vec::new();
-                for (name, minor) in parse::<BTreeMap<String, Option<i32>>>(&guest["minors"])? {
-                    let minor =
-                        minor.with_context(|| format!("{name} of {vm} is not replicated"))?;
-                    let device = world.open(cluster, node, minor, &format!("qemu of {vm}"))?;
-                    disks.push((name, Disk::Replicated(device)));
-                }
-                guests.start(cluster, node, vm, uid, disks, timings.guest_write);
-            }
-        }
-        Ok(())
     }
+    drbd.load(&recording.below("drbd"))?;
+    for (vm, numbers) in recording.below("acknowledged") {
+        for (disk, number) in parse::<BTreeMap<String, u64>>(numbers)? {
+            guests.ledger().acknowledge(vm, &disk, number);
+        }
+    }
+    for cluster in CLUSTERS {
+        for (vm, guest) in recording.below(&format!("{cluster}/guests")) {
+            let (node, uid) = (text(&guest["node"]), text(&guest["uid"]));
+            let mut disks = Vec::new();
+            for (name, minor) in parse::<BTreeMap<String, Option<i32>>>(&guest["minors"])? {
+                let minor = minor.with_context(|| format!("{name} of {vm} is not replicated"))?;
+                let device = drbd.open(cluster, node, minor, &format!("qemu of {vm}"))?;
+                disks.push((name, Disk::Replicated(device)));
+            }
+            guests.start(cluster, node, vm, uid, disks, timings.guest_write);
+        }
+    }
+    Ok(())
 }
 
 fn key(object: &Value) -> String {
@@ -114,7 +121,7 @@ fn dump(volume: &Volume) -> Value {
     json!({
         "blocks": volume.blocks(),
         "written": Vec::from_iter(written.filter_map(header)),
-        "metadata": volume.metadata(|slot| slot.as_ref().map(Metadata::dump)),
+        "metadata": volume.driver_state(|slot: &mut Option<Metadata>| slot.as_ref().map(Metadata::dump)),
     })
 }
 
@@ -128,7 +135,7 @@ fn load(entry: &Value) -> Result<Volume> {
     }
     if !entry["metadata"].is_null() {
         let metadata = Metadata::load(&entry["metadata"])?;
-        volume.metadata(|slot| *slot = Some(metadata));
+        volume.driver_state(|slot: &mut Option<Metadata>| *slot = Some(metadata));
     }
     Ok(volume)
 }

@@ -1,15 +1,16 @@
-//! What a user does, as functions: the demo, the measurements and the scenarios tell their stories
-//! with them. Every step goes through the API.
+//! What a user of Site Recovery does, as functions for the demo, the benchmarks and the scenarios. Every step goes through the API.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::Context;
-use farshore_api::failover_request::FailoverState;
-use farshore_api::meta::KUBECONFIG_KEY;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::test_failover::{TestFailoverStatus, TestPhase};
-use farshore_api::{
+use farshore_lab::lab::{apply, namespace, secret};
+use farshore_lab::topology::SITES;
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::meta::KUBECONFIG_KEY;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
+use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     TestFailover,
 };
@@ -19,13 +20,10 @@ use kube::Api;
 use kube::api::{DeleteParams, DynamicObject};
 use serde_json::{Value, json};
 
-use crate::lab::{Lab, apply};
-use crate::sim::vm_resource;
+use crate::kubevirt::vm_resource;
+use crate::lab::SiteRecoveryLab;
 
-/// How long a story waits for anything before it gives up.
-pub const PATIENCE: Duration = Duration::from_secs(600);
-
-/// One VM of a story.
+/// A VM and its disks.
 #[derive(Clone, Debug)]
 pub struct Vm {
     /// Namespace.
@@ -54,9 +52,7 @@ impl Vm {
 
     /// Its claims and the VM itself, as a user would write them.
     pub fn manifests(&self) -> Vec<Value> {
-        let mut all = vec![
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": self.namespace } }),
-        ];
+        let mut all = vec![namespace(&self.namespace)];
         for (claim, mib) in &self.disks {
             all.push(json!({
                 "apiVersion": "v1", "kind": "PersistentVolumeClaim",
@@ -79,33 +75,6 @@ impl Vm {
     }
 }
 
-/// Waits until `look` finds something; what is waited for is named when patience ends.
-pub async fn eventually<T, F, Fut>(what: &str, mut look: F) -> anyhow::Result<T>
-where
-    F: FnMut() -> Fut,
-    Fut: Future<Output = anyhow::Result<Option<T>>>,
-{
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    let mut last = None;
-    loop {
-        match look().await {
-            Ok(Some(found)) => return Ok(found),
-            Ok(None) => {}
-            Err(error) => last = Some(error),
-        }
-        if tokio::time::Instant::now() >= deadline {
-            let said = last
-                .map(|e| format!(" (last error: {e:#})"))
-                .unwrap_or_default();
-            anyhow::bail!(
-                "{what} did not happen within {} s{said}",
-                PATIENCE.as_secs()
-            );
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
 /// Whether a condition is there with this status.
 pub fn has_condition(conditions: &[Condition], kind: &str, status: &str) -> bool {
     conditions
@@ -113,17 +82,17 @@ pub fn has_condition(conditions: &[Condition], kind: &str, status: &str) -> bool
         .any(|c| c.type_ == kind && c.status == status)
 }
 
-/// A user with the lab in front of them, working in one zone.
+/// A user of one zone.
 pub struct User<'a> {
     /// The lab.
-    pub lab: &'a Lab,
+    pub lab: &'a SiteRecoveryLab,
     /// Name of the zone.
     pub zone: String,
 }
 
 impl<'a> User<'a> {
     /// A user of the zone `zone`.
-    pub fn new(lab: &'a Lab, zone: &str) -> Self {
+    pub fn new(lab: &'a SiteRecoveryLab, zone: &str) -> Self {
         Self {
             lab,
             zone: zone.into(),
@@ -132,7 +101,7 @@ impl<'a> User<'a> {
 
     /// The zone's namespace.
     pub fn namespace(&self) -> String {
-        farshore_api::names::zone_namespace(&self.zone)
+        farshore_site_recovery_api::names::zone_namespace(&self.zone)
     }
 
     fn hub(&self) -> kube::Client {
@@ -163,19 +132,12 @@ impl<'a> User<'a> {
 
     /// Creates the zone's namespace and the kubeconfig Secrets of both workload clusters.
     pub async fn create_credentials(&self) -> anyhow::Result<()> {
-        let namespace = self.namespace();
-        self.apply(
-            "hub",
-            &json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } }),
-        )
-        .await?;
-        for cluster in ["east", "west"] {
-            let secret = json!({
-                "apiVersion": "v1", "kind": "Secret",
-                "metadata": { "name": format!("{cluster}-kubeconfig"), "namespace": namespace },
-                "stringData": { KUBECONFIG_KEY: self.lab.zone_kubeconfig(cluster).await? },
-            });
-            self.apply("hub", &secret).await?;
+        let zone = self.namespace();
+        self.apply("hub", &namespace(&zone)).await?;
+        for site in SITES {
+            let data = json!({ KUBECONFIG_KEY: self.lab.zone_kubeconfig(site).await? });
+            self.apply("hub", &secret(&zone, &format!("{site}-kubeconfig"), data))
+                .await?;
         }
         Ok(())
     }
@@ -306,7 +268,7 @@ impl<'a> User<'a> {
             &format!("replication of group {name} compliant"),
             || async {
                 let status = states
-                    .get(&farshore_api::names::replication_status(name))
+                    .get(&farshore_site_recovery_api::names::replication_status(name))
                     .await?
                     .status
                     .unwrap_or_default();
@@ -316,7 +278,7 @@ impl<'a> User<'a> {
         .await
     }
 
-    /// A request to move a group.
+    /// A request for a planned failover.
     pub fn failover_manifest(&self, name: &str, group: &str, target: &str) -> Value {
         json!({
             "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest",
@@ -337,7 +299,7 @@ impl<'a> User<'a> {
         .await
     }
 
-    /// Moves a group and fails unless it completed.
+    /// Runs a planned failover, which must complete.
     pub async fn fail_over(
         &self,
         name: &str,
@@ -348,8 +310,8 @@ impl<'a> User<'a> {
         self.carry_out(name, &manifest).await
     }
 
-    /// Moves a group away from a site that is lost, and fails unless that completed.
-    pub async fn leave(
+    /// Runs an unplanned failover, which must complete.
+    pub async fn fail_over_unplanned(
         &self,
         name: &str,
         group: &str,
@@ -447,14 +409,19 @@ impl<'a> User<'a> {
 }
 
 /// Name under which a VM knows the disk of a claim, replicated or not.
-async fn disk_name(lab: &Lab, cluster: &str, vm: &Vm, claim: &str) -> anyhow::Result<String> {
+async fn disk_name(
+    lab: &SiteRecoveryLab,
+    cluster: &str,
+    vm: &Vm,
+    claim: &str,
+) -> anyhow::Result<String> {
     let machines: Api<DynamicObject> = Api::namespaced_with(
         lab.cluster(cluster).admin.clone(),
         &vm.namespace,
         &vm_resource(),
     );
     let machine = machines.get(&vm.name).await?;
-    let frontend = farshore_api::names::frontend_pvc(claim);
+    let frontend = farshore_site_recovery_api::names::frontend_pvc(claim);
     let volumes = machine.data["spec"]["template"]["spec"]["volumes"].clone();
     volumes
         .as_array()

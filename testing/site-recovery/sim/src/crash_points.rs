@@ -1,43 +1,42 @@
-//! A protection, a failover or a test of one, and everything that can go wrong at a moment of it: each process dies at each
-//! of its writes, and the link and each API server go away in each state. Enumerated, not drawn.
+//! The crash points of a protection, a failover and a test failover: each process dies at each of its writes, and the
+//! link and each API server go down in each state. They are enumerated, not random.
 
 use std::collections::BTreeMap;
 
-use farshore_lab::fence::Moment;
+use farshore_lab::fence::CrashPoint;
+use farshore_sim::trace::{split, writer};
 
-use crate::schedule::{Event, Group, Part, Schedule, Stem, What};
+use crate::schedule::{Checkpoint, Event, EventKind, Group, Phase, Schedule};
 
 /// When the failover is asked for, in milliseconds.
 const BEGINS: u64 = 1_000;
 /// How long something stays away, in milliseconds: longer than an operator's Lease.
-const AWAY: u64 = 45_000;
-/// What the log says when a world has come about.
+const OUTAGE_MS: u64 = 45_000;
+/// In the log, at the checkpoint.
 const PROTECTED: &str = "everything is protected";
 
-/// Stories that nothing disturbs, by name.
-pub fn stories() -> Vec<(&'static str, Schedule)> {
-    let lost = What::Site {
+/// The flows without faults, by name.
+pub fn flows() -> Vec<(String, Schedule)> {
+    let lost = EventKind::Site {
         cluster: "east".into(),
         for_ms: 60_000,
     };
-    let test = What::Rehearse {
+    let test = EventKind::Rehearse {
         name: "test".into(),
         group: "shop".into(),
         for_ms: 20_000,
     };
-    vec![
-        ("a protection", story(vec![], None)),
-        ("a planned failover", story(vec![], Some(moves(false)))),
-        (
-            "an unplanned failover",
-            story(vec![lost], Some(moves(true))),
-        ),
-        ("a test failover", story(vec![], Some(test))),
-    ]
+    let flows = [
+        ("a protection", flow(vec![], None)),
+        ("a planned failover", flow(vec![], Some(moves(false)))),
+        ("an unplanned failover", flow(vec![lost], Some(moves(true)))),
+        ("a test failover", flow(vec![], Some(test))),
+    ];
+    flows.map(|(name, flow)| (name.into(), flow)).into()
 }
 
-fn moves(unplanned: bool) -> What {
-    What::FailOver {
+fn moves(unplanned: bool) -> EventKind {
+    EventKind::FailOver {
         name: "move".into(),
         group: "shop".into(),
         target: "west".into(),
@@ -49,12 +48,12 @@ fn moves(unplanned: bool) -> What {
     }
 }
 
-fn story(before: Vec<What>, asked: Option<What>) -> Schedule {
+fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
     let event = |at_ms| move |what| Event { at_ms, what };
     let mut events: Vec<Event> = before.into_iter().map(event(0)).collect();
     events.extend(asked.map(event(BEGINS)));
     Schedule {
-        stem: Stem {
+        checkpoint: Checkpoint {
             seed: 0,
             nodes: 1,
             webhooks: false,
@@ -64,21 +63,20 @@ fn story(before: Vec<What>, asked: Option<What>) -> Schedule {
                 vms: vec![1],
                 offline: false,
             }],
-            setup: Part::default(),
+            setup: Phase::default(),
         },
         seed: 0,
-        drill: Part {
+        drill: Phase {
             events,
             faults: vec![],
         },
         proof: false,
-        farewell: None,
+        unprotection: None,
     }
 }
 
-/// The story again, once for each thing that can go wrong at a moment of it, as the log of the undisturbed one
-/// tells them. A story in which nothing happens is that of the protection that goes before.
-pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
+/// The flow again, once for each crash point in its log.
+pub fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
     let log: Vec<(u64, &str)> = log.iter().filter_map(|line| split(line)).collect();
     let first = |marks: &[&str]| {
         let told = log
@@ -86,7 +84,7 @@ pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
             .find(|(_, l)| marks.iter().any(|m| l.contains(m)));
         told.map(|(at, _)| *at)
     };
-    let protects = story.drill.is_empty();
+    let protects = flow.drill.is_empty();
     let (begun, from, to) = if protects {
         let asked = first(&["created ProtectionRequest "]);
         (first(&["setting up"]), asked, first(&[PROTECTED]))
@@ -117,9 +115,9 @@ pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
     let mut all = Vec::new();
     for ((process, cluster), count) in writes {
         for write in 1..=count {
-            for moment in [Moment::BeforeSent, Moment::AfterApplied] {
+            for moment in [CrashPoint::BeforeSent, CrashPoint::AfterApplied] {
                 let (process, cluster) = (process.clone(), Some(cluster.clone()));
-                let what = What::KillAtWrite {
+                let what = EventKind::KillAtWrite {
                     process,
                     cluster,
                     write,
@@ -130,46 +128,29 @@ pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
         }
     }
     for (_, at) in states {
-        all.push((at, What::Link { for_ms: AWAY }));
+        all.push((at, EventKind::Link { for_ms: OUTAGE_MS }));
         for cluster in ["hub", "east", "west"] {
             let cluster = cluster.into();
             all.push((
                 at,
-                What::Api {
+                EventKind::Api {
                     cluster,
-                    for_ms: AWAY,
+                    for_ms: OUTAGE_MS,
                 },
             ));
         }
     }
-    let number = |(n, (at_ms, what)): (usize, (u64, What))| {
-        let mut one = story.clone();
-        one.seed = n as u64 + 1;
+    let with = |(at_ms, what)| {
+        let mut one = flow.clone();
         let part = if protects {
-            &mut one.stem.setup
+            &mut one.checkpoint.setup
         } else {
             &mut one.drill
         };
         part.events.push(Event { at_ms, what });
         one
     };
-    all.into_iter().enumerate().map(number).collect()
-}
-
-/// Time of a line in milliseconds, and the rest.
-pub(crate) fn split(line: &str) -> Option<(u64, &str)> {
-    let (time, what) = line.trim_start().split_once(' ')?;
-    let seconds: f64 = time.parse().ok()?;
-    Some(((seconds * 1000.0) as u64, what))
-}
-
-/// The process that a line tells of a write of, and its cluster: `tsr-manager@hub -> east PATCH …`.
-pub(crate) fn writer(line: &str) -> Option<(String, String)> {
-    let (from, asked) = line.trim_start().split_once(" -> ")?;
-    let (process, cluster) = from.split_once('@')?;
-    let method = asked.split(' ').nth(1)?;
-    let reads = ["GET", "HEAD", "OPTIONS"].contains(&method);
-    (!reads).then(|| (process.into(), cluster.into()))
+    all.into_iter().map(with).collect()
 }
 
 /// The state that a line tells a request of one of these kinds to have entered, each with the place where it is told.

@@ -1,44 +1,44 @@
-//! A schedule: a small world, what its users do, and what goes wrong, as data. It can be written
-//! down, replayed and made shorter.
+//! A schedule as data: the zone, what its users do, and what goes wrong. It can be saved, replayed and shortened.
 
 use farshore_lab::faults::{Fault, Route};
-use farshore_lab::fence::Moment;
-use farshore_lab::story::Vm;
+use farshore_lab::fence::CrashPoint;
+use farshore_site_recovery_lab::user::Vm;
 use serde::{Deserialize, Serialize};
 
-use crate::script::Script;
+use farshore_sim::schedule::AnySchedule;
 
-/// Everything that a history is a function of.
+/// Everything that a run is a function of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Schedule {
-    /// How the world comes about.
-    pub stem: Stem,
+    /// The beginning of the run.
+    #[serde(rename = "stem")]
+    pub checkpoint: Checkpoint,
     /// Seed of the order of things and of the draws of wire faults, from the drill on.
     pub seed: u64,
     /// Once everything is protected; times count from then.
-    pub drill: Part,
+    pub drill: Phase,
     /// Whether each group is moved once more, without any fault, when everything has healed.
     pub proof: bool,
     /// What becomes of the protection after that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub farewell: Option<Farewell>,
+    #[serde(rename = "farewell", default, skip_serializing_if = "Option::is_none")]
+    pub unprotection: Option<Unprotection>,
 }
 
 /// Every VM is unprotected, which must keep it and its data.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Farewell {
+pub struct Unprotection {
     /// What goes wrong meanwhile; times count from its begin.
-    pub meanwhile: Part,
+    pub meanwhile: Phase,
     /// What comes then.
-    pub then: Then,
+    pub then: AfterUnprotection,
 }
 
-/// What people do when nothing is protected any more.
+/// What users do when nothing is protected any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Then {
+pub enum AfterUnprotection {
     /// Everything is protected again.
     ProtectAgain,
     /// The same, and the copies that were kept become the standbys again.
@@ -47,10 +47,10 @@ pub enum Then {
     RemoveZone,
 }
 
-/// The beginning of a history, until everything is protected. Histories with the same stem share it.
+/// The beginning of a run, until everything is protected. Runs with the same checkpoint share it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Stem {
+pub struct Checkpoint {
     /// Seed of names, of the order of things and of the draws of wire faults.
     pub seed: u64,
     /// Worker nodes of each workload cluster.
@@ -61,7 +61,7 @@ pub struct Stem {
     /// The groups.
     pub groups: Vec<Group>,
     /// While the zone and the protection are set up; times count from the start of the lab.
-    pub setup: Part,
+    pub setup: Phase,
 }
 
 /// One group of VMs.
@@ -89,9 +89,9 @@ impl Group {
     }
 }
 
-/// What happens in one part of a history.
+/// What happens in one part of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Part {
+pub struct Phase {
     /// What users do and what breaks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<Event>,
@@ -107,13 +107,13 @@ pub struct Event {
     /// When, in milliseconds.
     pub at_ms: u64,
     /// What.
-    pub what: What,
+    pub what: EventKind,
 }
 
-/// What can happen. `for_ms` is how long it lasts before it is mended.
+/// What can happen. `for_ms` is how long it lasts before it ends.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum What {
+pub enum EventKind {
     /// A user asks for a failover.
     #[serde(rename_all = "camelCase")]
     FailOver {
@@ -193,7 +193,7 @@ pub enum What {
         /// Group.
         group: String,
     },
-    /// A node loses power and is given up: people have the standbys on it made anew elsewhere. It comes back all the same.
+    /// A node loses power and is given up: users have the standbys on it made anew elsewhere. It comes back all the same.
     #[serde(rename_all = "camelCase")]
     GiveUp {
         /// Cluster.
@@ -205,7 +205,7 @@ pub enum What {
     },
     /// A user makes a second zone of the same clusters.
     RivalZone,
-    /// A quorum taint appears on every node of a cluster; a person takes it off at the end.
+    /// A quorum taint appears on every node of a cluster; a user takes it off at the end.
     Taint {
         /// Cluster.
         cluster: String,
@@ -270,7 +270,7 @@ pub enum What {
         /// Which write, from 1.
         write: u32,
         /// When at it.
-        moment: Moment,
+        moment: CrashPoint,
     },
 }
 
@@ -287,7 +287,7 @@ pub struct Hook {
     pub matters: bool,
 }
 
-impl What {
+impl EventKind {
     /// How long it lasts.
     pub fn lasts_ms(&self) -> u64 {
         match self {
@@ -306,7 +306,7 @@ impl What {
     }
 }
 
-impl Part {
+impl Phase {
     /// When the last of it is over, in milliseconds.
     pub fn ends_ms(&self) -> u64 {
         let events = self.events.iter().map(|e| e.at_ms + e.what.lasts_ms());
@@ -323,13 +323,13 @@ impl Part {
             to: "hub".into(),
         };
         let events = self.events.iter().filter(|e| match &e.what {
-            What::Api { cluster, .. } | What::Slow { cluster, .. } => cluster == "hub",
-            What::Kill { process, .. } | What::KillAtWrite { process, .. } => {
+            EventKind::Api { cluster, .. } | EventKind::Slow { cluster, .. } => cluster == "hub",
+            EventKind::Kill { process, .. } | EventKind::KillAtWrite { process, .. } => {
                 process == "tsr-manager"
             }
             _ => false,
         });
-        let faults = self.faults.iter().filter(|f| f.whom.covers(&manager));
+        let faults = self.faults.iter().filter(|f| f.selector.covers(&manager));
         let mut all: Vec<_> = events
             .map(|e| (e.at_ms, e.at_ms + e.what.lasts_ms()))
             .chain(faults.map(|f| (f.from_ms, f.to_ms)))
@@ -357,33 +357,36 @@ impl Part {
 }
 
 impl Schedule {
-    fn parts(&mut self) -> impl Iterator<Item = &mut Part> {
-        let farewell = self.farewell.as_mut().map(|f| &mut f.meanwhile);
-        [&mut self.stem.setup, &mut self.drill]
+    fn parts(&mut self) -> impl Iterator<Item = &mut Phase> {
+        let unprotection = self.unprotection.as_mut().map(|f| &mut f.meanwhile);
+        [&mut self.checkpoint.setup, &mut self.drill]
             .into_iter()
-            .chain(farewell)
+            .chain(unprotection)
     }
 }
 
-impl Script for Schedule {
-    const STORY: &str = "site-recovery";
-    type Stem = Stem;
+impl AnySchedule for Schedule {
+    type Checkpoint = Checkpoint;
 
-    fn stem(&self) -> &Stem {
-        &self.stem
+    fn checkpoint(&self) -> &Checkpoint {
+        &self.checkpoint
     }
 
-    fn stem_seed(&self) -> u64 {
-        self.stem.seed
+    fn checkpoint_seed(&self) -> u64 {
+        self.checkpoint.seed
     }
 
     fn seed(&self) -> u64 {
         self.seed
     }
 
+    fn set_seed(&mut self, seed: u64) {
+        self.seed = seed;
+    }
+
     fn size(&self) -> usize {
-        let farewell = self.farewell.as_ref().map_or(0, |f| f.meanwhile.len());
-        self.stem.setup.len() + self.drill.len() + farewell
+        let unprotection = self.unprotection.as_ref().map_or(0, |f| f.meanwhile.len());
+        self.checkpoint.setup.len() + self.drill.len() + unprotection
     }
 
     fn without(&self, mut at: usize) -> Self {
@@ -397,9 +400,4 @@ impl Script for Schedule {
         }
         shorter
     }
-}
-
-/// The other workload cluster.
-pub fn other(cluster: &str) -> &'static str {
-    if cluster == "east" { "west" } else { "east" }
 }

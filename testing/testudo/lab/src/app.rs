@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::sim::apps::WRITER;
+use farshore_lab::simulators::apps::WRITER;
 
 /// An application in a namespace of its own. Its DisasterInstance has the name of the namespace.
 ///

@@ -1,52 +1,29 @@
 //! Many instances whose data is synced every minute: schedule lag, API writes of a run, memory.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use farshore_runtime::Clock;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::{App, OPERATOR, Options, User};
-use crate::bench::{memory_of, quiet_options};
-use crate::engine::temporary;
-use crate::lab::{Lab, LabOptions};
-use crate::measure::Marks;
-use crate::objects::{items, text};
+use farshore_lab::bench::{Marks, operator_program, peak_memory, print_writes, real_time};
+use farshore_lab::objects::{items, text};
 
 /// Ticks of the schedule that are measured.
 const TICKS: usize = 3;
 
 /// Measures in real time, with the operator as a program of its own. Virtual time would hide the lag that computing causes.
 pub fn run(instances: usize) -> BoxFuture<'static, Result<()>> {
-    Box::pin(async move {
-        let program = std::env::current_exe()
-            .context("finding this program")?
-            .with_file_name("farshore-operator");
-        ensure!(
-            program.exists(),
-            "{} is missing; `cargo xtask bench testudo` builds it",
-            program.display()
-        );
-        println!("{instances} instances in real time:");
-        let dir = temporary()?;
-        let options = LabOptions {
-            clock: Clock::system(),
-            dir: Some(dir.clone()),
-            ..quiet_options(1)
-        };
-        let measured = measure(instances, options, program).await;
-        let _ = std::fs::remove_dir_all(dir);
-        measured
-    })
+    Box::pin(measure(instances))
 }
 
-async fn measure(instances: usize, mut options: LabOptions, program: PathBuf) -> Result<()> {
+async fn measure(instances: usize) -> Result<()> {
+    let (program, (mut options, _dir)) = (operator_program("testudo")?, real_time()?);
+    println!("{instances} instances, in real time:");
     // Velero runs one restore at a time. It is not what is measured, so it is far quicker than a real one.
     let mut testudo = Options::default();
     let quick = Duration::from_millis(1);
@@ -55,11 +32,9 @@ async fn measure(instances: usize, mut options: LabOptions, program: PathBuf) ->
         testudo.velero.timings.file,
         options.timings.pod_start,
     ) = (quick, quick, quick);
-    let user = User::new(Arc::new(
-        Lab::with_testudo(options, testudo, CancellationToken::new()).await?,
-    ))?;
+    let user = User::start(options, testudo, CancellationToken::new()).await?;
     let lab = &user.lab;
-    lab.processes.apart().with(program);
+    lab.processes.subprocesses().with(program);
     lab.processes.restart(OPERATOR);
     user.register().await?;
     let names: Vec<String> = (0..instances).map(|n| format!("app{n:03}")).collect();
@@ -90,11 +65,11 @@ async fn measure(instances: usize, mut options: LabOptions, program: PathBuf) ->
     let marks = Marks::now(lab);
     let operator = lab
         .processes
-        .apart()
+        .subprocesses()
         .running()
         .into_iter()
         .next()
-        .context("the operator does not run")?
+        .context("the operator is not running")?
         .2
         .to_string();
     let before = (processor_seconds(&operator)?, processor_seconds("self")?);
@@ -102,14 +77,14 @@ async fn measure(instances: usize, mut options: LabOptions, program: PathBuf) ->
     report(&user, first_tick, marks.writes(lab)).await?;
     println!(
         "  peak memory of the operator: {} MiB",
-        memory_of(&operator).context("the operator has restarted")? / 1024
+        peak_memory(&operator).context("the operator has restarted")?
     );
     println!(
         "  processor time in these {TICKS} minutes: operator {} s, lab {} s",
         processor_seconds(&operator)? - before.0,
         processor_seconds("self")? - before.1
     );
-    user.promises_kept()
+    user.check_invariants()
 }
 
 /// User and system time of a process. Linux counts them in hundredths of a second.
@@ -141,10 +116,10 @@ async fn report(user: &User, first_tick: i64, writes: BTreeMap<String, usize>) -
     );
     let runs = durations.len();
     println!(
-        "  {runs} runs ended of {} that were due, {failed} failed",
+        "  {runs} of {} due syncs ended, {failed} failed",
         syncs.len() * TICKS
     );
-    for (what, mut seconds) in [("schedule lag", lags), ("duration of a run", durations)] {
+    for (what, mut seconds) in [("schedule lag", lags), ("sync duration", durations)] {
         seconds.sort_unstable();
         println!(
             "  {what}: median {} s, worst {} s",
@@ -152,13 +127,6 @@ async fn report(user: &User, first_tick: i64, writes: BTreeMap<String, usize>) -
             seconds[seconds.len() - 1]
         );
     }
-    let per_run = |writes: usize| writes as f64 / runs as f64;
-    println!(
-        "  {:.1} API writes of the operator for each run",
-        per_run(writes.values().sum())
-    );
-    for (writer, count) in writes {
-        println!("{:>10.1}  {writer}", per_run(count));
-    }
+    print_writes(&writes, runs, "sync");
     Ok(())
 }

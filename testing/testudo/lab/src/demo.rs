@@ -1,13 +1,10 @@
-//! The story of Testudo, from the manifests in `examples/testudo`: protect a namespace, fail over, reprotect, drill,
-//! lose a site, take it in again, and compare the files at each start of the application.
+//! The demo of Testudo, from the manifests in `examples/testudo`: protect a namespace, fail over, reprotect, drill, lose a
+//! site and recover it. The files are compared at each start of the application.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use comfy_table::{Table, presets};
-use console::style;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use jiff::SignedDuration;
@@ -15,10 +12,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{NAMESPACE, User, state_of};
-use crate::lab::Lab;
-use crate::objects::{items, name_of, text};
-use crate::sim::apps::{Start, last_write};
-use crate::timeline::Timeline;
+use farshore_lab::demo::{Timeline, print_checks, print_table};
+use farshore_lab::objects::{items, name_of, text};
+use farshore_lab::simulators::apps::{Start, last_write};
 
 const SHOP: &str = include_str!("../../../../examples/testudo/2-shop.yaml");
 const INSTANCE: &str = include_str!("../../../../examples/testudo/3-instance.yaml");
@@ -35,66 +31,65 @@ struct Arrival {
     rpo: SignedDuration,
 }
 
-struct Story<'a> {
+struct Demo<'a> {
     user: &'a User,
     timeline: &'a Timeline,
     arrivals: Vec<Arrival>,
 }
 
-/// Tells the story; true only if every promise held.
-pub fn run(lab: Arc<Lab>, dir: &Path, begun: Instant) -> BoxFuture<'_, Result<bool>> {
+/// Runs the demo, and returns whether every check passed.
+pub fn run<'a>(user: &'a User, dir: &'a Path, start: Instant) -> BoxFuture<'a, Result<bool>> {
     Box::pin(async move {
-        let (user, timeline) = (&User::new(lab)?, &Timeline::new(begun));
-        timeline
-            .chapter("Three clusters and an object store in this process; Velero on east and west");
-        timeline.say(&format!(
-            "lab is ready; look at it with: kubectl --kubeconfig {} -n {NAMESPACE} get di,datasync,resourcesync,do",
-            dir.join("kubeconfig").display()
-        ));
-        let mut story = Story {
+        let title = "Start three clusters and an object store, with Velero on east and west";
+        let timeline = &Timeline::begin(
+            start,
+            title,
+            dir,
+            &format!("-n {NAMESPACE} get di,datasync,resourcesync,do"),
+        );
+        let mut demo = Demo {
             user,
             timeline,
             arrivals: Vec::new(),
         };
         tokio::select! {
             biased;
-            () = follow(user, timeline) => anyhow::bail!("the hub's watches have ended"),
-            told = story.tell() => told?,
+            () = follow(user, timeline) => anyhow::bail!("the watches ended"),
+            ended = demo.steps() => ended?,
         }
-        Ok(story.report())
+        Ok(demo.report())
     })
 }
 
-impl Story<'_> {
-    async fn tell(&mut self) -> Result<()> {
+impl Demo<'_> {
+    async fn steps(&mut self) -> Result<()> {
         let (user, timeline) = (self.user, self.timeline);
         user.register().await?;
 
-        timeline
-            .chapter("An application on east that writes, changes and deletes files every second");
+        timeline.heading("Start an application on east; it changes files every second");
         user.apply_all("east", SHOP).await?;
         self.runs_alone("east", "shop").await?;
 
-        timeline.chapter("Protect it: the initial sync");
+        timeline.heading("Protect it: initial sync");
         user.apply_all("hub", INSTANCE).await?;
         user.in_state("DisasterInstance", "shop", "Protected")
             .await?;
 
-        timeline.chapter("A scheduled sync, at the next full minute");
+        timeline.heading("Wait for a scheduled sync, at the next full minute");
         let scheduled = |run: &Value| run["trigger"] == "Schedule" && run["status"] == "Completed";
         user.until("DataSync", "dr-ds-shop", |s| {
             items(&s["history"]).any(scheduled)
         })
         .await?;
 
-        timeline.chapter("Fail over to west, with a final sync");
+        timeline.heading("Planned failover to west, with a final sync");
         self.operate(FAILOVER, "Active").await?;
         self.arrived("failover", "east", "west", "shop").await?;
 
-        timeline.chapter("Reprotect: east becomes the standby");
+        timeline.heading("Reprotect: east becomes the standby");
         self.operate(REPROTECT, "Protected").await?;
 
-        timeline.chapter("A drill on east, in a namespace of its own");
+        timeline.heading("Drill on east, in a separate namespace");
         user.apply_all("hub", DRILL).await?;
         let drill = user
             .until("DisasterDrill", "friday", |s| {
@@ -110,14 +105,13 @@ impl Story<'_> {
         self.runs_alone("west", "shop").await?;
         user.delete("DisasterDrill", "friday").await?;
 
-        timeline.chapter("Cluster west loses its power: fail over without it");
+        timeline.heading("West loses power: unplanned failover to east");
         user.lab.set_site("west", false).await?;
         self.operate(SOURCE_LOST, "Active").await?;
-        self.arrived("source lost", "west", "east", "shop").await?;
+        self.arrived("unplanned failover", "west", "east", "shop")
+            .await?;
 
-        timeline.chapter(
-            "West returns and runs its stale copy: reprotect stops that before it restores",
-        );
+        timeline.heading("West returns with stale data: reprotect stops it, then restores");
         user.lab.set_site("west", true).await?;
         user.operate("shop", "reprotect", json!({})).await?;
         user.in_state("DisasterInstance", "shop", "Protected")
@@ -147,10 +141,10 @@ impl Story<'_> {
         let places = self.user.places(namespace);
         ensure!(
             places == [cluster],
-            "{namespace} runs on {places:?}, not on {cluster} alone"
+            "{namespace} runs on {places:?}, expected only {cluster}"
         );
         self.timeline
-            .say(&format!("{namespace} runs on {cluster} alone"));
+            .line(&format!("{namespace} runs only on {cluster}"));
         Ok(())
     }
 
@@ -174,10 +168,9 @@ impl Story<'_> {
             let writes = last_write(&original).zip(start.last_write);
             let (written, arrived) =
                 writes.with_context(|| format!("{namespace}/{claim} on {target} was empty"))?;
-            self.timeline
-                .say(&format!("it found in {claim}: {}", start.found));
+            self.timeline.line(&format!("PVC {claim}: {}", start.found));
             self.arrivals.push(Arrival {
-                occasion: format!("{occasion}, to {target}"),
+                occasion: format!("{occasion} on {target}"),
                 start: start.clone(),
                 rpo: written.duration_since(arrived),
             });
@@ -187,24 +180,12 @@ impl Story<'_> {
     }
 
     fn report(&self) -> bool {
-        let mut table = Table::new();
-        table.load_style(presets::UTF8_FULL_CONDENSED);
-        table.set_header([
-            "start",
-            "PVC",
-            "RPO",
-            "files",
-            "bytes",
-            "SHA-256 in backup",
-            "found",
-        ]);
-        for Arrival {
-            occasion,
-            start,
-            rpo,
-        } in &self.arrivals
-        {
-            table.add_row([
+        let row = |Arrival {
+                       occasion,
+                       start,
+                       rpo,
+                   }: &Arrival| {
+            vec![
                 occasion.clone(),
                 format!("{}/{}", start.namespace, start.claim),
                 format!("{:.0} s", rpo.as_secs_f64()),
@@ -212,47 +193,41 @@ impl Story<'_> {
                 start.found.bytes.to_string(),
                 format!("{:.8}", start.restored.checksum),
                 format!("{:.8}", start.found.checksum),
-            ]);
-        }
-        println!("\n{table}");
-        println!(
-            "RPO: from the newest file that arrived to the newest on the source. It is above zero after a planned"
-        );
-        println!(
-            "failover too: Velero reads the volumes of running pods, so the final sync comes before they stop.\n"
-        );
+            ]
+        };
+        let header = [
+            "start",
+            "PVC",
+            "RPO",
+            "files",
+            "bytes",
+            "SHA-256 in backup",
+            "SHA-256 found",
+        ];
+        let note = "RPO: the time between the newest restored file and the newest file on the source.\n\
+            A planned failover also has an RPO: Velero backs up running pods, so the final sync runs before they stop.";
+        print_table(&header, self.arrivals.iter().map(row).collect(), note);
         let oracle = &self.user.testudo.oracle;
         let (violations, compared) = (oracle.violations(), oracle.compared());
-        let promises = [
+        let identical = self
+            .arrivals
+            .iter()
+            .all(|a| a.start.found == a.start.restored);
+        let truthful = format!(
+            "The standby matched its backup when Ready ({compared} volumes compared), and no live volume was overwritten."
+        );
+        let checks = [
             (
-                "each start found exactly the files of the backup".to_owned(),
-                self.arrivals
-                    .iter()
-                    .all(|a| a.start.found == a.start.restored),
+                "The application started with exactly the files of the backup.".into(),
+                identical,
             ),
-            (
-                format!(
-                    "Ready and Protected were true ({compared} volumes compared), and no restore touched a live one"
-                ),
-                compared > 0 && violations.is_empty(),
-            ),
+            (truthful, compared > 0 && violations.is_empty()),
         ];
-        for (promise, held) in &promises {
-            let mark = if *held {
-                style("kept  ").green()
-            } else {
-                style("BROKEN").red().bold()
-            };
-            println!("  {mark} {promise}");
-        }
-        for violation in violations {
-            println!("         {violation}");
-        }
-        promises.iter().all(|(_, held)| *held)
+        print_checks(&checks, &violations)
     }
 }
 
-/// Tells each change of state on the hub.
+/// Prints each change of state on the hub.
 async fn follow(user: &User, timeline: &Timeline) {
     let kinds = [
         "DisasterConfig",
@@ -282,6 +257,6 @@ async fn follow(user: &User, timeline: &Timeline) {
             kind.trim_start_matches("Disaster").to_lowercase(),
             name_of(&object)
         );
-        timeline.news(&subject, format!("{}{detail}", state_of(status)));
+        timeline.status(&subject, format!("{}{detail}", state_of(status)));
     }
 }

@@ -1,4 +1,4 @@
-//! Judges what Testudo says against the bytes in the volumes and in the object store. It shares no code with the
+//! The oracle: checks Testudo's statuses against the bytes in the volumes and in the object store. It shares no code with the
 //! operator, and on the embedded engine it looks at the moment of each commit.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use farshore_velero_sim::{S3, Tree};
 use serde_json::Value;
 
-use crate::objects::{name_of, text};
-use crate::sim::apps::{Apps, Contents};
+use farshore_lab::lab::Lab;
+use farshore_lab::objects::{name_of, text};
+use farshore_lab::simulators::apps::{Apps, Contents};
 
-/// Sees these promises broken:
+/// Checks these invariants:
 ///
 /// - A DataSync turns Ready, and an instance Protected, only when the standby holds what the backup holds.
 /// - Nothing is restored into a volume on which the application runs.
@@ -29,7 +30,7 @@ struct Memory {
     /// The DataSync of each instance.
     syncs: BTreeMap<String, Sync>,
     protected: BTreeSet<String>,
-    /// How many starts of each site were judged.
+    /// How many starts of each site were checked.
     starts: BTreeMap<&'static str, usize>,
     compared: usize,
     violations: BTreeSet<String>,
@@ -53,6 +54,18 @@ impl Oracle {
         }
     }
 
+    /// Takes in the objects that a lab was resumed with. Violations so far are dropped: it knew nothing of what led to them.
+    pub(crate) fn catch_up(&self, lab: &Lab) -> anyhow::Result<()> {
+        let resumed = lab.record_if_resumed()?;
+        // Each kind comes after those that it is checked against.
+        let kinds = ["PodVolumeBackup", "DataSync", "DisasterInstance"];
+        for (cluster, kind, object) in resumed.iter().flat_map(|state| state.objects_of(&kinds)) {
+            self.see(cluster, kind, object);
+            self.take_violations();
+        }
+        Ok(())
+    }
+
     fn memory(&self) -> MutexGuard<'_, Memory> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -62,7 +75,7 @@ impl Oracle {
         self.memory().compared
     }
 
-    /// The broken promises, a sentence each.
+    /// The violations, a sentence each.
     pub fn violations(&self) -> Vec<String> {
         let mut memory = self.memory();
         for (cluster, apps) in &self.sites {
@@ -78,7 +91,7 @@ impl Oracle {
         memory.violations.iter().cloned().collect()
     }
 
-    /// The same, and they are forgotten: for a test that breaks a promise on purpose.
+    /// The same, and they are forgotten: for a test that violates an invariant on purpose.
     pub fn take_violations(&self) -> Vec<String> {
         let all = self.violations();
         self.memory().violations.clear();

@@ -11,19 +11,19 @@ use farshore_chart::merged;
 use farshore_velero_sim::Volume;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
-use super::{App, NAMESPACE, SITES, Testudo};
-use crate::lab::{Lab, apply};
-use crate::objects::{Objects, items, name_of, text};
-use crate::sim::apps::{Apps, Contents};
+use super::{App, NAMESPACE, Options, SITES, Testudo};
+use farshore_lab::lab::{Lab, LabOptions, namespace};
+use farshore_lab::objects::{Objects, items, name_of, text};
+use farshore_lab::simulators::apps::{Apps, Contents};
 
-/// How long a story waits for anything before it gives up.
-const PATIENCE: Duration = Duration::from_secs(900);
-/// Between two looks at what is waited for.
-const GLANCE: Duration = Duration::from_millis(500);
+/// How long a user waits for anything.
+const TIMEOUT: Duration = Duration::from_secs(900);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A user with a Testudo lab in front of them.
+/// A user of a Testudo lab.
 pub struct User {
     /// The lab; it ends with its user.
     pub lab: Arc<Lab>,
@@ -32,19 +32,29 @@ pub struct User {
     operations: AtomicU32,
 }
 
-impl User {
-    /// Fails if the lab was started without Testudo.
-    pub fn new(lab: Arc<Lab>) -> Result<Self> {
-        Ok(Self {
-            testudo: lab.testudo()?.clone(),
-            lab,
-            operations: AtomicU32::new(1),
-        })
-    }
+impl std::ops::Deref for User {
+    type Target = Lab;
 
-    /// Objects of a kind on a cluster; the namespace `""` is all.
-    pub fn objects(&self, cluster: &str, kind: &str, namespace: &str) -> Objects {
-        Objects::new(&self.lab.cluster(cluster).admin, kind, namespace)
+    fn deref(&self) -> &Lab {
+        &self.lab
+    }
+}
+
+impl User {
+    /// Starts a lab for Testudo.
+    pub fn start(
+        lab: LabOptions,
+        options: Options,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            let (lab, testudo) = Testudo::start(lab, options, shutdown).await?;
+            Ok(Self {
+                lab,
+                testudo,
+                operations: AtomicU32::new(1),
+            })
+        })
     }
 
     /// Objects of a kind in Testudo's namespace on the hub.
@@ -55,21 +65,6 @@ impl User {
     /// The nodes of a workload cluster: what runs there, and their switches.
     pub fn apps(&self, cluster: &str) -> &Apps {
         &self.testudo.site(cluster).apps
-    }
-
-    /// Applies a manifest on a cluster.
-    pub async fn apply(&self, cluster: &str, manifest: &Value) -> Result<()> {
-        apply(&self.lab.cluster(cluster).admin, manifest)
-            .await
-            .map(drop)
-    }
-
-    /// Applies every document of a manifest file.
-    pub async fn apply_all(&self, cluster: &str, yaml: &str) -> Result<()> {
-        for manifest in serde_saphyr::from_multiple::<Value>(yaml)? {
-            self.apply(cluster, &manifest).await?;
-        }
-        Ok(())
     }
 
     /// Creates one of Testudo's objects.
@@ -97,17 +92,9 @@ impl User {
         wanted: &'a (dyn Fn(&Value) -> bool + Sync),
     ) -> BoxFuture<'a, Result<Value>> {
         Box::pin(async move {
-            let deadline = Instant::now() + PATIENCE;
-            loop {
-                match objects.get(name).await {
-                    Ok(object) if wanted(&object) => return Ok(object),
-                    last if Instant::now() >= deadline => {
-                        let last = last.map_or_else(|e| e.to_string(), |o| o["status"].to_string());
-                        let (kind, lab) = (objects.kind(), self.describe().await);
-                        bail!("{kind} {name} was not as wanted within {PATIENCE:?}: {last}\n{lab}");
-                    }
-                    _ => sleep(GLANCE).await,
-                }
+            match objects.until(name, (POLL_INTERVAL, TIMEOUT), wanted).await {
+                Err(error) => bail!("{error}\n{}", self.describe().await),
+                found => found,
             }
         })
     }
@@ -140,9 +127,7 @@ impl User {
     /// Creates the Clusters `east` and `west`, the StorageRepository `lab`, the DisasterConfig `east-west` and the
     /// policies `data-every-minute` and `resources-every-minute`, which no instance has unless it names them.
     pub async fn register(&self) -> Result<()> {
-        for manifest in &self.testudo.registration {
-            self.apply("hub", manifest).await?;
-        }
+        self.apply_each("hub", &self.testudo.registration).await?;
         self.apply_all(
             "hub",
             include_str!("../../../../examples/testudo/1-config.yaml"),
@@ -155,9 +140,7 @@ impl User {
 
     /// Creates an application's objects.
     pub async fn install(&self, cluster: &str, app: &App) -> Result<()> {
-        let namespace =
-            json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": app.name } });
-        self.apply(cluster, &namespace).await?;
+        self.apply(cluster, &namespace(&app.name)).await?;
         for mut manifest in app.manifests.iter().cloned() {
             manifest["metadata"]["namespace"] = json!(app.name);
             self.apply(cluster, &manifest).await?;
@@ -245,11 +228,6 @@ impl User {
         .await
     }
 
-    /// Injects a fault in the words of `farshore fault`, such as `east down`, `store down` or `restart velero`.
-    pub async fn fault(&self, words: &str) -> Result<String> {
-        self.lab.inject(&words.parse()?).await
-    }
-
     /// The files of a claim, to read or change them; its cluster may be down.
     pub fn volume(&self, cluster: &str, namespace: &str, claim: &str) -> Result<Volume> {
         let found = self.apps(cluster).claims(namespace).remove(claim);
@@ -280,7 +258,7 @@ impl User {
     }
 
     /// Fails with what the oracle has seen, if anything.
-    pub fn promises_kept(&self) -> Result<()> {
+    pub fn check_invariants(&self) -> Result<()> {
         let violations = self.testudo.oracle.take_violations();
         ensure!(violations.is_empty(), "{}", violations.join("\n"));
         Ok(())

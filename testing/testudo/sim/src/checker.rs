@@ -1,16 +1,18 @@
-//! The promises about the order of steps and about history, checked at every change of every cluster. The lab's oracle
+//! The invariants about the order of steps and about history, checked at every change of every cluster. The lab's oracle
 //! checks the bytes; a later check of the operator would hide from it a step that came too early.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_lab::objects::{condition, items, name_of, namespace_of, text};
-use farshore_lab::testudo::{NAMESPACE, state_of};
+use farshore_testudo_lab::{NAMESPACE, state_of};
 use serde_json::Value;
 
 use super::{SHOP, SYNC_STATES};
-use crate::model::Model;
-use crate::stage::{Broken, Cues, promise};
-use crate::trace::Trace;
+use farshore_sim::invariant;
+use farshore_sim::model::Model;
+use farshore_sim::outcome::Broken;
+use farshore_sim::steps::Triggers;
+use farshore_sim::trace::Trace;
 
 /// Runs that a sync remembers.
 const HISTORY: usize = 20;
@@ -27,14 +29,14 @@ pub struct Checker {
     recorded: BTreeSet<String>,
     /// The secondary cluster when each operation began.
     secondaries: BTreeMap<String, String>,
-    pub(super) cues: Cues,
+    pub(super) triggers: Triggers,
 }
 
 impl Checker {
-    /// One that logs the states of each scene.
+    /// One that logs the states of each step.
     pub fn new(trace: Trace) -> Self {
         Self {
-            cues: Cues::new(trace),
+            triggers: Triggers::new(trace),
             ..Self::default()
         }
     }
@@ -72,7 +74,7 @@ impl Checker {
     /// Takes in a change.
     ///
     /// # Errors
-    /// The promise that it breaks.
+    /// The invariant that it breaks.
     pub fn changed(&mut self, cluster: &str, object: &Value, deleted: bool) -> Result<(), Broken> {
         let kind = text(&object["kind"]);
         if matches!(kind, "Lease" | "Event" | "Node") {
@@ -86,7 +88,7 @@ impl Checker {
             return Ok(());
         }
         if let Some(state) = state(object).filter(|now| state(&before).as_ref() != Some(now)) {
-            self.cues.reach(state);
+            self.triggers.reach(state);
         }
         match kind {
             "PodVolumeBackup" if object["status"]["phase"] == "Completed" => {
@@ -111,7 +113,7 @@ impl Checker {
         let earlier = self
             .restores
             .insert(name.into(), (cluster.into(), backup.into()));
-        promise!(
+        invariant!(
             earlier.is_none(),
             "restored-once",
             "Restore {name} was created a second time"
@@ -121,7 +123,7 @@ impl Checker {
             self.recorded.insert(name.into());
         }
         for (volume, _) in self.backed_up.get(backup).into_iter().flatten() {
-            promise!(
+            invariant!(
                 self.model
                     .get(cluster, "PodVolumeBackup", &format!("velero/{volume}"))
                     .is_some(),
@@ -154,7 +156,7 @@ impl Checker {
             return Ok(());
         }
         let (target, backup) = (text(&run["targetCluster"]), text(&run["backupName"]));
-        promise!(
+        invariant!(
             first && self.restores.get(&restore) == Some(&(target.into(), backup.into())),
             "history",
             "{name} records a Completed run without a Restore of its own of {backup} on {target}"
@@ -167,11 +169,11 @@ impl Checker {
             .map(name_of)
         {
             let mut held = self.backed_up.get(backup).into_iter().flatten();
-            promise!(
+            invariant!(
                 held.any(|(_, of)| of == claim)
                     || text(&condition(sync, "VolumesSkipped")["message"]).contains(claim),
                 "whole-backup",
-                "{name} is Ready and does not say that {backup} lacks {claim}"
+                "{name} is Ready and does not report that {backup} lacks {claim}"
             );
         }
         Ok(())
@@ -183,10 +185,10 @@ impl Checker {
     /// There was a Restore of which no history has told.
     pub fn all_is_recorded(&self) -> Result<(), Broken> {
         for name in self.restores.keys() {
-            promise!(
+            invariant!(
                 self.recorded.contains(name),
                 "history",
-                "no run tells of Restore {name}"
+                "no sync history records Restore {name}"
             );
         }
         Ok(())
@@ -211,7 +213,7 @@ impl Checker {
                 text(&condition(operation, fenced)["status"]),
                 "False" | "Unknown"
             );
-            promise!(
+            invariant!(
                 self.is_stopped(left) || (spec["force"] == true && warns),
                 "fenced",
                 "{name} began {start} while the application was not stopped on {left}"
@@ -219,10 +221,10 @@ impl Checker {
         }
         if turned("state", "Completed") {
             let wanted = self.secondaries.get(name).map_or("", String::as_str);
-            promise!(
+            invariant!(
                 instance["primaryCluster"] == wanted && !self.is_stopped(wanted),
                 "roles",
-                "{name} is Completed and has not moved the application to {wanted}"
+                "{name} is Completed and the application is not on {wanted}"
             );
         }
         Ok(())

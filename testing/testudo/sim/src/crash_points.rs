@@ -1,76 +1,77 @@
-//! Each story, disturbed at each of its moments: the operator dies at each write, and either site and the object store go
-//! away in each state. Enumerated, not drawn.
+//! The crash points of each flow: the operator dies at each write, and each site and the object store go down in each
+//! state. They are enumerated, not random.
 
-use farshore_api::testudo::operation::OperationType::{Failover, Reprotect, SyncOnce, Undo};
-use farshore_lab::fence::Moment;
+use farshore_lab::fence::CrashPoint;
+use farshore_testudo_api::operation::OperationType::{Failover, Reprotect, SyncOnce, Undo};
 
 use super::SYNC_STATES;
 use super::schedule::Action::{self, Drill, Force, Operate, Protect};
-use super::schedule::{Fault, Place, Scene, Schedule, Stem, What};
-use crate::moments::writer;
-use crate::stage::{REACHED, first_scene};
+use super::schedule::{Checkpoint, Fault, FaultKind, Place, Schedule, Step};
+use farshore_sim::steps::{REACHED, first_step};
+use farshore_sim::trace::writer;
 
 /// How long a short outage lasts, in milliseconds.
-const AWAY: u64 = 45_000;
+const OUTAGE_MS: u64 = 45_000;
 
-/// Stories of one scene that nothing disturbs, by name.
-pub fn stories() -> Vec<(&'static str, Schedule)> {
-    let story = |before: &[Action], action, faults| Schedule {
-        stem: Stem {
+/// The flows without faults, by name.
+pub fn flows() -> Vec<(String, Schedule)> {
+    let flow = |before: &[Action], action, faults| Schedule {
+        checkpoint: Checkpoint {
             database: true,
             actions: before.into(),
-            ..Stem::default()
+            ..Checkpoint::default()
         },
         seed: 0,
         enumerated: true,
-        scenes: vec![Scene { action, faults }],
+        steps: vec![Step { action, faults }],
     };
     let active = [Protect, Operate(Failover)];
-    let lost = Fault::new(None, What::Lost(Place::Primary));
-    vec![
-        ("a first sync", story(&[], Protect, vec![])),
-        ("a later sync", story(&[Protect], Operate(SyncOnce), vec![])),
+    let lost = Fault::new(None, 0, FaultKind::Lost(Place::Primary));
+    let flows = [
+        ("a first sync", flow(&[], Protect, vec![])),
+        ("a later sync", flow(&[Protect], Operate(SyncOnce), vec![])),
         (
             "a planned failover",
-            story(&[Protect], Operate(Failover), vec![]),
+            flow(&[Protect], Operate(Failover), vec![]),
         ),
         (
             "a forced failover",
-            story(&[Protect], Force(Failover), vec![lost]),
+            flow(&[Protect], Force(Failover), vec![lost]),
         ),
-        ("a reprotect", story(&active, Operate(Reprotect), vec![])),
-        ("an undo", story(&active, Operate(Undo), vec![])),
-        ("a drill", story(&[Protect], Drill, vec![])),
-    ]
+        ("a reprotect", flow(&active, Operate(Reprotect), vec![])),
+        ("an undo", flow(&active, Operate(Undo), vec![])),
+        ("a drill", flow(&[Protect], Drill, vec![])),
+    ];
+    flows.map(|(name, flow)| (name.into(), flow)).into()
 }
 
-/// The story again, once for each thing that can go wrong at a moment of it, as the log of the undisturbed one tells them.
-pub fn disturbed(story: &Schedule, log: &[String]) -> Vec<Schedule> {
-    let scene = first_scene(log);
+/// The flow again, once for each crash point in its log.
+pub fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
+    let step = first_step(log);
     // To die before a write leaves what dying after the one before it leaves.
-    let mut faults: Vec<Fault> = (1..=scene.clone().filter_map(writer).count() as u32)
-        .map(|n| Fault::new(None, What::KillAtWrite(n, Moment::AfterApplied)))
+    let mut faults: Vec<Fault> = (1..=step.clone().filter_map(writer).count() as u32)
+        .map(|n| Fault::new(None, 0, FaultKind::KillAtWrite(n, CrashPoint::AfterApplied)))
         .collect();
-    let given = &story.scenes[0].faults;
-    for (_, state) in scene.filter_map(|line| line.split_once(REACHED)) {
+    let given = &flow.steps[0].faults;
+    for (_, state) in step.filter_map(|line| line.split_once(REACHED)) {
         for place in [Place::Primary, Place::Secondary, Place::Store] {
-            if given.iter().any(|fault| fault.what == What::Lost(place)) {
+            if given
+                .iter()
+                .any(|fault| fault.what == FaultKind::Lost(place))
+            {
                 continue;
             }
-            faults.push(Fault {
-                for_ms: AWAY,
-                ..Fault::new(Some(state), What::Down(place))
-            });
+            faults.push(Fault::new(Some(state), OUTAGE_MS, FaultKind::Down(place)));
             // A loss takes minutes. Within a sync it is tried where that has a half-written volume to leave.
             if given.is_empty() && (!SYNC_STATES.contains(&state) || state.starts_with("PodVolume"))
             {
-                faults.push(Fault::new(Some(state), What::Lost(place)));
+                faults.push(Fault::new(Some(state), 0, FaultKind::Lost(place)));
             }
         }
     }
     let with = |fault| {
-        let mut one = story.clone();
-        one.scenes[0].faults.push(fault);
+        let mut one = flow.clone();
+        one.steps[0].faults.push(fault);
         one
     };
     faults.into_iter().map(with).collect()

@@ -1,77 +1,76 @@
-//! Draws a schedule from a seed. Faults are tied to states, not to times: most steps take no time at all.
+//! Generates a schedule from a seed. Faults are triggered by states, not by times: most steps take no virtual time.
 
 use std::time::Duration;
 
-use farshore_api::testudo::operation::OperationType::{
+use farshore_lab::fence::CrashPoint;
+use farshore_lab::rng::Rng;
+use farshore_testudo_api::operation::OperationType::{
     self, Failover, Reprotect, SyncData, SyncOnce, Undo,
 };
-use farshore_lab::draw::Draw;
-use farshore_lab::fence::Moment;
 use farshore_testudo_core::operation::plan;
 
 use super::SYNC_STATES;
 use super::schedule::Action::{self, Drill, Force, Operate, Protect, Recover, StartStandby};
 use super::schedule::Place::{Hub, Primary, Secondary, Store};
-use super::schedule::{Fault, Pitfall, Scene, Schedule, Stem, What};
-use crate::draw::on_the_wire;
+use super::schedule::{Checkpoint, Fault, FaultKind, Schedule, Step, VeleroFault};
+use farshore_sim::faults::random_wire_fault;
 
-/// So many seeds in a row share a stem.
-const SEEDS_OF_A_STEM: u64 = 10;
+/// So many seeds in a row share a checkpoint.
+const SEEDS_PER_CHECKPOINT: u64 = 10;
 
-const PITFALLS: [Pitfall; 11] = [
-    Pitfall::BackupFails,
-    Pitfall::BackupFailsSilently,
-    Pitfall::RestoreFails,
-    Pitfall::RestoreFailsSilently,
-    Pitfall::RestoreStalls,
-    Pitfall::VolumeBackupsLate,
-    Pitfall::VolumeBackupLost,
-    Pitfall::BackupSyncPaused,
-    Pitfall::DoneFileLost,
-    Pitfall::QueueFull,
-    Pitfall::LocationsUnavailable,
+const VELERO_FAULTS: [VeleroFault; 11] = [
+    VeleroFault::BackupFails,
+    VeleroFault::BackupFailsSilently,
+    VeleroFault::RestoreFails,
+    VeleroFault::RestoreFailsSilently,
+    VeleroFault::RestoreStalls,
+    VeleroFault::VolumeBackupsLate,
+    VeleroFault::VolumeBackupLost,
+    VeleroFault::BackupSyncPaused,
+    VeleroFault::DoneFileLost,
+    VeleroFault::QueueFull,
+    VeleroFault::LocationsUnavailable,
 ];
 
 /// The schedule of a seed.
 pub fn schedule(seed: u64) -> Schedule {
-    let stem = stem(seed / SEEDS_OF_A_STEM);
-    let draw = &mut Draw::new(seed, "actions");
-    let mut scenes: Vec<Scene> = Vec::new();
-    if stem.actions.is_empty() {
-        scenes.push(Protect.into());
-    } else if !stem.scheduled && draw.chance(10) {
+    let checkpoint = checkpoint(seed / SEEDS_PER_CHECKPOINT);
+    let rng = &mut Rng::new(seed, "actions");
+    let mut steps: Vec<Step> = Vec::new();
+    if checkpoint.actions.is_empty() {
+        steps.push(Protect.into());
+    } else if !checkpoint.scheduled && rng.chance(10) {
         // Only while no run can be under way: the operator polls for a standby that starts during one.
-        scenes.extend([StartStandby.into(), Recover.into()]);
+        steps.extend([StartStandby.into(), Recover.into()]);
     }
-    scenes.extend(episode(draw));
-    if draw.chance(30) {
-        scenes.extend(draw.chance(50).then(|| Recover.into()));
-        scenes.extend(episode(draw));
+    steps.extend(episode(rng));
+    if rng.chance(30) {
+        steps.extend(rng.chance(50).then(|| Recover.into()));
+        steps.extend(episode(rng));
     }
-    let draw = &mut Draw::new(seed, "faults");
-    for scene in &mut scenes {
-        let states = states(scene.action);
+    let rng = &mut Rng::new(seed, "faults");
+    for step in &mut steps {
+        let states = states(step.action);
         if !states.is_empty() {
-            scene
-                .faults
-                .extend((0..draw.between(0, 2)).map(|_| fault(draw, &states)));
+            step.faults
+                .extend((0..rng.between(0, 2)).map(|_| fault(rng, &states)));
         }
     }
     Schedule {
-        stem,
+        checkpoint,
         seed,
         enumerated: false,
-        scenes,
+        steps,
     }
 }
 
-fn stem(seed: u64) -> Stem {
-    let draw = &mut Draw::new(seed, "world");
-    Stem {
+fn checkpoint(seed: u64) -> Checkpoint {
+    let rng = &mut Rng::new(seed, "world");
+    Checkpoint {
         seed,
-        old_velero: draw.chance(25),
-        database: draw.chance(50),
-        scheduled: draw.chance(30),
+        old_velero: rng.chance(25),
+        database: rng.chance(50),
+        scheduled: rng.chance(30),
         actions: match seed % 6 {
             // The roles are no longer those of the config.
             1 | 3 => vec![Protect, Operate(Failover), Operate(Reprotect)],
@@ -82,38 +81,42 @@ fn stem(seed: u64) -> Stem {
 }
 
 /// Actions that lead from a protected application to a protected one, if all goes well.
-fn episode(draw: &mut Draw) -> Vec<Scene> {
-    let with = |action, fault| Scene {
+fn episode(rng: &mut Rng) -> Vec<Step> {
+    let with = |action, fault| Step {
         action,
         faults: vec![fault],
     };
-    let lasting = |what| Fault {
-        for_ms: 60_000,
-        ..Fault::new(None, what)
-    };
-    let back = Operate(*draw.one_of(&[Reprotect, Undo])).into();
-    let disaster = with(Force(Failover), Fault::new(None, What::Lost(Primary)));
-    match draw.between(0, 99) {
+    let lasting = |what| Fault::new(None, 60_000, what);
+    let back = Operate(*rng.one_of(&[Reprotect, Undo])).into();
+    let disaster = with(
+        Force(Failover),
+        Fault::new(None, 0, FaultKind::Lost(Primary)),
+    );
+    match rng.between(0, 99) {
         0..=24 => vec![with(
             Operate(SyncOnce),
-            lasting(What::Velero(*draw.one_of(&PITFALLS))),
+            lasting(FaultKind::Velero(*rng.one_of(&VELERO_FAULTS))),
         )],
         25..=49 => vec![Operate(Failover).into(), back],
         50..=59 => {
-            let step = draw.one_of(plan(Failover)).to_string();
+            let step = rng.one_of(plan(Failover)).to_string();
             vec![with(
                 Operate(Failover),
-                Fault::new(Some(&step), What::Cancel),
+                Fault::new(Some(&step), 0, FaultKind::Cancel),
             )]
         }
         60..=69 => vec![disaster, back],
         // The source runs on where nobody can stop it.
-        70..=77 => vec![with(Force(Failover), lasting(What::Api(Primary))), back],
+        70..=77 => vec![
+            with(Force(Failover), lasting(FaultKind::Api(Primary))),
+            back,
+        ],
         // The disaster meets a torn standby.
         78..=85 => {
-            let pitfall = *draw.one_of(&[Pitfall::RestoreFails, Pitfall::RestoreFailsSilently]);
+            let fault =
+                *rng.one_of(&[VeleroFault::RestoreFails, VeleroFault::RestoreFailsSilently]);
             vec![
-                with(Operate(SyncData), lasting(What::Velero(pitfall))),
+                with(Operate(SyncData), lasting(FaultKind::Velero(fault))),
                 disaster,
             ]
         }
@@ -135,34 +138,37 @@ fn states(action: Action) -> Vec<String> {
     steps.chain(sync.iter().map(ToString::to_string)).collect()
 }
 
-fn fault(draw: &mut Draw, states: &[String]) -> Fault {
-    let lasts = draw
+fn fault(rng: &mut Rng, states: &[String]) -> Fault {
+    let lasts = rng
         .duration(Duration::from_secs(1), Duration::from_secs(200))
         .as_millis() as u64;
-    let place = *draw.one_of(&[Primary, Secondary, Store]);
-    let (what, for_ms) = match draw.between(0, 99) {
+    let place = *rng.one_of(&[Primary, Secondary, Store]);
+    let (what, for_ms) = match rng.between(0, 99) {
         0..=14 => {
-            let moment = *draw.one_of(&[Moment::BeforeSent, Moment::AfterApplied]);
-            (What::KillAtWrite(draw.between(1, 8) as u32, moment), 0)
+            let moment = *rng.one_of(&[CrashPoint::BeforeSent, CrashPoint::AfterApplied]);
+            (FaultKind::KillAtWrite(rng.between(1, 8) as u32, moment), 0)
         }
         15..=26 => {
-            let process = *draw.one_of(&["testudo-operator", "velero", "node-agent"]);
-            (What::Restart(process.into()), 0)
+            let process = *rng.one_of(&["testudo-operator", "velero", "node-agent"]);
+            (FaultKind::Restart(process.into()), 0)
         }
-        27..=41 => (What::Down(place), lasts),
-        42..=45 => (What::Lost(place), 0),
-        46..=55 => (What::Api(*draw.one_of(&[Hub, Primary, Secondary])), lasts),
-        56..=84 => (
-            What::Wire(*draw.one_of(&[Hub, place]), on_the_wire(draw)),
+        27..=41 => (FaultKind::Down(place), lasts),
+        42..=45 => (FaultKind::Lost(place), 0),
+        46..=55 => (
+            FaultKind::Api(*rng.one_of(&[Hub, Primary, Secondary])),
             lasts,
         ),
-        85..=97 => (What::Velero(*draw.one_of(&PITFALLS)), lasts),
-        _ => (What::Cancel, 0),
+        56..=84 => (
+            FaultKind::Wire(*rng.one_of(&[Hub, place]), random_wire_fault(rng)),
+            lasts,
+        ),
+        85..=97 => (FaultKind::Velero(*rng.one_of(&VELERO_FAULTS)), lasts),
+        _ => (FaultKind::Cancel, 0),
     };
     Fault {
-        at: draw.chance(85).then(|| draw.one_of(states).clone()),
-        after_ms: if draw.chance(30) {
-            draw.between(1, 3_000)
+        at: rng.chance(85).then(|| rng.one_of(states).clone()),
+        after_ms: if rng.chance(30) {
+            rng.between(1, 3_000)
         } else {
             0
         },

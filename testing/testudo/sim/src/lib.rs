@@ -1,15 +1,46 @@
-//! Testudo's histories: a person syncs, moves and drills an application while things break.
+//! The simulation of Testudo: a user syncs, fails over and drills an application while faults are injected.
 
 pub mod checker;
-pub mod draw;
-pub mod moments;
+mod crash_points;
+pub mod generate;
+mod run;
 pub mod schedule;
-pub mod world;
+
+use farshore_sim::forks::Forks;
+use farshore_sim::outcome::Outcome;
+use farshore_sim::simulation::Simulation;
+
+use schedule::{Checkpoint, Schedule};
+
+/// The simulation of Testudo.
+pub struct Testudo;
+
+impl Simulation for Testudo {
+    const STORY: &str = "testudo";
+    const KEY_CHANGES: &[&str] = &[" Disaster", "Sync ", "Restore ", " Backup ", "Node "];
+    type Schedule = Schedule;
+
+    fn generate(seed: u64) -> Schedule {
+        generate::schedule(seed)
+    }
+
+    fn flows() -> Vec<(String, Schedule)> {
+        crash_points::flows()
+    }
+
+    fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
+        crash_points::crash_points(flow, log)
+    }
+
+    async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) -> Option<Outcome> {
+        run::run(checkpoint, forks).await
+    }
+}
 
 /// The protected namespace, and its instance.
 const SHOP: &str = "shop";
 /// The namespace of drills.
-const COPY: &str = "copy";
+const DRILL_NAMESPACE: &str = "copy";
 /// The instance's syncs, by kind and name.
 const SYNCS: [(&str, &str); 2] = [("DataSync", "dr-ds-shop"), ("ResourceSync", "dr-rs-shop")];
 /// What a run of a DataSync goes through, as states at which a fault can strike.

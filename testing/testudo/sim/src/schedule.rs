@@ -1,32 +1,20 @@
 //! What a user of Testudo does and what goes wrong meanwhile, as data.
 
-use farshore_api::testudo::operation::OperationType;
-use farshore_lab::faults::What as Wire;
-use farshore_lab::fence::Moment;
+use farshore_lab::faults::FaultKind as Wire;
+use farshore_lab::fence::CrashPoint;
+use farshore_sim::steps::{self, StepSchedule};
+use farshore_testudo_api::operation::OperationType;
 use serde::{Deserialize, Serialize};
 
-use crate::script::Script;
-use crate::stage::leave_out;
+/// Everything that a run is a function of.
+pub type Schedule = StepSchedule<Step>;
+/// Something that goes wrong in a step.
+pub type Fault = steps::Fault<FaultKind>;
 
-/// Everything that a history is a function of.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Schedule {
-    /// How the world comes about.
-    pub stem: Stem,
-    /// Number of the history and, unless it is enumerated, seed of all that is random after the stem.
-    pub seed: u64,
-    /// It repeats an undisturbed history up to its fault, and fails if the moment of that never comes.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub enumerated: bool,
-    /// One after the other. [`Action::Recover`] follows the last.
-    pub scenes: Vec<Scene>,
-}
-
-/// The beginning of a history, which nothing disturbs.
+/// The beginning of a run, which nothing disturbs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Stem {
+pub struct Checkpoint {
     /// Seed of names and of the order of things.
     pub seed: u64,
     /// Whether Velero is 1.17, which has no backup queue.
@@ -39,10 +27,10 @@ pub struct Stem {
     pub actions: Vec<Action>,
 }
 
-/// One action, awaited to its end. Its faults are mended before the next.
+/// One action, awaited to its end. Its faults end before the next.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Scene {
+pub struct Step {
     /// What the user does.
     pub action: Action,
     /// What goes wrong meanwhile.
@@ -68,27 +56,12 @@ pub enum Action {
     Recover,
 }
 
-/// Something that goes wrong.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Fault {
-    /// The step of an operation, or `<kind> <state>`, at which it strikes; without one, before the action.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at: Option<String>,
-    /// Milliseconds after that.
-    pub after_ms: u64,
-    /// Milliseconds until it is mended.
-    pub for_ms: u64,
-    /// What.
-    pub what: What,
-}
-
 /// What can go wrong.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum What {
+pub enum FaultKind {
     /// The operator dies at its n-th write from now, counted from 1.
-    KillAtWrite(u32, Moment),
+    KillAtWrite(u32, CrashPoint),
     /// `testudo-operator`, `velero` or `node-agent` is killed and starts again.
     Restart(String),
     /// A site or the store has no power.
@@ -100,12 +73,12 @@ pub enum What {
     /// The operator's requests to a place suffer.
     Wire(Place, Wire),
     /// Velero misbehaves on both sites.
-    Velero(Pitfall),
+    Velero(VeleroFault),
     /// Somebody asks for a cancel.
     Cancel,
 }
 
-/// Where a fault strikes. Roles are those at the beginning of the scene.
+/// Where a fault strikes. Roles are those at the beginning of the step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Place {
@@ -122,7 +95,7 @@ pub enum Place {
 /// Switches of the simulated Velero. Those about one volume hit the Deployment's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Pitfall {
+pub enum VeleroFault {
     /// The backup of a volume fails.
     BackupFails,
     /// The same, and the Backup says Completed.
@@ -147,7 +120,7 @@ pub enum Pitfall {
     LocationsUnavailable,
 }
 
-impl From<Action> for Scene {
+impl From<Action> for Step {
     fn from(action: Action) -> Self {
         Self {
             action,
@@ -156,45 +129,18 @@ impl From<Action> for Scene {
     }
 }
 
-impl Fault {
-    /// One without delay or duration.
-    pub fn new(at: Option<&str>, what: What) -> Self {
-        Self {
-            at: at.map(Into::into),
-            after_ms: 0,
-            for_ms: 0,
-            what,
-        }
-    }
-}
+impl steps::Step for Step {
+    type Checkpoint = Checkpoint;
 
-impl Script for Schedule {
-    const STORY: &str = "testudo";
-    type Stem = Stem;
-
-    fn stem(&self) -> &Stem {
-        &self.stem
+    fn checkpoint_seed(checkpoint: &Checkpoint) -> u64 {
+        checkpoint.seed
     }
 
-    fn stem_seed(&self) -> u64 {
-        self.stem.seed
+    fn fault_count(&self) -> usize {
+        self.faults.len()
     }
 
-    fn seed(&self) -> u64 {
-        self.seed
-    }
-
-    fn branch_seed(&self) -> u64 {
-        if self.enumerated { u64::MAX } else { self.seed }
-    }
-
-    fn size(&self) -> usize {
-        self.scenes.iter().map(|s| s.faults.len() + 1).sum()
-    }
-
-    fn without(&self, at: usize) -> Self {
-        let mut shorter = self.clone();
-        leave_out(&mut shorter.scenes, at, |scene| &mut scene.faults);
-        shorter
+    fn remove_fault(&mut self, at: usize) {
+        self.faults.remove(at);
     }
 }

@@ -1,7 +1,20 @@
-//! The simulation repeats itself, and sees what it is there to see.
+//! Tests that need the program `farshore-sim`.
 
-mod judge;
-mod kept;
-mod ramen;
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod regressions;
 mod repeats;
-mod testudo;
+
+use std::path::Path;
+
+use farshore_sim::schedule::AnySchedule;
+use farshore_sim::simulation::Simulation;
+use farshore_sim::worker::Worker;
+
+fn program() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_farshore-sim"))
+}
+
+fn worker<E: Simulation>(schedule: &E::Schedule) -> Worker<E> {
+    Worker::start(program(), schedule.checkpoint().clone(), "off").unwrap()
+}

@@ -1,16 +1,13 @@
-//! Schedules that once broke a promise, each named by what holds since.
-
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+//! Schedules that once violated an invariant. Each is named after what holds since.
 
 use std::path::Path;
 
-use farshore_sim::histories::Histories;
-use farshore_sim::schedule::Schedule;
+use farshore_site_recovery_sim::SiteRecovery;
+use farshore_site_recovery_sim::schedule::Schedule;
 
 #[test]
-fn what_was_mended_stays_mended() {
-    let program = Path::new(env!("CARGO_BIN_EXE_farshore-sim"));
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/schedules");
+fn what_was_fixed_stays_fixed() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../site-recovery/sim/schedules");
     let mut files: Vec<_> = std::fs::read_dir(folder)
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -20,8 +17,8 @@ fn what_was_mended_stays_mended() {
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
         let schedule: Schedule = serde_json::from_str(&text).unwrap();
-        let mut histories = Histories::of(program, schedule.stem.clone()).unwrap();
-        let outcome = histories.run(&schedule);
+        let mut worker = super::worker::<SiteRecovery>(&schedule);
+        let outcome = worker.run(&schedule);
         assert_eq!(outcome.violations, [], "{}", file.display());
     }
 }

@@ -1,77 +1,82 @@
-//! One seed, one history: in one process, and in another.
+//! One seed gives one log, in any process.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
-use std::path::Path;
-
-use farshore_sim::court::Court;
-use farshore_sim::draw;
-use farshore_sim::histories::Histories;
+use farshore_ramen_sim::Ramen;
 use farshore_sim::outcome::{self, Outcome};
-use farshore_sim::schedule::Schedule;
+use farshore_sim::runner::{Runner, compare};
+use farshore_sim::simulation::Simulation;
+use farshore_site_recovery_sim::SiteRecovery;
 
-fn histories(schedule: &Schedule) -> Histories<Schedule> {
-    let program = Path::new(env!("CARGO_BIN_EXE_farshore-sim"));
-    Histories::of(program, schedule.stem.clone()).unwrap()
-}
+use super::{program, worker};
 
 fn assert_same(one: &Outcome, two: &Outcome) {
-    assert!(one.lines.len() > 1000, "a history is more than this");
+    assert!(one.lines.len() > 1000, "a run logs more than this");
     if let Some((line, one, two)) = outcome::difference(&one.lines, &two.lines) {
         panic!("line {line}\n  first:  {one}\n  second: {two}");
     }
 }
 
-// One seed here, as an unoptimized history takes its time; the binary compares each seed with itself.
+// One seed here, as an unoptimized run takes its time; the binary compares each seed with itself.
 #[test]
-fn a_seed_gives_one_log_whatever_branched_off_its_stem_before() {
-    let schedule = draw::schedule(1);
+fn a_seed_gives_one_log_whatever_was_forked_from_its_checkpoint_before() {
+    let schedule = SiteRecovery::generate(1);
     let mut before = schedule.clone();
     before.seed = 2;
     before.drill.events.truncate(1);
-    let mut one = histories(&schedule);
+    let mut one = worker::<SiteRecovery>(&schedule);
     let earlier = one.run(&before);
     let one = one.run(&schedule);
-    assert_same(&one, &histories(&schedule).run(&schedule));
+    assert_same(&one, &worker::<SiteRecovery>(&schedule).run(&schedule));
     assert_ne!(earlier.lines, one.lines, "another drill, another log");
-    let stem = |o: &Outcome| {
+    let checkpoint = |o: &Outcome| {
         let line = o
             .lines
             .iter()
             .position(|l| l.ends_with("*** everything is protected"));
         o.lines[..=line.unwrap()].to_vec()
     };
-    assert_eq!(stem(&earlier), stem(&one), "one stem");
+    assert_eq!(checkpoint(&earlier), checkpoint(&one), "one checkpoint");
 }
 
-/// With more threads than histories, the second round begins while the first still runs.
+/// With more threads than runs, the second round begins while the first still runs.
 #[test]
 fn a_single_seed_is_run_twice_as_well() {
-    let mut schedule = draw::schedule(1);
+    let mut schedule = SiteRecovery::generate(1);
     schedule.drill.events.clear();
     schedule.proof = false;
-    schedule.farewell = None;
-    let court = Court {
-        program: Path::new(env!("CARGO_BIN_EXE_farshore-sim")),
+    schedule.unprotection = None;
+    let runner = Runner::<SiteRecovery> {
+        program: program(),
         threads: 2,
         rounds: 2,
         within: None,
         first: false,
         log: "off",
-        tell: &|_, _| {},
+        on_outcome: &|_, _| {},
     };
-    let verdict = court.judge([schedule]).unwrap();
-    assert_eq!(verdict.histories, 2);
-    assert!(verdict.failed.is_empty() && verdict.once.is_empty());
+    let report = runner.run_all([schedule]).unwrap();
+    assert_eq!(report.runs, 2);
+    assert!(report.failed.is_empty() && report.once.is_empty());
 }
 
 #[test]
-fn a_panic_in_a_stem_is_told_and_so_is_that_nothing_grows_on_it() {
-    let mut schedule = draw::schedule(1);
-    schedule.stem.groups[0].home = "nowhere".into();
-    let mut histories = histories(&schedule);
+fn a_panic_before_the_checkpoint_fails_every_run() {
+    let mut schedule = SiteRecovery::generate(1);
+    schedule.checkpoint.groups[0].home = "nowhere".into();
+    let mut worker = worker::<SiteRecovery>(&schedule);
     let invariants =
         |o: Outcome| -> Vec<String> { o.violations.into_iter().map(|v| v.invariant).collect() };
-    assert_eq!(invariants(histories.run(&schedule)), ["panics"]);
-    assert_eq!(invariants(histories.run(&schedule)), ["dies"]);
+    assert_eq!(invariants(worker.run(&schedule)), ["panics"]);
+    assert_eq!(invariants(worker.run(&schedule)), ["dies"]);
+}
+
+#[test]
+fn a_seed_of_each_transport_of_ramen_has_no_violation_and_repeats_itself() {
+    for schedule in [0, 10].map(Ramen::generate) {
+        let outcome = worker::<Ramen>(&schedule).run(&schedule);
+        assert_eq!(outcome.violations, []);
+        assert_eq!(
+            compare::<Ramen>(program(), &schedule, &outcome).unwrap(),
+            None
+        );
+    }
 }

@@ -119,13 +119,18 @@ fn faults_on_the_wire_are_set_told_and_healed_from_outside() {
     let words: Vec<&str> = words.split(' ').collect();
     let set = fault(&dir, &words);
     assert!(
-        set.starts_with("requests of tsr-manager to east: 20 % do not arrive; ends in "),
+        set.starts_with("requests of tsr-manager to east: 20 % are dropped; ends in "),
         "{set}"
     );
-    assert!(fault(&dir, &["wire"]).contains("do not arrive"));
+    let refused = fault(&dir, &["wire", "dropped", "--process", "manager"]);
+    assert!(
+        refused.contains("protectionzone, tsr-manager, workload-manager"),
+        "{refused}"
+    );
+    assert!(fault(&dir, &["wire"]).contains("are dropped"));
     assert_eq!(
         fault(&dir, &["wire", "heal"]).trim(),
-        "nothing is wrong on the wire"
+        "no network faults are active"
     );
 }
 
@@ -142,10 +147,10 @@ fn a_stopped_lab_leaves_no_process_and_no_folder() {
     );
     assert_eq!(
         fault(&dir, &["slow", "east", "20"]).trim(),
-        "the API server of east answers 20 ms late"
+        "the API server of east is delayed by 20 ms"
     );
-    assert_eq!(fault(&dir, &["east", "down"]).trim(), "site east is lost");
-    assert_eq!(fault(&dir, &["east", "up"]).trim(), "site east is back");
+    assert_eq!(fault(&dir, &["east", "down"]).trim(), "site east is down");
+    assert_eq!(fault(&dir, &["east", "up"]).trim(), "site east is up");
     up.signal("-TERM");
     assert!(up.0.wait().unwrap().success());
     assert_eq!(processes_in(&dir), Vec::<String>::new());

@@ -7,14 +7,14 @@ use farshore_common::quantity;
 use serde_json::{Value, json};
 
 use crate::objects::{Objects, items, name_of, namespace_of, text};
-use crate::sim::volumes::{PROVISIONER, SELECTED_NODE};
-use crate::sim::{Sim, SimError, absent_is_fine};
+use crate::simulators::{PROVISIONER, SELECTED_NODE};
+use crate::simulators::{Sim, SimError, absent_is_fine};
 
 /// The finalizer that keeps a claim while a pod uses it. The lab adds it with the binding.
 const PROTECTION: &str = "kubernetes.io/pvc-protection";
 
 /// What becomes of a claim that is not bound.
-pub(in crate::sim) enum Source {
+pub(in crate::simulators) enum Source {
     /// It is bound to this PersistentVolume.
     Existing(String),
     /// It gets a new one, with this reclaim policy.
@@ -23,7 +23,7 @@ pub(in crate::sim) enum Source {
     None,
 }
 
-pub(in crate::sim) async fn source(sim: &Sim, claim: &Value) -> Result<Source, SimError> {
+pub(in crate::simulators) async fn source(sim: &Sim, claim: &Value) -> Result<Source, SimError> {
     let objects = |kind| Objects::new(&sim.client, kind, text(&claim["metadata"]["namespace"]));
     let (spec, annotations) = (&claim["spec"], &claim["metadata"]["annotations"]);
     let named = text(&spec["volumeName"]);
@@ -71,7 +71,7 @@ pub(in crate::sim) async fn source(sim: &Sim, claim: &Value) -> Result<Source, S
 }
 
 /// The finalizers of a claim, with or without its protection.
-pub(in crate::sim) fn finalizers(claim: &Value, protected: bool) -> Value {
+pub(in crate::simulators) fn finalizers(claim: &Value, protected: bool) -> Value {
     let others = items(&claim["metadata"]["finalizers"]).filter(|f| *f != PROTECTION);
     others
         .cloned()
@@ -80,7 +80,7 @@ pub(in crate::sim) fn finalizers(claim: &Value, protected: bool) -> Value {
 }
 
 /// Lets a deleted claim go once no pod on a node uses it, or says when to look again.
-pub(in crate::sim) async fn release(
+pub(in crate::simulators) async fn release(
     sim: &Sim,
     claim: &Value,
 ) -> Result<Option<Duration>, SimError> {

@@ -8,14 +8,13 @@ use serde_json::{Value, json};
 
 use super::{Apps, Contents, Mount, Sandbox, Start, State, last_write, programs};
 use crate::objects::{Objects, items, name_of, namespace_of, text};
-use crate::processes::our_image;
-use crate::sim::{Sim, SimError, present_is_fine};
+use crate::simulators::{Sim, SimError, present_is_fine};
 
 /// Between two looks at a pod that has not started.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// Takes a Pending pod as far as it can go now, and says when to try again.
-pub(in crate::sim) async fn advance(
+pub(in crate::simulators) async fn advance(
     sim: &Sim,
     apps: &Apps,
     pod: &Value,
@@ -261,7 +260,7 @@ impl Starting<'_> {
         };
         let user = security("runAsUser")
             .as_u64()
-            .or((is_writer(container) || our_image(image).is_some()).then_some(1000));
+            .or((is_writer(container) || self.sim.processes.has_program(image)).then_some(1000));
         if security("runAsNonRoot") == true && user.unwrap_or(0) == 0 {
             return Ok(Some((
                 CONFIG,

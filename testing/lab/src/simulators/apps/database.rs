@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::WRITER;
 use crate::objects::{Objects, name_of, namespace_of};
-use crate::sim::{Sim, SimError, present_is_fine};
+use crate::simulators::{Sim, SimError, present_is_fine};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 

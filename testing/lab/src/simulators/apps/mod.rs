@@ -1,6 +1,6 @@
 //! Kubernetes as an application meets it: files in volumes, init containers, ReplicaSets, and the many reasons for
 //! which a pod does not start. Only the workload clusters of labs for Testudo and Ramen have this. Site Recovery's own pods need none
-//! of it, and each request would be paid for in every simulated history.
+//! of it, and each request would be paid for in every simulation run.
 
 pub(super) mod claims;
 pub(super) mod containers;
@@ -19,7 +19,6 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::Sim;
-use crate::objects::{items, text};
 
 /// The image of an application that creates, changes and deletes files in its volumes, from whichever registry.
 pub const WRITER: &str = "farshore/lab-writer:1";
@@ -82,7 +81,7 @@ pub fn last_write(volume: &Volume) -> Option<Timestamp> {
 }
 
 /// A CSI driver's part on the nodes. Who brings one also binds the claims of its cluster.
-pub(crate) trait Driver: Send + Sync {
+pub trait Driver: Send + Sync {
     /// Gives a pod all of these PersistentVolumes, or none and says why.
     fn mount(&self, pod: &Value, volumes: &[Value]) -> Result<(), String>;
     /// The pod has stopped.
@@ -157,10 +156,10 @@ impl State {
 }
 
 impl Apps {
-    /// Nodes whose volumes come from a driver, if there is one.
-    pub(crate) fn with(driver: Option<Box<dyn Driver>>) -> Self {
+    /// Nodes whose volumes come from a driver.
+    pub fn with(driver: Box<dyn Driver>) -> Self {
         Self {
-            driver,
+            driver: Some(driver),
             ..Self::default()
         }
     }
@@ -200,7 +199,7 @@ impl Apps {
     }
 
     /// Notes that a restore writes into a pod's volume. Returns a pod whose writer runs on that volume, if any does.
-    pub(crate) fn restoring(
+    pub fn restoring(
         &self,
         pod_uid: &str,
         volume: &str,
@@ -274,21 +273,4 @@ fn include(set: &mut BTreeSet<String>, member: &str, included: bool) {
     } else {
         set.remove(member);
     }
-}
-
-/// Whether a label selector, or a term of a node selector, matches these labels.
-pub(crate) fn selects(selector: &Value, labels: &Value) -> bool {
-    let mut exact = selector["matchLabels"].as_object().into_iter().flatten();
-    exact.all(|(key, value)| labels[key] == *value)
-        && items(&selector["matchExpressions"]).all(|expression| {
-            let label = &labels[text(&expression["key"])];
-            let listed = items(&expression["values"]).any(|value| value == label);
-            match text(&expression["operator"]) {
-                "In" => listed,
-                "NotIn" => !listed,
-                "Exists" => !label.is_null(),
-                "DoesNotExist" => label.is_null(),
-                _ => false,
-            }
-        })
 }

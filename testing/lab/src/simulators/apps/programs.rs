@@ -4,7 +4,7 @@ use farshore_velero_sim::Volume;
 use farshore_velero_sim::files::DONE_DIRECTORY;
 use jiff::Timestamp;
 
-use crate::draw::Draw;
+use crate::rng::Rng;
 
 const SEGMENTS: u64 = 6;
 const TABLES: u64 = 4;
@@ -19,7 +19,7 @@ pub(super) fn write(volume: &Volume, pod: &str, now: Timestamp) {
             .ok()
     });
     let step = head.unwrap_or(0) + 1;
-    let mut draw = Draw::new(step, pod);
+    let mut draw = Rng::new(step, pod);
     let mut records = || format!("{now} {pod} {step}\n").repeat(draw.between(4, 40) as usize);
     volume.write(&format!("log/{step:08}"), records(), now);
     volume.write(&format!("tables/{}", step % TABLES), records(), now);

@@ -8,15 +8,14 @@ use std::time::Duration;
 use futures::StreamExt;
 use serde_json::{Value, json};
 
-use super::selects;
-use crate::objects::{Objects, condition, items, name_of, namespace_of};
-use crate::sim::workloads::{TEMPLATE_HASH, hash_of};
-use crate::sim::{Sim, SimError, present_is_fine};
+use crate::objects::{Objects, condition, items, name_of, namespace_of, selects};
+use crate::simulators::{Sim, SimError, present_is_fine};
+use crate::simulators::{TEMPLATE_HASH, hash_of};
 
 const REVISION: &str = "controller-revision-hash";
 
 /// Looks after each namespace in which something changes.
-pub(in crate::sim) async fn run(sim: Arc<Sim>) {
+pub(in crate::simulators) async fn run(sim: Arc<Sim>) {
     let kinds = ["Deployment", "ReplicaSet", "StatefulSet", "Pod"];
     let changes = kinds.map(|kind| Objects::new(&sim.client, kind, "").changes());
     let mut changes = futures::stream::select_all(changes).ready_chunks(256);

@@ -4,17 +4,17 @@ use farshore_common::quantity;
 use serde_json::{Value, json};
 
 use crate::objects::{Objects, items, namespace_of, text};
-use crate::sim::placement::{Choice, Wish, choose_unless};
-use crate::sim::{Sim, SimError};
+use crate::simulators::placement::{Choice, Constraints, choose_unless};
+use crate::simulators::{Sim, SimError};
 
 /// Chooses a node for a pod.
-pub(in crate::sim) async fn choose(
+pub(in crate::simulators) async fn choose(
     sim: &Sim,
     pod: &Value,
-    wish: Wish<'_>,
+    constraints: Constraints<'_>,
 ) -> Result<Choice, SimError> {
-    let claims = Objects::new(&sim.client, "PersistentVolumeClaim", wish.namespace);
-    for name in wish.claims {
+    let claims = Objects::new(&sim.client, "PersistentVolumeClaim", constraints.namespace);
+    for name in constraints.claims {
         let claim = claims.get(name).await?;
         if items(&claim["spec"]["accessModes"]).any(|mode| mode == "ReadWriteOncePod") {
             let uses = |p: &Value| {
@@ -33,7 +33,10 @@ pub(in crate::sim) async fn choose(
     } else {
         others(sim, pod, "").await?
     };
-    choose_unless(sim, &wish, &|node| refusal(pod, &json!(node), &rivals)).await
+    choose_unless(sim, &constraints, &|node| {
+        refusal(pod, &json!(node), &rivals)
+    })
+    .await
 }
 
 /// The other pods that have a node and have not ended.

@@ -11,8 +11,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::Records;
-use crate::objects::{label, name_of, namespace_of, text};
-use crate::sim::apps::Driver;
+use farshore_lab::objects::{label, name_of, namespace_of, text};
+use farshore_lab::simulators::apps::Driver;
 pub use volume::Role;
 pub(super) use volume::Standing;
 use volume::Volume;

@@ -1,4 +1,4 @@
-//! The array's part of a [`Recording`](crate::recording::Recording).
+//! The array's part of a [`Recording`](farshore_lab::recording::Recording).
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::volume::{BOTH, Replica, Volume};
 use super::{Array, Start, Writer};
-use crate::objects::{items, text};
-use crate::ramen::SITES;
-use crate::recording::parse;
+use crate::SITES;
+use farshore_lab::objects::{items, text};
+use farshore_lab::recording::parse;
 
 impl Array {
     /// The entries `volumes/<handle>`, `pods/<uid>` and `starts/<number>`. A resync that waits will wait again.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::ramen::{Records, SITES, peer_of};
+use crate::{Records, SITES, peer_of};
 
 /// Where the one copy of a stretched volume is.
 pub(super) const BOTH: &str = "both";

@@ -10,9 +10,10 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
 
 use super::Oracle;
-use crate::lab::{CLUSTERS, Lab};
-use crate::objects::{Objects, text};
-use crate::ramen::{DRPC, PV, PVC, VGR, VRG};
+use crate::{DRPC, PV, PVC, VGR, VRG};
+use farshore_lab::lab::Lab;
+use farshore_lab::objects::{Objects, text};
+use farshore_lab::topology::CLUSTERS;
 
 const HUB: &[&str] = &[DRPC, "PlacementDecision", "PlacementRule"];
 const SITE: &[&str] = &[VRG, VGR, PVC, PV, "Pod", "VolumeAttachment"];

@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::{Commit, Court, is_freshly_true};
-use crate::objects::{annotation, is_deleting, items, label, name_of, namespace_of, text};
-use crate::ramen::sim::gitops::PLACEMENT;
-use crate::ramen::{GLOBAL_VGR, NAMESPACE, VGR, VRG, peer_of};
+use super::{Commit, State, is_freshly_true};
+use crate::simulators::gitops::PLACEMENT;
+use crate::{GLOBAL_VGR, NAMESPACE, VGR, VRG, peer_of};
+use farshore_lab::objects::{annotation, is_deleting, items, label, name_of, namespace_of, text};
 
 /// What is known of a DRPC.
 #[derive(Default)]
@@ -28,7 +28,7 @@ pub(super) struct Control {
     announced: bool,
 }
 
-impl Court {
+impl State {
     pub(super) fn control(&mut self, commit: &Commit<'_>) -> Vec<String> {
         let (drpc, spec) = (commit.object(), &commit.object()["spec"]);
         let namespace = match annotation(

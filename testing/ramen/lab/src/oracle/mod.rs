@@ -1,5 +1,5 @@
-//! Judges what Ramen does against every change on the three clusters and against the records in the array. It shares no
-//! code with the operators. `docs/ramen/lab.md` lists the promises.
+//! The oracle: checks what Ramen does against every change on the three clusters and against the records in the array. It shares no
+//! code with the operators.
 
 mod feed;
 mod hub;
@@ -10,16 +10,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Value, json};
 
-use super::sim::{Seen, key};
+use super::simulators::{Seen, key};
 use super::{Array, DRPC, PV, PVC, VGR, VRG};
-use crate::lab::{CLUSTERS, Lab};
-use crate::objects::{name_of, namespace_of};
+use farshore_lab::lab::Lab;
+use farshore_lab::objects::{name_of, namespace_of};
+use farshore_lab::topology::CLUSTERS;
 use hub::Control;
 
-/// The judge of a Ramen lab.
-pub struct Oracle(Mutex<Court>);
+/// Checks the invariants of a Ramen lab.
+pub struct Oracle(Mutex<State>);
 
-struct Court {
+struct State {
     array: Array,
     /// Whether changes come in their true order across clusters. Watches of real servers keep it within one only.
     ordered: bool,
@@ -32,7 +33,7 @@ struct Court {
     primaries: BTreeSet<(&'static str, String, String)>,
     /// The volume on which each claim last ran.
     handles: BTreeMap<(String, String), String>,
-    /// How many of the array's starts were judged.
+    /// How many of the array's starts were checked.
     starts: usize,
     compared: usize,
     violations: BTreeSet<String>,
@@ -64,7 +65,7 @@ impl Commit<'_> {
 impl Oracle {
     /// Begins to watch a lab.
     pub(super) fn start(lab: &Lab, array: Array) -> Arc<Self> {
-        let oracle = Arc::new(Self(Mutex::new(Court {
+        let oracle = Arc::new(Self(Mutex::new(State {
             array,
             ordered: lab.cluster("hub").server.embedded().is_some(),
             clusters: CLUSTERS.map(|name| (name, Seen::default())).into(),
@@ -85,32 +86,53 @@ impl Oracle {
                     "{} was forbidden to {} {path}",
                     traffic.route, traffic.method
                 );
-                listener.court().violations.insert(how);
+                listener.state().violations.insert(how);
             }
         });
         oracle
     }
 
-    /// Starts are judged first, by what was asked when they happened.
-    fn court(&self) -> MutexGuard<'_, Court> {
-        let mut court = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        court.judge_starts();
-        court
+    /// Takes in the objects that a lab was resumed with. Violations so far are dropped: it knew nothing of what led to them.
+    pub(crate) fn catch_up(&self, lab: &Lab) -> anyhow::Result<()> {
+        let resumed = lab.record_if_resumed()?;
+        // Each kind comes after those that it is checked against.
+        let kinds = [
+            PV,
+            PVC,
+            "Pod",
+            "VolumeAttachment",
+            VGR,
+            VRG,
+            DRPC,
+            "PlacementDecision",
+        ];
+        for (cluster, kind, object) in resumed.iter().flat_map(|state| state.objects_of(&kinds)) {
+            self.see(cluster, kind, object, false);
+            self.take_violations();
+        }
+        Ok(())
+    }
+
+    /// Starts are checked first, by what was asked when they happened.
+    fn state(&self) -> MutexGuard<'_, State> {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        state.check_starts();
+        state
     }
 
     /// How many times the records that an application found after a move were compared with those that it had written.
     pub fn compared(&self) -> usize {
-        self.court().compared
+        self.state().compared
     }
 
-    /// The broken promises, a sentence each.
+    /// The violations, a sentence each.
     pub fn violations(&self) -> Vec<String> {
-        self.court().violations.iter().cloned().collect()
+        self.state().violations.iter().cloned().collect()
     }
 
-    /// The same, and they are forgotten: for a test that breaks a promise on purpose.
+    /// The same, and they are forgotten: for a test that violates an invariant on purpose.
     pub fn take_violations(&self) -> Vec<String> {
-        std::mem::take(&mut self.court().violations)
+        std::mem::take(&mut self.state().violations)
             .into_iter()
             .collect()
     }
@@ -122,10 +144,10 @@ impl Oracle {
         object: &Value,
         gone: bool,
     ) {
-        let court = &mut *self.court();
+        let state = &mut *self.state();
         let key = key(kind, namespace_of(object), name_of(object));
         let after = if gone { Value::Null } else { slim(object) };
-        let before = court
+        let before = state
             .clusters
             .entry(cluster)
             .or_default()
@@ -138,18 +160,18 @@ impl Oracle {
             after: &after,
         };
         let broken = match kind {
-            DRPC => court.control(commit),
-            "PlacementDecision" | "PlacementRule" => court.decision(kind, commit),
-            VRG => court.group(commit),
-            VGR => court.replication(commit),
-            PVC => court.claim(commit),
-            PV => court.volume(commit),
+            DRPC => state.control(commit),
+            "PlacementDecision" | "PlacementRule" => state.decision(kind, commit),
+            VRG => state.group(commit),
+            VGR => state.replication(commit),
+            PVC => state.claim(commit),
+            PV => state.volume(commit),
             _ => Vec::new(),
         };
         let subject = |how| format!("{kind} {}/{} on {cluster} {how}", key.1, key.2);
-        court.violations.extend(broken.into_iter().map(subject));
+        state.violations.extend(broken.into_iter().map(subject));
         if !gone {
-            court
+            state
                 .clusters
                 .entry(cluster)
                 .or_default()
@@ -159,9 +181,9 @@ impl Oracle {
     }
 }
 
-impl Court {
+impl State {
     /// An application finds its own volume, with all that it wrote after a Relocate and all that was replicated after a Failover.
-    fn judge_starts(&mut self) {
+    fn check_starts(&mut self) {
         for start in self.array.starts(self.starts) {
             self.starts += 1;
             let (namespace, claim) = (&start.namespace, &start.claim);
@@ -219,7 +241,7 @@ fn slim(object: &Value) -> Value {
 
 /// Whether a condition is true, and of the object as it is now.
 fn is_freshly_true(object: &Value, kind: &str) -> bool {
-    let condition = crate::objects::condition(object, kind);
+    let condition = farshore_lab::objects::condition(object, kind);
     condition["status"] == "True"
         && condition["observedGeneration"] == object["metadata"]["generation"]
 }

@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{Commit, Court, is_freshly_true};
-use crate::objects::{
+use super::{Commit, State, is_freshly_true};
+use crate::simulators::claims_of;
+use crate::{GLOBAL_VGR, NAMESPACE, PV, PVC, Role, VRG, peer_of};
+use farshore_lab::objects::selects;
+use farshore_lab::objects::{
     annotation, condition, has_finalizer, is_deleting, items, label, name_of, namespace_of, text,
 };
-use crate::ramen::sim::claims_of;
-use crate::ramen::{GLOBAL_VGR, NAMESPACE, PV, PVC, Role, VRG, peer_of};
-use crate::sim::apps::selects;
 
 const FINALIZER: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
 const RETAINED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-retained";
 
-impl Court {
+impl State {
     pub(super) fn group(&mut self, commit: &Commit<'_>) -> Vec<String> {
         let (vrg, mut broken) = (commit.object(), Vec::new());
         let key = (namespace_of(vrg).to_owned(), name_of(vrg).to_owned());

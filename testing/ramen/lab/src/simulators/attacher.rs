@@ -7,9 +7,9 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Again, Change, Key, Queue, Seen, Simulator, Site, claims_of, ensure};
-use crate::objects::{name_of, namespace_of, text};
-use crate::ramen::PVC;
-use crate::ramen::classes::PROVISIONER;
+use crate::PVC;
+use crate::classes::PROVISIONER;
+use farshore_lab::objects::{name_of, namespace_of, text};
 
 const KIND: &str = "VolumeAttachment";
 

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use super::{
     Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, claims_of, ensure, key, set_finalizer,
 };
-use crate::objects::{annotation, is_deleting, name_of, namespace_of, text};
-use crate::ramen::classes::STRETCHED;
-use crate::ramen::{PV, PVC};
+use crate::classes::STRETCHED;
+use crate::{PV, PVC};
+use farshore_lab::objects::{annotation, is_deleting, name_of, namespace_of, text};
 
 const CLAIM_PROTECTION: &str = "kubernetes.io/pvc-protection";
 const VOLUME_PROTECTION: &str = "kubernetes.io/pv-protection";

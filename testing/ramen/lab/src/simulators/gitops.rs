@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{Again, Change, Key, Queue, Seen, Simulator, Site, ensure, key};
-use crate::objects::{annotation, is_deleting, items, label, name_of, namespace_of};
-use crate::ramen::PVC;
+use crate::PVC;
+use farshore_lab::objects::{annotation, is_deleting, items, label, name_of, namespace_of};
 
 /// The StorageClass of each claim, with commas between. The claims are `<name>-0`, `<name>-1` and so on.
 pub const APP: &str = "lab.farshore.io/app";

@@ -25,7 +25,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::Array;
 use super::knobs::Setting;
-use crate::objects::{Objects, condition, has_finalizer, items, name_of, namespace_of, text};
+use farshore_lab::objects::{
+    Objects, condition, has_finalizer, items, name_of, namespace_of, text,
+};
 
 /// After an error, and between two looks at what no event announces.
 const RETRY: Duration = Duration::from_secs(1);

@@ -9,15 +9,15 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::vendor_status::{Outcome, Report};
+use super::vendor_status::{Member, Outcome, Report};
 use super::{
     Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, ensure, key, report, set_finalizer,
 };
-use crate::objects::{is_deleting, name_of, namespace_of, text};
-use crate::ramen::array::Group;
-use crate::ramen::classes::PROVISIONER;
-use crate::ramen::{NAMESPACE, PV, PVC, VGR, VR, Vendor};
-use crate::sim::apps::selects;
+use crate::array::Group;
+use crate::classes::PROVISIONER;
+use crate::{NAMESPACE, PV, PVC, VGR, VR, Vendor};
+use farshore_lab::objects::selects;
+use farshore_lab::objects::{is_deleting, name_of, namespace_of, text};
 
 const MODE: &str = "MaintenanceMode";
 const CONTENT: &str = "VolumeGroupReplicationContent";
@@ -46,13 +46,6 @@ struct Controller {
     asked: BTreeMap<Key, (Value, Instant)>,
     /// The handles that each object covered when it was last looked at.
     members: BTreeMap<Key, BTreeSet<String>>,
-}
-
-/// A bound claim that is replicated.
-pub(super) struct Member<'a> {
-    pub claim: &'a str,
-    volume: &'a str,
-    handle: &'a str,
 }
 
 impl Simulator for Controller {

@@ -5,11 +5,17 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::vendor::Member;
 use super::{RETRY, Site};
-use crate::objects::text;
-use crate::ramen::Vendor;
-use crate::ramen::array::Standing;
+use crate::Vendor;
+use crate::array::Standing;
+use farshore_lab::objects::text;
+
+/// A bound claim that is replicated.
+pub(super) struct Member<'a> {
+    pub claim: &'a str,
+    pub volume: &'a str,
+    pub handle: &'a str,
+}
 
 /// What came of a spec.
 pub(super) enum Outcome {

@@ -8,8 +8,8 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use super::{Again, Change, Key, Queue, Seen, Simulator, Site, key, report};
-use crate::objects::{Objects, text};
-use crate::ramen::VRG;
+use crate::VRG;
+use farshore_lab::objects::{Objects, text};
 
 const VIEW: &str = "ManagedClusterView";
 const WATCHED: [&str; 7] = [

@@ -6,9 +6,9 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::User;
-use crate::objects::{is_deleting, items, label, name_of, namespace_of, text};
-use crate::ramen::sim::gitops::PLACEMENT;
-use crate::ramen::{App, BUCKET, DRPC, GROUP, NAMESPACE, PV, PVC, Records, VGR, VR, VRG};
+use crate::simulators::gitops::PLACEMENT;
+use crate::{App, BUCKET, DRPC, GROUP, NAMESPACE, PV, PVC, Records, VGR, VR, VRG};
+use farshore_lab::objects::{is_deleting, items, label, name_of, namespace_of, text};
 
 impl User {
     /// An application's DRPC.

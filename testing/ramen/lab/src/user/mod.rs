@@ -1,6 +1,6 @@
 //! What a user of Ramen does, as functions. Objects are plain JSON, and every step goes through the API.
 
-mod look;
+mod inspect;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,20 +8,19 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
-use super::{App, DRPC, Ramen, Removal};
-use crate::lab::{Lab, apply};
-use crate::objects::{Objects, condition};
+use super::{App, DRPC, Options, Ramen, Removal};
+use farshore_lab::lab::{Lab, LabOptions, documents, namespace};
+use farshore_lab::objects::{Objects, condition};
 
 /// The DRClusters, and the DRPolicies `policy-0m` and `policy-5m`.
 const POLICY: &str = include_str!("../../../../../examples/ramen/1-policy.yaml");
-/// How long a story waits for anything before it gives up.
-const PATIENCE: Duration = Duration::from_secs(600);
-/// Between two looks at what is waited for.
-const GLANCE: Duration = Duration::from_millis(250);
+/// How long a user waits for anything.
+const TIMEOUT: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A user with a Ramen lab in front of them.
+/// A user of a Ramen lab.
 pub struct User {
     /// The lab; it ends with its user.
     pub lab: Arc<Lab>,
@@ -29,38 +28,25 @@ pub struct User {
     pub ramen: Arc<Ramen>,
 }
 
+impl std::ops::Deref for User {
+    type Target = Lab;
+
+    fn deref(&self) -> &Lab {
+        &self.lab
+    }
+}
+
 impl User {
-    /// Fails if the lab was started without Ramen.
-    pub fn new(lab: Arc<Lab>) -> Result<Self> {
-        Ok(Self {
-            ramen: lab.ramen()?.clone(),
-            lab,
+    /// Starts a lab for Ramen.
+    pub fn start(
+        lab: LabOptions,
+        options: Options,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            let (lab, ramen) = Ramen::start(lab, options, shutdown).await?;
+            Ok(Self { lab, ramen })
         })
-    }
-
-    /// Objects of a kind on a cluster; the namespace `""` is all.
-    pub fn objects(&self, cluster: &str, kind: &str, namespace: &str) -> Objects {
-        Objects::new(&self.lab.cluster(cluster).admin, kind, namespace)
-    }
-
-    /// Applies a manifest on a cluster.
-    pub async fn apply(&self, cluster: &str, manifest: &Value) -> Result<()> {
-        apply(&self.lab.cluster(cluster).admin, manifest)
-            .await
-            .map(drop)
-    }
-
-    /// Applies every document of a manifest file.
-    pub async fn apply_all(&self, cluster: &str, yaml: &str) -> Result<()> {
-        for manifest in serde_saphyr::from_multiple::<Value>(yaml)? {
-            self.apply(cluster, &manifest).await?;
-        }
-        Ok(())
-    }
-
-    /// Injects a fault in the words of `farshore fault`, such as `east down`, `store down` or `restart ramen-hub`.
-    pub async fn fault(&self, words: &str) -> Result<String> {
-        self.lab.inject(&words.parse()?).await
     }
 
     /// Waits until an object (`null` while it is absent) is as wanted, and returns it. The error describes the lab.
@@ -80,17 +66,12 @@ impl User {
         wanted: Box<dyn Fn(&Value) -> bool + Send + Sync + 'a>,
     ) -> BoxFuture<'a, Result<Value>> {
         Box::pin(async move {
-            let deadline = Instant::now() + PATIENCE;
-            loop {
-                match objects.get(name).await {
-                    Ok(object) if wanted(&object) => return Ok(object),
-                    last if Instant::now() >= deadline => {
-                        let last = last.map_or_else(|e| e.to_string(), |o| o["status"].to_string());
-                        let (kind, lab) = (objects.kind(), self.describe().await);
-                        bail!("{kind} {name} was not as wanted within {PATIENCE:?}: {last}\n{lab}");
-                    }
-                    _ => sleep(GLANCE).await,
-                }
+            match objects
+                .until(name, (POLL_INTERVAL, TIMEOUT), &*wanted)
+                .await
+            {
+                Err(error) => bail!("{error}\n{}", self.describe().await),
+                found => found,
             }
         })
     }
@@ -98,7 +79,7 @@ impl User {
     /// Creates the DRClusters `east` and `west` and the DRPolicies `policy-0m` and `policy-5m`, or `policy-metro` in a metro
     /// lab, and waits until these have peer classes.
     pub async fn register(&self) -> Result<()> {
-        let mut manifests = serde_saphyr::from_multiple::<Value>(POLICY)?;
+        let mut manifests = documents(POLICY)?;
         if self.ramen.options.metro {
             manifests.retain(|manifest| manifest["kind"] != "DRPolicy");
             manifests.push(json!({
@@ -106,16 +87,14 @@ impl User {
                 "spec": { "drClusters": super::SITES, "schedulingInterval": "0m" },
             }));
         }
-        for manifest in &manifests {
-            self.apply("hub", manifest).await?;
-        }
+        self.apply_each("hub", &manifests).await?;
         for policy in manifests
             .iter()
             .filter(|manifest| manifest["kind"] == "DRPolicy")
         {
             self.until(
                 self.objects("hub", "DRPolicy", ""),
-                crate::objects::name_of(policy),
+                farshore_lab::objects::name_of(policy),
                 |policy| {
                     let peers = |sort: &str| policy["status"][sort]["peerClasses"][0].is_object();
                     condition(policy, "Validated")["status"] == "True"
@@ -129,8 +108,7 @@ impl User {
 
     /// Creates an application's placement. Unless `scheduled`, it runs nowhere before its DRPC decides.
     pub async fn declare(&self, app: &App, scheduled: bool) -> Result<()> {
-        let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": app.namespace } });
-        self.apply("hub", &namespace).await?;
+        self.apply("hub", &namespace(&app.namespace)).await?;
         self.apply("hub", &app.placement(scheduled)).await
     }
 
@@ -306,7 +284,7 @@ impl User {
     }
 
     /// Fails with what the oracle has seen, if anything.
-    pub fn promises_kept(&self) -> Result<()> {
+    pub fn check_invariants(&self) -> Result<()> {
         let violations = self.ramen.oracle.take_violations();
         ensure!(violations.is_empty(), "{}", violations.join("\n"));
         Ok(())

@@ -1,53 +1,54 @@
-//! What people do.
+//! The actions of users.
 
 use std::time::Duration;
 
 use farshore_lab::objects::{items, namespace_of, text};
-use farshore_lab::ramen::{DRPC, PVC, SITES, peer_of};
+use farshore_ramen_lab::{DRPC, PVC, SITES, peer_of};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::World;
+use super::RamenRun;
 use super::faults::Part;
-use crate::ramen::checker::holds;
-use crate::ramen::schedule::{Action, How};
-use crate::stage::{Broken, insist};
+use crate::checker::holds;
+use crate::schedule::{Action, DrAction};
+use farshore_sim::outcome::Broken;
+use farshore_sim::steps::retry;
 
-/// How long people wait for something that a fault may prevent for as long as it lasts.
-const A_WHILE: Duration = Duration::from_secs(60);
+/// How long users wait for something that a fault may prevent for as long as it lasts.
+const SHORT_WAIT: Duration = Duration::from_secs(60);
 
-impl World {
+impl RamenRun {
     /// Ends when all is well again, or after a while.
     pub(super) async fn act(&self, action: Action, apart_ms: u64) -> Result<(), Broken> {
-        self.trace.did(&format!("{action:?}"));
+        self.trace.event(&format!("{action:?}"));
         let (source, target) = (self.home(), peer_of(self.home()));
         match action {
             Action::Enable(count) => self.enable(count, apart_ms).await?,
             Action::Move(how) => self.ask_all(how, target, apart_ms).await?,
             Action::Disaster => {
                 self.outage(Part::Power, source, true).await;
-                self.ask_all(How::Failover, target, apart_ms).await?;
+                self.ask_all(DrAction::Failover, target, apart_ms).await?;
                 let runs = |n: usize| self.user.places(&self.apps[n]).contains(&target);
-                self.within(2 * A_WHILE, || self.protected().into_iter().all(runs))
+                self.within(2 * SHORT_WAIT, || self.protected().into_iter().all(runs))
                     .await?;
-                self.trace.did(&format!("{source} returns"));
+                self.trace.event(&format!("{source} returns"));
                 self.outage(Part::Power, source, false).await;
             }
             Action::Disable(n) => {
                 self.disable(n).await?;
-                self.within(A_WHILE, || self.is_released(n)).await?;
+                self.within(SHORT_WAIT, || self.is_released(n)).await?;
                 return Ok(());
             }
             Action::DisableAll => {
                 for (count, n) in self.protected().into_iter().enumerate() {
                     self.disable(n).await?;
-                    self.within(A_WHILE, || count > 0 || self.is_released(n))
+                    self.within(SHORT_WAIT, || count > 0 || self.is_released(n))
                         .await?;
                     sleep(Duration::from_millis(apart_ms)).await;
                 }
             }
         }
-        self.within(A_WHILE, || self.ailment().is_none()).await?;
+        self.within(SHORT_WAIT, || self.problem().is_none()).await?;
         Ok(())
     }
 
@@ -55,31 +56,31 @@ impl World {
         let new = Vec::from_iter((0..count).filter(|n| self.state().enabled.insert(*n)));
         let apps = Vec::from_iter(new.iter().map(|n| self.apps[*n].clone().on(self.home())));
         for app in &apps {
-            insist(|| self.user.declare(app, true)).await?;
+            retry(|| self.user.declare(app, true)).await?;
         }
         for app in &apps {
-            self.within(4 * A_WHILE, || !self.user.places(app).is_empty())
+            self.within(4 * SHORT_WAIT, || !self.user.places(app).is_empty())
                 .await?;
             let drpc = app.drpc();
-            insist(|| self.user.apply("hub", &drpc)).await?;
+            retry(|| self.user.apply("hub", &drpc)).await?;
             sleep(Duration::from_millis(apart_ms)).await;
         }
         Ok(())
     }
 
-    /// Edits one DRPC after the other, until somebody has another wish.
+    /// Edits one DRPC after the other, until another action is requested.
     pub(super) async fn ask_all(
         &self,
-        how: How,
+        how: DrAction,
         site: &'static str,
         apart_ms: u64,
     ) -> Result<(), Broken> {
-        self.state().wish = Some((how, site));
+        self.state().requested = Some((how, site));
         for (count, n) in self.protected().into_iter().enumerate() {
             if count > 0 {
                 sleep(Duration::from_millis(apart_ms)).await;
             }
-            if self.state().wish != Some((how, site)) {
+            if self.state().requested != Some((how, site)) {
                 break;
             }
             self.ask(n, how, site).await?;
@@ -87,10 +88,11 @@ impl World {
         Ok(())
     }
 
-    pub(super) async fn ask(&self, n: usize, how: How, site: &str) -> Result<(), Broken> {
+    pub(super) async fn ask(&self, n: usize, how: DrAction, site: &str) -> Result<(), Broken> {
         let (app, action) = (&self.apps[n], format!("{how:?}"));
-        self.trace.did(&format!("{}: {action} to {site}", app.name));
-        insist(|| async {
+        self.trace
+            .event(&format!("{}: {action} to {site}", app.name));
+        retry(|| async {
             if !self.protected().contains(&n) {
                 return Ok(());
             }
@@ -104,11 +106,11 @@ impl World {
             return Ok(());
         }
         self.trace
-            .did(&format!("{} is disabled", self.apps[n].name));
+            .event(&format!("{} is disabled", self.apps[n].name));
         let rests = |drpc: &Value| holds(drpc, "Available") && holds(drpc, "PeerReady");
         let at_rest = self.look("hub", DRPC, n, rests);
         self.state().disabled.insert(n, at_rest);
-        insist(|| self.user.begin_disable(&self.apps[n], false)).await
+        retry(|| self.user.begin_disable(&self.apps[n], false)).await
     }
 
     /// Whether Ramen holds none of an application's claims.

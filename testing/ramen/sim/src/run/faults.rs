@@ -1,18 +1,19 @@
-//! How each fault strikes, and how it is mended.
+//! Injects each kind of fault, and ends it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_lab::faults::{self as wire, Whom};
-use farshore_lab::ramen::{DRPC, Knobs, Removal, Vendor};
-use farshore_lab::wire::STORE;
-use futures::future::join_all;
+use farshore_lab::topology::STORE;
+use farshore_ramen_lab::{DRPC, Knobs, Removal, Vendor};
+use farshore_sim::faults::{add_wire_fault, set_power};
+use farshore_sim::steps::spawn_faults;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::World;
-use crate::ramen::schedule::{Fault, Pitfall, Scene, What};
-use crate::stage::{Broken, insist};
+use super::RamenRun;
+use crate::schedule::{Fault, FaultKind, Step, VendorFault};
+use farshore_sim::outcome::Broken;
+use farshore_sim::steps::retry;
 
 /// What of a cluster can be down.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,76 +23,59 @@ pub(super) enum Part {
     Store,
 }
 
-/// How things stood when a scene began.
-struct Beginning {
+/// How things stood when a step began.
+struct StepStart {
     primary: &'static str,
     drpcs: Vec<Value>,
     apart_ms: u64,
     seed: u64,
 }
 
-impl World {
-    /// Lets each fault wait for its moment. The future ends when all are over.
-    pub(super) async fn arm(
-        self: &Arc<Self>,
-        scene: &Scene,
-        seed: u64,
-    ) -> impl Future<Output = ()> {
-        let beginning = Arc::new(Beginning {
+impl RamenRun {
+    /// Lets each fault wait for its trigger. The future ends when all are over.
+    pub(super) async fn arm_faults(self: &Arc<Self>, step: &Step, seed: u64) -> impl Future {
+        let start = Arc::new(StepStart {
             primary: self.home(),
             drpcs: (0..self.apps.len()).map(|n| self.drpc(n)).collect(),
-            apart_ms: scene.apart_ms,
+            apart_ms: step.apart_ms,
             seed,
         });
-        let tasks = join_all(scene.faults.iter().cloned().map(|fault| {
-            let (world, beginning) = (self.clone(), beginning.clone());
-            let cue = self.checker().cues.cue(fault.at.as_deref(), fault.after_ms);
-            // A task of its own is woken by the commit, before the writer hears the answer.
-            tokio::spawn(async move {
-                if cue.await {
-                    world.finding.note(world.strike(&fault, &beginning).await);
+        let tasks = step.faults.iter().cloned().map(move |fault| {
+            let (run, start) = (self.clone(), start.clone());
+            let trigger = self
+                .checker()
+                .triggers
+                .trigger(fault.at.as_deref(), fault.after_ms);
+            async move {
+                if trigger.await {
+                    run.violation.note(run.inject(&fault, &start).await);
                 }
-            })
-        }));
-        // Those without a cue come before the action.
-        sleep(Duration::from_millis(1)).await;
-        async {
-            for ended in tasks.await {
-                ended.expect("a fault does not panic");
             }
-        }
+        });
+        spawn_faults(tasks).await
     }
 
-    async fn strike(&self, fault: &Fault, then: &Beginning) -> Result<(), Broken> {
-        self.trace.did(&format!("{fault:?}"));
+    async fn inject(&self, fault: &Fault, then: &StepStart) -> Result<(), Broken> {
+        self.trace.event(&format!("{fault:?}"));
         let primary = then.primary;
         match &fault.what {
-            What::KillAtWrite(place, n) => {
+            FaultKind::KillAtWrite(place, n) => {
                 self.state()
-                    .doomed
+                    .kill_after
                     .insert(place.cluster(primary).into(), *n);
             }
-            What::Ask(how, place) => {
+            FaultKind::Ask(how, place) => {
                 self.ask_all(*how, place.cluster(primary), then.apart_ms)
                     .await?;
             }
-            What::AskOne(n, how, place) => self.ask(*n, *how, place.cluster(primary)).await?,
-            What::Enable(count) => self.enable(*count, 0).await?,
-            What::Disable(n) => self.disable(*n).await?,
-            What::StatusLost => self.restore(None, false).await?,
-            What::OldBackup(status) => self.restore(Some(&then.drpcs), *status).await?,
-            What::Wire(place, what) => {
+            FaultKind::AskOne(n, how, place) => self.ask(*n, *how, place.cluster(primary)).await?,
+            FaultKind::Enable(count) => self.enable(*count, 0).await?,
+            FaultKind::Disable(n) => self.disable(*n).await?,
+            FaultKind::StatusLost => self.restore(None, false).await?,
+            FaultKind::OldBackup(status) => self.restore(Some(&then.drpcs), *status).await?,
+            FaultKind::Wire(place, what) => {
                 let to = place.map_or(STORE, |place| place.cluster(primary));
-                let on_the_wire = wire::Fault {
-                    from_ms: 0,
-                    to_ms: fault.for_ms,
-                    whom: Whom {
-                        to: Some(to.into()),
-                        ..Whom::default()
-                    },
-                    what: what.clone(),
-                };
-                self.user.lab.faults().add(then.seed, &[on_the_wire]);
+                add_wire_fault(&self.user.lab, then.seed, to, fault.for_ms, what);
             }
             _ => {}
         }
@@ -99,13 +83,18 @@ impl World {
             self.switch(&fault.what, primary, true).await?;
             sleep(Duration::from_millis(fault.for_ms)).await;
             self.switch(&fault.what, primary, false).await?;
-            self.trace.did(&format!("over: {:?}", fault.what));
+            self.trace.event(&format!("over: {:?}", fault.what));
         }
         Ok(())
     }
 
     /// Begins or ends a fault that lasts.
-    async fn switch(&self, what: &What, primary: &'static str, on: bool) -> Result<(), Broken> {
+    async fn switch(
+        &self,
+        what: &FaultKind,
+        primary: &'static str,
+        on: bool,
+    ) -> Result<(), Broken> {
         let (ramen, usual) = (&self.user.ramen, Knobs::default());
         let delay = |ms: &u64, usual| {
             if on {
@@ -115,22 +104,22 @@ impl World {
             }
         };
         match what {
-            What::Down(place) => self.outage(Part::Power, place.cluster(primary), on).await,
-            What::Api(place) => self.outage(Part::Api, place.cluster(primary), on).await,
-            What::Store(place) => self.outage(Part::Store, place.cluster(primary), on).await,
-            What::Link => ramen.array.set_link(!on),
-            What::Vendor(place, pitfall) => {
-                ramen.set_vendor(place.cluster(primary), |vendor| turn(vendor, *pitfall, on));
+            FaultKind::Down(place) => self.outage(Part::Power, place.cluster(primary), on).await,
+            FaultKind::Api(place) => self.outage(Part::Api, place.cluster(primary), on).await,
+            FaultKind::Store(place) => self.outage(Part::Store, place.cluster(primary), on).await,
+            FaultKind::Link => ramen.array.set_link(!on),
+            FaultKind::Vendor(place, fault) => {
+                ramen.set_vendor(place.cluster(primary), |vendor| turn(vendor, *fault, on));
             }
-            What::SlowWorks(ms) => ramen.set(|k| k.work_delay = delay(ms, usual.work_delay)),
-            What::SlowViews(ms) => ramen.set(|k| k.view_delay = delay(ms, usual.view_delay)),
-            What::SlowGitOps(n) => {
+            FaultKind::SlowWorks(ms) => ramen.set(|k| k.work_delay = delay(ms, usual.work_delay)),
+            FaultKind::SlowViews(ms) => ramen.set(|k| k.view_delay = delay(ms, usual.view_delay)),
+            FaultKind::SlowGitOps(n) => {
                 let removal = if on { Removal::Held } else { Removal::Prompt };
                 let app = &self.apps[*n];
                 let placements = self
                     .user
                     .objects("hub", app.placement_kind(), &app.namespace);
-                insist(|| async {
+                retry(|| async {
                     match placements.get(&app.name).await? {
                         Value::Null => Ok(()),
                         _ => self.user.set_removal(app, removal).await,
@@ -156,11 +145,7 @@ impl World {
         match part {
             _ if was_down == is_down(part) => {}
             Part::Store => self.user.ramen.set_store(cluster, !begins),
-            Part::Power => {
-                // At once: no further request gets through while its nodes go down.
-                server.set_down(begins);
-                let _ = self.user.lab.set_site(cluster, !begins).await;
-            }
+            Part::Power => set_power(&self.user.lab, cluster, !begins).await,
             Part::Api => {}
         }
         server.set_down(is_down(Part::Power) || is_down(Part::Api));
@@ -172,7 +157,7 @@ impl World {
             let old = backup.map_or(&Value::Null, |drpcs| &drpcs[n]);
             let app = &self.apps[n];
             let drpcs = self.user.objects("hub", DRPC, &app.namespace);
-            insist(|| async {
+            retry(|| async {
                 let mut drpc = drpcs.get(&app.name).await?;
                 if drpc.is_null() {
                     return Ok(());
@@ -194,18 +179,18 @@ impl World {
     }
 }
 
-fn turn(vendor: &mut Vendor, pitfall: Pitfall, on: bool) {
+fn turn(vendor: &mut Vendor, fault: VendorFault, on: bool) {
     let (usual, why) = (Vendor::default(), on.then(|| "the array is busy".into()));
-    match pitfall {
-        Pitfall::Paused => vendor.paused = on,
-        Pitfall::Slow => {
+    match fault {
+        VendorFault::Paused => vendor.paused = on,
+        VendorFault::Slow => {
             let times = if on { 10 } else { 1 };
             (vendor.delay, vendor.resync) = (usual.delay * times, usual.resync * times);
         }
-        Pitfall::PromotionFails => vendor.fail_promote = why,
-        Pitfall::DemotionFails => vendor.fail_demote = why,
-        Pitfall::Invalid => vendor.invalid = why,
-        Pitfall::OnePrimary => vendor.refuse_second_primary = on,
-        Pitfall::NoMaintenance => vendor.maintenance = !on,
+        VendorFault::PromotionFails => vendor.fail_promote = why,
+        VendorFault::DemotionFails => vendor.fail_demote = why,
+        VendorFault::Invalid => vendor.invalid = why,
+        VendorFault::OnePrimary => vendor.refuse_second_primary = on,
+        VendorFault::NoMaintenance => vendor.maintenance = !on,
     }
 }

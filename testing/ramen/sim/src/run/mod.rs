@@ -1,45 +1,47 @@
-//! One history: the lab is started, each scene is played, and the world must get well.
+//! One run: the lab starts, each step is executed, and the applications must end up healthy and protected.
 
+mod actions;
 mod faults;
-mod people;
-mod recover;
+mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use farshore_lab::faults::Traffic;
-use farshore_lab::lab::{CLUSTERS, Lab};
-use farshore_lab::ramen::{App, DRPC, Options, SITES, Transport, User};
+use farshore_ramen_lab::{App, DRPC, Options, SITES, Transport, User};
 use farshore_runtime::CancellationToken;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::checker::Checker;
-use super::schedule::{Action, How, Scene, Schedule, Stem};
+use super::schedule::{Action, Checkpoint, DrAction, Schedule, Step};
 use super::{app_name, is_work, operator};
-use crate::branches::Branches;
-use crate::outcome::Outcome;
-use crate::script::Script;
-use crate::stage::{Broken, ENDED, Finding, GROWN, LOOK, promise};
-use crate::trace::Trace;
+use farshore_sim::forks::Forks;
+use farshore_sim::invariant;
+use farshore_sim::outcome::Broken;
+use farshore_sim::outcome::Outcome;
+use farshore_sim::schedule::AnySchedule;
+use farshore_sim::simulation::lab_options;
+use farshore_sim::steps::{self, ACTION_ENDED, CHECKPOINT_REACHED, FirstViolation, POLL_INTERVAL};
+use farshore_sim::trace::{Fields, Trace};
 
-/// A history under way.
-struct World {
-    stem: Stem,
+/// A run under way.
+struct RamenRun {
+    checkpoint: Checkpoint,
     apps: Vec<App>,
     user: User,
     trace: Trace,
     checker: Mutex<Checker>,
-    finding: Finding,
+    violation: FirstViolation,
     state: Mutex<State>,
 }
 
-/// What people want, and what is broken.
+/// What users want, and what is broken.
 #[derive(Default)]
 struct State {
-    /// The last move that was asked of all.
-    wish: Option<(How, &'static str)>,
+    /// The last action that was requested for all applications.
+    requested: Option<(DrAction, &'static str)>,
     /// The applications that somebody has begun to enable.
     enabled: BTreeSet<usize>,
     /// Those whose DRPC was deleted, and whether they were at rest then.
@@ -47,90 +49,90 @@ struct State {
     /// How many faults keep each thing of a cluster down.
     outages: BTreeMap<(faults::Part, &'static str), u32>,
     /// The writes that the operator of each cluster has left.
-    doomed: BTreeMap<String, u32>,
+    kill_after: BTreeMap<String, u32>,
     /// The operators' writes since somebody last asked.
     writes: Vec<String>,
 }
 
-/// As [`crate::world::history`], for Ramen.
-pub async fn history(stem: &Stem, branches: &mut Branches<Schedule>) -> Option<Outcome> {
-    let world = match World::start(stem).await {
-        Ok(world) => world,
-        Err(error) => {
-            branches.branch()?;
-            return Some(Outcome::broken("starts", format!("{error:#}")));
-        }
-    };
-    world.finding.note(world.grow().await);
-    let stem_seconds = world.trace.seconds();
-    let schedule = branches.branch()?;
-    if world.finding.is_none() {
-        world.finding.note(world.live(&schedule).await);
-    }
-    Some(world.finding.outcome(stem_seconds))
+/// The fields that the log shows of each kind.
+#[rustfmt::skip]
+const FIELDS: Fields = &[
+    ("DRPlacementControl", "/spec/action /status/primary/cluster /status/primary/stage /status/phase /status/progression /status/conditions/0/message"),
+    ("VolumeReplicationGroup VolumeGroupReplication VolumeReplication", "/spec/replicationState /spec/action /status/state /metadata/deletionTimestamp /status/conditions/0/message"),
+    ("PlacementDecision PlacementRule", "/status/decisions"),
+];
+
+pub(crate) async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) -> Option<Outcome> {
+    steps::run(
+        RamenRun::start(checkpoint).await,
+        forks,
+        |run| &run.violation,
+        async |run| run.reach_checkpoint().await,
+        async |run, schedule| run.run_schedule(schedule).await,
+    )
+    .await
 }
 
-impl World {
-    async fn start(stem: &Stem) -> anyhow::Result<Arc<Self>> {
-        let trace = Trace::new();
+impl RamenRun {
+    async fn start(checkpoint: &Checkpoint) -> anyhow::Result<Arc<Self>> {
+        let trace = Trace::new(FIELDS);
         let mut ramen = Options::default();
-        if stem.direct {
+        if checkpoint.direct {
             ramen.transport = Transport::Direct;
         }
-        let options = crate::world::options(stem.seed, 1);
-        let lab = Arc::new(Lab::with_ramen(options, ramen, CancellationToken::new()).await?);
-        let apps = stem.apps.iter().enumerate().map(|(n, app)| App {
+        let user = User::start(
+            lab_options(checkpoint.seed, 1),
+            ramen,
+            CancellationToken::new(),
+        )
+        .await?;
+        let apps = checkpoint.apps.iter().enumerate().map(|(n, app)| App {
             classes: vec![app.class.clone(); app.claims],
             rule: app.rule,
             ..App::of(&app_name(n), &app.class).under(&app.policy)
         });
-        let world = Arc::new(Self {
-            stem: stem.clone(),
+        let run = Arc::new(Self {
+            checkpoint: checkpoint.clone(),
             apps: apps.collect(),
-            user: User::new(lab.clone())?,
+            user,
             checker: Mutex::new(Checker::new(trace.clone())),
-            finding: Finding::new(trace.clone()),
+            violation: FirstViolation::new(trace.clone()),
             trace,
             state: Mutex::default(),
         });
-        for cluster in CLUSTERS {
-            let (world, server) = (world.clone(), lab.cluster(cluster).server.embedded());
-            server
-                .expect("the engine is Embedded")
-                .observe(move |commit| {
-                    world.trace.changed(cluster, commit);
-                    let kept = world
-                        .checker()
-                        .changed(cluster, commit.object, commit.deleted);
-                    world.finding.note(kept);
-                });
-        }
-        let listener = world.clone();
-        lab.faults().listen(move |traffic| listener.passed(traffic));
+        let observer = run.clone();
+        run.trace.observe(&run.user.lab, move |cluster, commit| {
+            let checked = observer
+                .checker()
+                .changed(cluster, commit.object, commit.deleted);
+            observer.violation.note(checked);
+        });
+        let listener = run.clone();
+        run.user
+            .faults()
+            .listen(move |traffic| listener.count_write(traffic));
         for site in SITES {
-            let conditions = stem.talkative.then_some(true);
-            world
-                .user
+            let conditions = checkpoint.talkative.then_some(true);
+            run.user
                 .ramen
                 .set_vendor(site, |vendor| vendor.conditions = conditions);
         }
-        world.user.register().await?;
-        Ok(world)
+        run.user.register().await?;
+        Ok(run)
     }
 
     /// Writes are counted here, not by a process's fence, so that the count goes on when a site returns.
-    fn passed(&self, traffic: &Traffic<'_>) {
-        self.trace.passed(traffic);
+    fn count_write(&self, traffic: &Traffic<'_>) {
         if !is_work(traffic.method, traffic.target) {
             return;
         }
         let (mut state, cluster) = (self.state(), &traffic.route.on);
         let write = format!("{} {} {}", traffic.route, traffic.method, traffic.target);
         state.writes.push(write);
-        match state.doomed.get_mut(cluster) {
+        match state.kill_after.get_mut(cluster) {
             Some(left @ 2..) => *left -= 1,
             Some(_) => {
-                state.doomed.remove(cluster);
+                state.kill_after.remove(cluster);
                 drop(state);
                 self.kill(cluster);
             }
@@ -139,7 +141,7 @@ impl World {
     }
 
     fn kill(&self, cluster: &str) {
-        self.trace.did(&format!("the operator on {cluster} dies"));
+        self.trace.event(&format!("the operator on {cluster} dies"));
         self.user
             .lab
             .processes
@@ -178,7 +180,7 @@ impl World {
 
     /// Where the applications shall be.
     fn home(&self) -> &'static str {
-        self.state().wish.map_or(SITES[0], |(_, site)| site)
+        self.state().requested.map_or(SITES[0], |(_, site)| site)
     }
 
     /// Waits for at most so long until `look` is true, and returns whether it is.
@@ -186,34 +188,38 @@ impl World {
         let limit = Instant::now() + time;
         loop {
             self.user
-                .promises_kept()
+                .check_invariants()
                 .map_err(|how| ("oracle", how.to_string()))?;
-            promise!(self.finding.is_none(), "converges", "a promise was broken");
+            invariant!(
+                self.violation.is_none(),
+                "converges",
+                "an invariant was violated"
+            );
             let holds = look();
             if holds || Instant::now() >= limit {
                 return Ok(holds);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn grow(&self) -> Result<(), Broken> {
-        for action in &self.stem.actions {
+    async fn reach_checkpoint(&self) -> Result<(), Broken> {
+        for action in &self.checkpoint.actions {
             self.act(*action, 0).await?;
-            self.gets_well_by_itself().await?;
+            self.converges_unaided().await?;
         }
         // Time for some records to be written and replicated.
         sleep(Duration::from_secs(3)).await;
-        self.trace.did(GROWN);
+        self.trace.event(CHECKPOINT_REACHED);
         Ok(())
     }
 
-    async fn live(self: &Arc<Self>, schedule: &Schedule) -> Result<(), Broken> {
-        for scene in &schedule.scenes {
-            self.play(scene, schedule).await?;
+    async fn run_schedule(self: &Arc<Self>, schedule: &Schedule) -> Result<(), Broken> {
+        for step in &schedule.steps {
+            self.run_step(step, schedule).await?;
         }
         if schedule.enumerated {
-            self.gets_well_by_itself().await?;
+            self.converges_unaided().await?;
         } else {
             self.recover().await?;
         }
@@ -221,23 +227,27 @@ impl World {
         self.has_its_data()
     }
 
-    async fn play(self: &Arc<Self>, scene: &Scene, schedule: &Schedule) -> Result<(), Broken> {
-        self.checker().cues.end();
-        let faults = self.arm(scene, schedule.branch_seed()).await;
-        self.act(scene.action, scene.apart_ms).await?;
-        self.trace.did(ENDED);
-        let mut missed = self.checker().cues.end();
-        let doomed = std::mem::take(&mut self.state().doomed);
-        missed.extend(doomed.into_keys().map(|on| format!("that write on {on}")));
-        promise!(
+    async fn run_step(self: &Arc<Self>, step: &Step, schedule: &Schedule) -> Result<(), Broken> {
+        self.checker().triggers.end();
+        let faults = self.arm_faults(step, schedule.fork_seed()).await;
+        self.act(step.action, step.apart_ms).await?;
+        self.trace.event(ACTION_ENDED);
+        let mut missed = self.checker().triggers.end();
+        let kill_after = std::mem::take(&mut self.state().kill_after);
+        missed.extend(
+            kill_after
+                .into_keys()
+                .map(|on| format!("that write on {on}")),
+        );
+        invariant!(
             !schedule.enumerated || missed.is_empty(),
-            "moment",
-            "the story never reached {missed:?}"
+            "crash-point",
+            "the flow never reached {missed:?}"
         );
         faults.await;
-        self.trace.did("everything is mended");
+        self.trace.event("all faults ended");
         // What was never protected cannot be moved.
-        if matches!(scene.action, Action::Enable(_)) && !schedule.enumerated {
+        if matches!(step.action, Action::Enable(_)) && !schedule.enumerated {
             self.recover().await?;
         }
         Ok(())

@@ -1,37 +1,39 @@
-//! A world in which nothing is broken any more gets well, if need be with the help that its conditions ask for. Then it is
-//! quiet, and has its data.
+//! The end of a run. Without faults the applications become healthy, if necessary with the fixes that their conditions
+//! name. Then the operators write nothing, and the applications have their data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_lab::lab::CLUSTERS;
 use farshore_lab::objects::{condition, name_of, namespace_of, text};
-use farshore_lab::ramen::{DRPC, PVC, SITES, VGR, VR, VRG, peer_of};
+use farshore_lab::topology::CLUSTERS;
+use farshore_ramen_lab::{DRPC, PVC, SITES, VGR, VR, VRG, peer_of};
 use serde_json::{Value, json};
 
-use super::World;
-use crate::ramen::checker::{holds, message, wish};
-use crate::ramen::schedule::How;
-use crate::stage::{Broken, insist, promise};
+use super::RamenRun;
+use crate::checker::{holds, message, requested};
+use crate::schedule::DrAction;
+use farshore_sim::invariant;
+use farshore_sim::outcome::Broken;
+use farshore_sim::steps::retry;
 
-/// How long a person waits before they help, or help again.
+/// How long a user waits before they help, or help again.
 const WAIT: Duration = Duration::from_secs(40);
 /// How often they do. Together that is longer than the interval of a sync.
-const HELP: usize = 10;
+const MAX_INTERVENTIONS: usize = 10;
 
 const ACCEPT: &str = "ramendr.openshift.io/accept-data-loss";
 const NOT_DELETED: &str = ": unable to transition to Secondary as PVC is not deleted";
 const LEAVE: &str = "ramendr.openshift.io/leave-global-group";
 
-impl World {
+impl RamenRun {
     /// What is not well yet.
-    pub(super) fn ailment(&self) -> Option<String> {
+    pub(super) fn problem(&self) -> Option<String> {
         let enabled = self.state().enabled.clone();
         let of_one = enabled.into_iter().find_map(|n| {
             let disabled = self.state().disabled.get(&n).copied();
             let why = match disabled {
-                Some(at_rest) => self.ailment_of_disabled(n, at_rest),
-                None => self.ailment_of_protected(n),
+                Some(at_rest) => self.problem_of_disabled(n, at_rest),
+                None => self.problem_of_protected(n),
             };
             Some(format!("{} {}", self.apps[n].name, why?))
         });
@@ -46,7 +48,7 @@ impl World {
         })
     }
 
-    fn ailment_of_protected(&self, n: usize) -> Option<String> {
+    fn problem_of_protected(&self, n: usize) -> Option<String> {
         let (home, places) = (self.home(), self.user.places(&self.apps[n]));
         self.look("hub", DRPC, n, |drpc| {
             let conditions = ["Available", "PeerReady", "Protected"];
@@ -61,7 +63,7 @@ impl World {
     }
 
     /// One that was disabled in the middle of a move may be stopped.
-    fn ailment_of_disabled(&self, n: usize, at_rest: bool) -> Option<String> {
+    fn problem_of_disabled(&self, n: usize, at_rest: bool) -> Option<String> {
         let places = self.user.places(&self.apps[n]);
         let stays = |drpc: &Value| {
             drpc.is_object()
@@ -73,7 +75,7 @@ impl World {
             .iter()
             .any(|site| self.look(site, VRG, n, Value::is_object))
         {
-            Some("has left a VRG".into())
+            Some("still has a VRG".into())
         } else if !self.is_released(n) {
             Some("has a PVC that is still held".into())
         } else {
@@ -82,9 +84,9 @@ impl World {
         }
     }
 
-    pub(super) async fn gets_well_by_itself(&self) -> Result<(), Broken> {
-        self.within(3 * WAIT, || self.ailment().is_none()).await?;
-        self.ailment().map_or(Ok(()), |why| Err(("completes", why)))
+    pub(super) async fn converges_unaided(&self) -> Result<(), Broken> {
+        self.within(3 * WAIT, || self.problem().is_none()).await?;
+        self.problem().map_or(Ok(()), |why| Err(("completes", why)))
     }
 
     /// A PVC that is still on the other site, whose resync may yet end in a complaint.
@@ -101,9 +103,9 @@ impl World {
     }
 
     pub(super) async fn recover(&self) -> Result<(), Broken> {
-        let ailment = || self.ailment().or_else(|| self.leftover());
-        for _ in 0..HELP {
-            if self.within(WAIT, || ailment().is_none()).await? {
+        let problem = || self.problem().or_else(|| self.leftover());
+        for _ in 0..MAX_INTERVENTIONS {
+            if self.within(WAIT, || problem().is_none()).await? {
                 return Ok(());
             }
             for n in 0..self.apps.len() {
@@ -112,12 +114,12 @@ impl World {
         }
         let all = (0..self.apps.len()).filter_map(|n| {
             let why = self
-                .ailment_of_protected(n)
+                .problem_of_protected(n)
                 .filter(|_| self.drpc(n).is_object())?;
             Some(format!("\n    {} {why}", self.apps[n].name))
         });
         let all: String = all.collect();
-        ailment().map_or(Ok(()), |why| Err(("converges", why + &all)))
+        problem().map_or(Ok(()), |why| Err(("converges", why + &all)))
     }
 
     /// Does what a DRPC's conditions say. Nobody accepts empty volumes.
@@ -129,19 +131,19 @@ impl World {
         );
         let drpcs = self.user.objects("hub", DRPC, &app.namespace);
         let patch = async |patch: Value| {
-            self.trace.did(&format!("help for {}: {patch}", app.name));
-            insist(|| drpcs.patch(&app.name, patch.clone())).await
+            self.trace.event(&format!("help for {}: {patch}", app.name));
+            retry(|| drpcs.patch(&app.name, patch.clone())).await
         };
         let annotation =
             |key: &str, value: &str| json!({"metadata": {"annotations": {key: value}}});
         let delete = async |site: &str, name: &str| {
             self.trace
-                .did(&format!("help: PVC {name} on {site} is deleted"));
+                .event(&format!("help: PVC {name} on {site} is deleted"));
             let claims = self.user.objects(site, PVC, &app.namespace);
-            insist(|| claims.delete(name)).await
+            retry(|| claims.delete(name)).await
         };
         let no_action = json!({"spec": {"action": null}});
-        let wanted = self.state().wish;
+        let wanted = self.state().requested;
         if said.contains(LEAVE) {
             patch(annotation(LEAVE, "true")).await
         } else if !self.protected().contains(&n) {
@@ -151,13 +153,13 @@ impl World {
         } else if said.contains("remove spec.action") {
             patch(no_action).await
         } else if said.contains("Set the action to Failover again") {
-            self.ask_all(How::Failover, home, 0).await
+            self.ask_all(DrAction::Failover, home, 0).await
         } else if reason == "Paused" {
-            let (how, site) = wanted.unwrap_or((How::Failover, home));
+            let (how, site) = wanted.unwrap_or((DrAction::Failover, home));
             patch(no_action).await?;
             self.ask(n, how, site).await
         } else if let Some((how, site)) = wanted
-            && wish(&drpc) != (&format!("{how:?}"), site)
+            && requested(&drpc) != (&format!("{how:?}"), site)
         {
             self.ask(n, how, site).await
         } else if said.contains("not a valid Secondary target") && said.contains(ACCEPT) {
@@ -170,7 +172,7 @@ impl World {
             && let Some((_, name)) = before.rsplit_once('/')
             && let Some(site) = SITES
                 .iter()
-                .find(|site| before.contains(&format!(" on {site} says")))
+                .find(|site| before.contains(&format!("(cluster {site}) reports")))
         {
             delete(site, name).await
         } else {
@@ -178,22 +180,25 @@ impl World {
         }
     }
 
-    /// Soon the operators write nothing. With `anew` they are started again first, and so look at every object. The storage
+    /// Soon the operators write nothing. With `restart` they are started again first, and so look at every object. The storage
     /// tells of a sync every five minutes, which is news.
-    pub(super) async fn quiet(&self, anew: bool) -> Result<(), Broken> {
-        let listen = Duration::from_secs(if anew { 25 } else { 5 });
+    pub(super) async fn quiet(&self, restart: bool) -> Result<(), Broken> {
+        let listen = Duration::from_secs(if restart { 25 } else { 5 });
         self.within(Duration::from_secs(3), || false).await?;
-        for _ in 0..HELP {
+        for _ in 0..MAX_INTERVENTIONS {
             self.state().writes.clear();
-            for cluster in CLUSTERS.into_iter().filter(|_| anew) {
+            for cluster in CLUSTERS.into_iter().filter(|_| restart) {
                 self.kill(cluster);
             }
             self.within(listen, || false).await?;
             if self.state().writes.is_empty() {
-                return self.ailment().map_or(Ok(()), |why| Err(("quiet", why)));
+                return self.problem().map_or(Ok(()), |why| Err(("quiet", why)));
             }
         }
-        Err(("quiet", format!("still: {:?}", self.state().writes)))
+        Err((
+            "quiet",
+            format!("the operators keep writing: {:?}", self.state().writes),
+        ))
     }
 
     /// Each claim is on the volume that it began on, which holds what its last start found. The oracle has judged that.
@@ -213,7 +218,7 @@ impl World {
             };
             // An application that is stopped has its data on either site.
             let places = array.places(&last.namespace, &last.app);
-            promise!(
+            invariant!(
                 last.handle == own && places.iter().all(holds_it) && SITES.iter().any(holds_it),
                 "data",
                 "{claim} has lost the records of its volume {own}"

@@ -1,15 +1,11 @@
-//! Ramen's checker sees each of its rules broken in a forged history, and a seed keeps every promise twice alike.
+//! Ramen's checker reports a forged violation of each of its invariants, and a schedule is data.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::path::Path;
-
-use farshore_lab::ramen::{DRPC, GLOBAL_VGR, GROUP, NAMESPACE, VGR, VRG};
-use farshore_sim::court::compare;
-use farshore_sim::histories::Histories;
-use farshore_sim::ramen::checker::Checker;
-use farshore_sim::ramen::draw;
-use farshore_sim::ramen::schedule::Schedule;
+use farshore_ramen_lab::{DRPC, GLOBAL_VGR, GROUP, NAMESPACE, VGR, VRG};
+use farshore_ramen_sim::checker::Checker;
+use farshore_ramen_sim::generate;
+use farshore_ramen_sim::schedule::Schedule;
 use serde_json::{Value, json};
 
 /// A cluster, and an object that is written there.
@@ -101,19 +97,8 @@ fn silence_that_is_taken_for_absence_is_seen() {
 
 #[test]
 fn a_schedule_reads_back_as_printed() {
-    for schedule in (0..100).map(draw::schedule) {
+    for schedule in (0..100).map(generate::schedule) {
         let read: Schedule = serde_json::from_value(json!(schedule)).unwrap();
         assert_eq!(read, schedule);
-    }
-}
-
-#[test]
-fn a_seed_of_each_transport_keeps_every_promise_and_repeats_itself() {
-    let program = Path::new(env!("CARGO_BIN_EXE_farshore-sim"));
-    for schedule in [0, 10].map(draw::schedule) {
-        let mut histories = Histories::of(program, schedule.stem.clone()).unwrap();
-        let outcome = histories.run(&schedule);
-        assert_eq!(outcome.violations, []);
-        assert_eq!(compare(program, &schedule, &outcome).unwrap(), None);
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use farshore_agent::kernel::KernelError;
-use farshore_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::drbd::{DiskState, Role};
 
 use super::Shared;
 use super::state::{Key, Place, State};
@@ -76,7 +76,7 @@ impl Device {
     /// # Errors
     /// The node is down, or neither side's data can be reached.
     pub async fn read(&self, block: u64) -> io::Result<Option<Bytes>> {
-        let mut pulse = self.shared.pulse.listen();
+        let mut changes = self.shared.changes.listen();
         loop {
             {
                 let state = self.shared.lock();
@@ -92,7 +92,7 @@ impl Device {
                     return Err(io::Error::other("no UpToDate data is reachable"));
                 }
             }
-            pulse.next().await;
+            changes.next().await;
         }
     }
 
@@ -172,7 +172,7 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
 /// The way to the peer and back.
 async fn travel(shared: &Shared, key: &Key, life: u64, block: u64, number: u64) -> io::Result<()> {
     for step in [deliver, acknowledge] {
-        let mut pulse = shared.pulse.listen();
+        let mut changes = shared.changes.listen();
         tokio::time::sleep(shared.options.latency).await;
         loop {
             match step(&mut shared.lock(), key, life, block, number)? {
@@ -180,7 +180,7 @@ async fn travel(shared: &Shared, key: &Key, life: u64, block: u64, number: u64) 
                 Progress::Sent(_) => break,
                 Progress::Waiting => {}
             }
-            pulse.next().await;
+            changes.next().await;
         }
     }
     finished(shared)
@@ -188,7 +188,7 @@ async fn travel(shared: &Shared, key: &Key, life: u64, block: u64, number: u64) 
 
 /// Who waits for the last write to finish (a change of roles) looks again.
 fn finished(shared: &Shared) -> io::Result<()> {
-    shared.pulse.ring();
+    shared.changes.notify();
     Ok(())
 }
 

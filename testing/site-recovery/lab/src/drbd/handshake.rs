@@ -1,10 +1,10 @@
-//! How two sides find, judge and lose each other.
+//! How two peers connect, compare their data and disconnect.
 
-use farshore_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::drbd::{DiskState, Role};
 use tokio::time::Instant;
 
 use super::bitmap::Bitmap;
-use super::metadata::{Meeting, meet};
+use super::metadata::{Handshake, handshake};
 use super::state::{Connection, Key, State};
 
 impl State {
@@ -171,22 +171,22 @@ impl State {
         let mut meeting = own.md(|m| m.clone());
         let verdict = {
             let theirs = peer.md(|m| m.clone());
-            let verdict = meet(&meeting, &theirs);
+            let verdict = handshake(&meeting, &theirs);
             meeting.dirty.union(&theirs.dirty);
             verdict
         };
         let verdict = match verdict {
-            Meeting::Unrelated => return self.stand_alone(a, b, false),
-            Meeting::SplitBrain => match (own.discard_my_data, peer.discard_my_data) {
-                (true, false) => Meeting::Target { full: false },
-                (false, true) => Meeting::Source { full: false },
+            Handshake::Unrelated => return self.stand_alone(a, b, false),
+            Handshake::SplitBrain => match (own.discard_my_data, peer.discard_my_data) {
+                (true, false) => Handshake::Target { full: false },
+                (false, true) => Handshake::Source { full: false },
                 _ => return self.stand_alone(a, b, true),
             },
             other => other,
         };
         let target = match verdict {
-            Meeting::Target { .. } => Some(own),
-            Meeting::Source { .. } => Some(peer),
+            Handshake::Target { .. } => Some(own),
+            Handshake::Source { .. } => Some(peer),
             _ => None,
         };
         // Two Primaries are refused, and so is a Primary with good data that would have to give
@@ -201,7 +201,7 @@ impl State {
         self.join(a, b, verdict, &meeting.dirty, now);
     }
 
-    fn join(&mut self, a: &Key, b: &Key, verdict: Meeting, dirty: &Bitmap, now: Instant) {
+    fn join(&mut self, a: &Key, b: &Key, verdict: Handshake, dirty: &Bitmap, now: Instant) {
         let id = self.number();
         let blocks = [a, b]
             .iter()
@@ -228,8 +228,8 @@ impl State {
             },
         );
         match verdict {
-            Meeting::Source { full } => self.begin_sync(id, a, b, full, dirty, now),
-            Meeting::Target { full } => self.begin_sync(id, b, a, full, dirty, now),
+            Handshake::Source { full } => self.begin_sync(id, a, b, full, dirty, now),
+            Handshake::Target { full } => self.begin_sync(id, b, a, full, dirty, now),
             _ => self.same_data(a, b),
         }
         self.touch(&a.0);

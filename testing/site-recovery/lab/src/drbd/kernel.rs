@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::Shared;
 use super::metadata::Metadata;
 use super::state::{Key, Place, State};
-use crate::storage::Volume;
+use farshore_lab::storage::Volume;
 
 /// Where the kubelet of the lab shows a volume's device.
 pub(super) const DEVICES: &str = "/dev/lab/";
@@ -72,9 +72,9 @@ impl NodeKernel {
 
     /// Waits while `blocked` says so, which it does at most until the peer counts as gone.
     async fn settled(&self, blocked: impl Fn(&State) -> bool) {
-        let mut pulse = self.shared.pulse.listen();
+        let mut changes = self.shared.changes.listen();
         while blocked(&self.shared.lock()) {
-            pulse.next().await;
+            changes.next().await;
         }
     }
 }
@@ -144,7 +144,9 @@ impl Kernel for NodeKernel {
         let device = config.meta_disk.clone();
         Box::pin(async move {
             self.up()?;
-            Ok(self.volume(&device)?.metadata(|slot| slot.is_some()))
+            Ok(self
+                .volume(&device)?
+                .driver_state(|slot: &mut Option<Metadata>| slot.is_some()))
         })
     }
 
@@ -168,7 +170,7 @@ impl Kernel for NodeKernel {
                 if first {
                     fresh.begins(state.number());
                 }
-                meta.metadata(|slot| *slot = Some(fresh));
+                meta.driver_state(|slot: &mut Option<Metadata>| *slot = Some(fresh));
                 Ok(())
             })
         })

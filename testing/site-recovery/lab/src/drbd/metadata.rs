@@ -1,13 +1,13 @@
-//! What DRBD keeps on a metadata device, and how two sides compare it when they meet.
+//! What DRBD keeps on a metadata device, and how two sides compare it when they connect.
 //!
 //! A generation identifier names one history of the data. A side that writes alone starts a new
 //! generation and keeps the one that it shared with its peer as its bitmap identifier: the bitmap
-//! counts from there. When the sides meet again, the identifiers alone tell who was ahead (DRBD
+//! counts from there. When the sides connect again, the identifiers alone tell who was ahead (DRBD
 //! user's guide, "Generation Identifiers").
 
 use std::collections::BTreeMap;
 
-use farshore_api::drbd::DiskState;
+use farshore_site_recovery_api::drbd::DiskState;
 
 use super::bitmap::Bitmap;
 
@@ -123,7 +123,7 @@ impl Metadata {
 
 /// What two sides find out about each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Meeting {
+pub(crate) enum Handshake {
     /// Neither side has data yet, or both have the same.
     Same,
     /// This side's data goes to the peer: the dirty blocks, or all.
@@ -137,38 +137,38 @@ pub(crate) enum Meeting {
 }
 
 /// Compares the identifiers, as `self` sees it.
-pub(crate) fn meet(own: &Metadata, peer: &Metadata) -> Meeting {
+pub(crate) fn handshake(own: &Metadata, peer: &Metadata) -> Handshake {
     match (own.current == JUST_CREATED, peer.current == JUST_CREATED) {
-        (true, true) => return Meeting::Same,
-        (true, false) => return Meeting::Target { full: true },
-        (false, true) => return Meeting::Source { full: true },
+        (true, true) => return Handshake::Same,
+        (true, false) => return Handshake::Target { full: true },
+        (false, true) => return Handshake::Source { full: true },
         (false, false) => {}
     }
     if own.current == peer.current {
         // The same generation, but a Primary that crashed may have written blocks that never
         // reached the peer: nobody was told that these were written, so its version may win.
         return match (own.crashed_primary, peer.crashed_primary) {
-            (true, _) if !own.dirty.is_empty() => Meeting::Source { full: false },
-            (_, true) if !peer.dirty.is_empty() => Meeting::Target { full: false },
-            _ => Meeting::Same,
+            (true, _) if !own.dirty.is_empty() => Handshake::Source { full: false },
+            (_, true) if !peer.dirty.is_empty() => Handshake::Target { full: false },
+            _ => Handshake::Same,
         };
     }
     if own.bitmap == peer.current {
-        return Meeting::Source { full: false };
+        return Handshake::Source { full: false };
     }
     if peer.bitmap == own.current {
-        return Meeting::Target { full: false };
+        return Handshake::Target { full: false };
     }
     if own.history.contains(&peer.current) {
-        return Meeting::Source { full: true };
+        return Handshake::Source { full: true };
     }
     if peer.history.contains(&own.current) {
-        return Meeting::Target { full: true };
+        return Handshake::Target { full: true };
     }
     if own.past().any(|g| peer.past().any(|p| p == g)) {
-        return Meeting::SplitBrain;
+        return Handshake::SplitBrain;
     }
-    Meeting::Unrelated
+    Handshake::Unrelated
 }
 
 /// Blocks of data that a metadata device can serve for one peer; `None` if it is too small for any.
@@ -205,10 +205,10 @@ mod tests {
     fn who_went_on_alone_is_the_source() {
         let mut a = side(10, 0);
         let b = side(10, 0);
-        assert_eq!(meet(&a, &b), Meeting::Same);
+        assert_eq!(handshake(&a, &b), Handshake::Same);
         a.branch(11);
-        assert_eq!(meet(&a, &b), Meeting::Source { full: false });
-        assert_eq!(meet(&b, &a), Meeting::Target { full: false });
+        assert_eq!(handshake(&a, &b), Handshake::Source { full: false });
+        assert_eq!(handshake(&b, &a), Handshake::Target { full: false });
     }
 
     #[test]
@@ -216,25 +216,25 @@ mod tests {
         let (mut a, mut b) = (side(10, 0), side(10, 0));
         a.branch(11);
         b.branch(12);
-        assert_eq!(meet(&a, &b), Meeting::SplitBrain);
+        assert_eq!(handshake(&a, &b), Handshake::SplitBrain);
         let (mut a, mut b) = (Metadata::fresh(8), Metadata::fresh(8));
         a.branch(11);
         b.branch(12);
-        assert_eq!(meet(&a, &b), Meeting::SplitBrain);
+        assert_eq!(handshake(&a, &b), Handshake::SplitBrain);
     }
 
     #[test]
     fn an_interrupted_sync_goes_on_from_the_bitmap() {
         let (mut a, mut b) = (Metadata::fresh(8), Metadata::fresh(8));
         a.branch(11);
-        assert_eq!(meet(&a, &b), Meeting::Source { full: true });
+        assert_eq!(handshake(&a, &b), Handshake::Source { full: true });
         a.begin_source(12);
         b.begin_target(12);
-        assert_eq!(meet(&a, &b), Meeting::Source { full: false });
+        assert_eq!(handshake(&a, &b), Handshake::Source { full: false });
         b.branch(13);
         assert_eq!(
-            meet(&a, &b),
-            Meeting::SplitBrain,
+            handshake(&a, &b),
+            Handshake::SplitBrain,
             "the target went on alone"
         );
     }
@@ -245,12 +245,12 @@ mod tests {
         a.branch(11);
         a.begin_source(12);
         a.finish_source();
-        assert_eq!(meet(&a, &b), Meeting::Source { full: true });
-        assert_eq!(meet(&b, &a), Meeting::Target { full: true });
+        assert_eq!(handshake(&a, &b), Handshake::Source { full: true });
+        assert_eq!(handshake(&b, &a), Handshake::Target { full: true });
     }
 
     #[test]
     fn strangers_are_unrelated() {
-        assert_eq!(meet(&side(10, 0), &side(20, 0)), Meeting::Unrelated);
+        assert_eq!(handshake(&side(10, 0), &side(20, 0)), Handshake::Unrelated);
     }
 }

@@ -10,8 +10,8 @@
 
 mod bitmap;
 mod device;
+mod handshake;
 mod kernel;
-mod meeting;
 mod metadata;
 mod recorded;
 mod state;
@@ -28,8 +28,8 @@ use tokio_util::sync::CancellationToken;
 pub use device::Device;
 pub use metadata::Metadata;
 
-use crate::pulse::Pulse;
-use crate::storage::Storage;
+use farshore_lab::notify::OrderedNotify;
+use farshore_lab::storage::Storage;
 use state::{Place, State};
 
 /// Speeds of the simulated hardware.
@@ -55,7 +55,7 @@ impl Default for Options {
 
 /// Every node's DRBD and the link between the clusters.
 #[derive(Clone)]
-pub struct World {
+pub struct Drbd {
     shared: Arc<Shared>,
 }
 
@@ -65,11 +65,11 @@ pub(crate) struct Shared {
     options: Options,
     /// Told when the next deadline may have moved.
     moved: Notify,
-    /// Rings when the link, a node or a connection changes; writes under way wait for it.
-    pulse: Pulse,
+    /// Notifies when the link, a node or a connection changes; writes under way wait for it.
+    changes: OrderedNotify,
 }
 
-impl World {
+impl Drbd {
     /// A world without nodes, its link up. Must be called within a tokio runtime; time passes in it
     /// until `shutdown`.
     pub fn new(storage: Storage, options: Options, shutdown: CancellationToken) -> Self {
@@ -78,7 +78,7 @@ impl World {
             storage,
             options,
             moved: Notify::new(),
-            pulse: Pulse::default(),
+            changes: OrderedNotify::default(),
         });
         tokio::spawn(run(Arc::clone(&shared), shutdown));
         Self { shared }
@@ -139,7 +139,7 @@ impl Shared {
             state.settle(Instant::now());
             result
         };
-        self.pulse.ring();
+        self.changes.notify();
         self.moved.notify_one();
         result
     }
@@ -163,7 +163,7 @@ async fn run(shared: Arc<Shared>, shutdown: CancellationToken) {
         }
         let lost = shared.lock().settle(Instant::now());
         if lost {
-            shared.pulse.ring();
+            shared.changes.notify();
         }
     }
 }

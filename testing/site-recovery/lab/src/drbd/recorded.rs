@@ -1,4 +1,4 @@
-//! DRBD's part of a [`Recording`](crate::recording::Recording).
+//! DRBD's part of a [`Recording`](farshore_lab::recording::Recording).
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::bitmap::Bitmap;
 use super::kernel::DEVICES;
 use super::state::Place;
-use super::{Metadata, World};
-use crate::objects::text;
-use crate::recording::parse;
+use super::{Drbd, Metadata};
+use farshore_lab::objects::text;
+use farshore_lab::recording::parse;
 
-impl World {
+impl Drbd {
     /// The resources that are up, under `resources/`. Connections are left out: loaded peers find each other at once.
     pub(crate) fn dump(&self) -> BTreeMap<String, Value> {
         let state = self.shared.lock();
@@ -47,9 +47,9 @@ impl World {
                 };
                 let meta = volume(&config.meta_disk)?;
                 // Attaching takes the metadata of a Primary for that of a crashed one, so it is put back.
-                let metadata = meta.metadata(|slot| slot.clone());
+                let metadata = meta.driver_state(|slot: &mut Option<Metadata>| slot.clone());
                 state.adjust(&place, &config, volume(&config.disk)?, meta.clone())?;
-                meta.metadata(|slot| *slot = metadata);
+                meta.driver_state(|slot: &mut Option<Metadata>| *slot = metadata);
                 if let Some(resource) = state.resources.get_mut(&(place, config.name)) {
                     resource.role = parse(&entry["role"])?;
                     resource.wants_peer = parse(&entry["wantsPeer"])?;

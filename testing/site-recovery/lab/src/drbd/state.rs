@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_agent::kernel::KernelError;
-use farshore_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Options;
 use super::metadata::{Generation, Metadata, served_blocks};
-use super::sync::Resync;
-use crate::storage::{BLOCK_BYTES, Volume};
+use farshore_lab::storage::{BLOCK_BYTES, Volume};
 
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +54,7 @@ pub(crate) struct Resource {
 impl Resource {
     /// Looks at or changes the metadata on its device.
     pub(crate) fn md<T>(&self, look: impl FnOnce(&mut Metadata) -> T) -> T {
-        self.meta.metadata(|slot| {
+        self.meta.driver_state(|slot: &mut Option<Metadata>| {
             look(
                 slot.as_mut()
                     .expect("a resource is attached only to a device that carries metadata"),
@@ -76,6 +75,14 @@ pub(crate) struct Connection {
     /// Since when packets do not arrive.
     pub(crate) silent_since: Option<Instant>,
     pub(crate) sync: Option<Resync>,
+}
+
+/// A running sync.
+pub(crate) struct Resync {
+    pub(crate) source: Key,
+    /// Dirty blocks at its start.
+    pub(crate) total: u64,
+    pub(crate) next: Instant,
 }
 
 impl Connection {
@@ -511,7 +518,7 @@ fn attach(data: &Volume, meta: &Volume) -> Result<u64, KernelError> {
             "Failure: (112) Meta device too small.".into(),
         ));
     };
-    meta.metadata(|slot| {
+    meta.driver_state(|slot: &mut Option<Metadata>| {
         let Some(m) = slot else {
             return Err(KernelError::Other(
                 "Failure: (119) No valid meta-data signature found.".into(),

@@ -2,23 +2,15 @@
 
 use std::time::Duration;
 
-use farshore_api::drbd::DiskState;
+use farshore_site_recovery_api::drbd::DiskState;
 use tokio::time::Instant;
 
 use super::bitmap::Bitmap;
-use super::metadata::{Meeting, meet};
-use super::state::{Key, State, percent};
-use crate::storage::BLOCK_BYTES;
+use super::metadata::{Handshake, handshake};
+use super::state::{Key, Resync, State, percent};
+use farshore_lab::storage::BLOCK_BYTES;
 
 const TICK: Duration = Duration::from_millis(100);
-
-/// A running sync.
-pub(crate) struct Resync {
-    pub(crate) source: Key,
-    /// Dirty blocks at its start.
-    pub(crate) total: u64,
-    pub(crate) next: Instant,
-}
 
 impl State {
     pub(crate) fn begin_sync(
@@ -52,7 +44,7 @@ impl State {
             m.last_primary = false;
         });
         // The target may be a Primary that was cut off without good data of its own.
-        let target_is_primary = to.role == farshore_api::drbd::Role::Primary;
+        let target_is_primary = to.role == farshore_site_recovery_api::drbd::Role::Primary;
         from.md(|m| m.last_primary = !target_is_primary);
         to.md(|m| m.last_primary = target_is_primary);
         if let Some(connection) = self.connections.get_mut(&id) {
@@ -79,7 +71,7 @@ impl State {
             return;
         };
         let own = a.md(|m| m.clone());
-        if let Meeting::Source { full } = b.md(|theirs| meet(&own, theirs)) {
+        if let Handshake::Source { full } = b.md(|theirs| handshake(&own, theirs)) {
             self.begin_sync(id, key, &peer, full, &own.dirty, Instant::now());
         }
     }

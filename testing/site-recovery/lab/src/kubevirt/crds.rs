@@ -5,7 +5,7 @@ use kube::Api;
 use kube::api::PostParams;
 use serde_json::{Value, json};
 
-use super::{Sim, SimError, present_is_fine};
+use farshore_lab::simulators::{Sim, SimError, peer_crd, present_is_fine};
 
 /// Creates the definitions.
 pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
@@ -51,7 +51,7 @@ pub(super) async fn install(sim: &Sim) -> Result<(), SimError> {
         ),
     ];
     for kind in kinds {
-        let kind = super::peer_crd(kind)?;
+        let kind = peer_crd(kind)?;
         present_is_fine(crds.create(&PostParams::default(), &kind).await)?;
     }
     Ok(())

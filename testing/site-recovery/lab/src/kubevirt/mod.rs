@@ -1,20 +1,24 @@
 //! KubeVirt: a VirtualMachine that should run gets a VirtualMachineInstance, which finds a node,
 //! opens its disks and boots a guest. There are no launcher pods and no live migration.
 
+mod crds;
+
 use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_lab::simulators::placement::{Choice, Constraints, bound_volume, choose};
+use farshore_lab::simulators::{
+    MANAGER, SCHEDULABLE, Sim, SimError, absent_is_fine, drive_dynamic, present_is_fine,
+};
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Secret, Toleration};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
-use kube::runtime::Controller;
 use kube::{Api, Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use super::nodes::SCHEDULABLE;
-use super::placement::{Choice, Wish, bound_volume, choose};
-use super::{MANAGER, Sim, SimError, absent_is_fine, drive_any, present_is_fine, watch};
+use crate::drbd::Drbd;
 use crate::guest::Disk;
+use crate::guests::Guests;
 
 const RETRY: Duration = Duration::from_millis(500);
 /// KubeVirt's own finalizer on instances: its controller ends the guest before the object goes.
@@ -34,21 +38,43 @@ pub fn vmi_resource() -> ApiResource {
     ApiResource::from_gvk_with_plural(&gvk, "virtualmachineinstances")
 }
 
-pub(super) fn start(sim: &Arc<Sim>) {
-    let machines: Api<DynamicObject> = Api::all_with(sim.client.clone(), &vm_resource());
-    let instances: Api<DynamicObject> = Api::all_with(sim.client.clone(), &vmi_resource());
-    let controller = Controller::new_with(machines, watch(), vm_resource()).owns_with(
-        instances.clone(),
-        vmi_resource(),
-        watch(),
-    );
-    drive_any(sim, "virt-controller", controller, machine);
-    drive_any(
+/// The simulators of one site, with the disks and the guests of its VMs.
+struct Site {
+    sim: Arc<Sim>,
+    drbd: Drbd,
+    guests: Guests,
+}
+
+impl std::ops::Deref for Site {
+    type Target = Sim;
+
+    fn deref(&self) -> &Sim {
+        &self.sim
+    }
+}
+
+/// Installs KubeVirt's kinds on a site, and starts its controllers.
+pub(crate) async fn start(sim: &Arc<Sim>, drbd: &Drbd, guests: &Guests) -> Result<(), SimError> {
+    crds::install(sim).await?;
+    drive_dynamic(
         sim,
-        "virt-handler",
-        Controller::new_with(instances, watch(), vmi_resource()),
-        instance,
+        "virt-controller",
+        sim.owner_controller(vm_resource(), vmi_resource()),
+        machine,
     );
+    let (drbd, guests) = (drbd.clone(), guests.clone());
+    let handler = move |sim, vmi| {
+        instance(
+            Site {
+                sim,
+                drbd: drbd.clone(),
+                guests: guests.clone(),
+            },
+            vmi,
+        )
+    };
+    drive_dynamic(sim, "virt-handler", sim.controller(vmi_resource()), handler);
+    Ok(())
 }
 
 async fn machine(sim: Arc<Sim>, vm: Arc<DynamicObject>) -> Result<Option<Duration>, SimError> {
@@ -142,7 +168,7 @@ async fn machine(sim: Arc<Sim>, vm: Arc<DynamicObject>) -> Result<Option<Duratio
         "created": live.is_some(), "ready": ready, "printableStatus": printable,
         "conditions": [{ "type": "Ready", "status": if ready { "True" } else { "False" } }],
     });
-    if !says(&vm.data["status"], &status) {
+    if !reports(&vm.data["status"], &status) {
         let patch = Patch::Merge(json!({ "status": status }));
         absent_is_fine(
             machines
@@ -189,7 +215,7 @@ async fn create_data_volumes(
     Ok(())
 }
 
-async fn instance(sim: Arc<Sim>, vmi: Arc<DynamicObject>) -> Result<Option<Duration>, SimError> {
+async fn instance(sim: Site, vmi: Arc<DynamicObject>) -> Result<Option<Duration>, SimError> {
     let namespace = vmi.namespace().unwrap_or_default();
     let name = vmi.name_any();
     let vm = format!("{namespace}/{name}");
@@ -220,7 +246,7 @@ async fn instance(sim: Arc<Sim>, vmi: Arc<DynamicObject>) -> Result<Option<Durat
                 return Ok(Some(Duration::from_secs(5)));
             }
             // The node was without power in between: this guest is gone for good.
-            tell(
+            set_status(
                 &instances,
                 &vmi,
                 json!({ "phase": "Failed", "reason": "NodeLost" }),
@@ -244,7 +270,7 @@ async fn instance(sim: Arc<Sim>, vmi: Arc<DynamicObject>) -> Result<Option<Durat
                 .collect();
             match choose(
                 &sim,
-                &Wish {
+                &Constraints {
                     namespace: &namespace,
                     selector,
                     affinity: spec["affinity"].clone(),
@@ -255,7 +281,7 @@ async fn instance(sim: Arc<Sim>, vmi: Arc<DynamicObject>) -> Result<Option<Durat
             .await?
             {
                 Choice::Node(node) => {
-                    tell(
+                    set_status(
                         &instances,
                         &vmi,
                         json!({ "phase": "Scheduled", "nodeName": node }),
@@ -264,7 +290,7 @@ async fn instance(sim: Arc<Sim>, vmi: Arc<DynamicObject>) -> Result<Option<Durat
                     Ok(None)
                 }
                 Choice::Wait(why) => {
-                    tell(&instances, &vmi, waiting("Scheduling", &why)).await?;
+                    set_status(&instances, &vmi, waiting("Scheduling", &why)).await?;
                     Ok(Some(RETRY))
                 }
             }
@@ -274,7 +300,7 @@ async fn instance(sim: Arc<Sim>, vmi: Arc<DynamicObject>) -> Result<Option<Durat
 
 /// Opens the disks and powers the guest on.
 async fn boot(
-    sim: &Arc<Sim>,
+    sim: &Site,
     vmi: &DynamicObject,
     instances: &Api<DynamicObject>,
     vm: &str,
@@ -291,12 +317,12 @@ async fn boot(
         ] })
     };
     if sim.guests.runs(&sim.cluster, vm, &uid) {
-        // Nobody has heard of it yet: the watch is late, or it could not be said.
-        tell(instances, vmi, ready()).await?;
+        // The watch is late, or the status could not be written.
+        set_status(instances, vmi, ready()).await?;
         return Ok(None);
     }
     if let Some(why) = missing(sim, vmi).await? {
-        tell(instances, vmi, waiting("Scheduled", &why)).await?;
+        set_status(instances, vmi, waiting("Scheduled", &why)).await?;
         return Ok(Some(RETRY));
     }
     let mut opened = Vec::new();
@@ -304,7 +330,7 @@ async fn boot(
         match open(sim, vm, &claim, node).await? {
             Ok(device) => opened.push((disk, device)),
             Err(why) => {
-                tell(instances, vmi, waiting("Scheduled", &why)).await?;
+                set_status(instances, vmi, waiting("Scheduled", &why)).await?;
                 return Ok(Some(RETRY));
             }
         }
@@ -324,7 +350,7 @@ async fn boot(
         opened,
         sim.timings.guest_write,
     );
-    tell(instances, vmi, ready()).await?;
+    set_status(instances, vmi, ready()).await?;
     Ok(None)
 }
 
@@ -362,7 +388,7 @@ async fn missing(sim: &Sim, vmi: &DynamicObject) -> Result<Option<String>, SimEr
 
 /// Opens the device behind a claim, or says why it cannot be opened now.
 async fn open(
-    sim: &Sim,
+    sim: &Site,
     vm: &str,
     claim: &str,
     node: &str,
@@ -391,7 +417,7 @@ async fn open(
         )));
     };
     Ok(sim
-        .world
+        .drbd
         .open(&sim.cluster, node, minor, &format!("qemu of {vm}"))
         .map(Disk::Replicated)
         .map_err(|e| e.to_string()))
@@ -415,32 +441,32 @@ fn waiting(phase: &str, why: &str) -> Value {
     json!({ "phase": phase, "conditions": [{ "type": "Ready", "status": "False", "reason": "GuestNotRunning", "message": why }] })
 }
 
-async fn tell(
+async fn set_status(
     instances: &Api<DynamicObject>,
     vmi: &DynamicObject,
     status: Value,
 ) -> Result<(), SimError> {
-    if says(&vmi.data["status"], &status) {
+    if reports(&vmi.data["status"], &status) {
         return Ok(());
     }
     let patch = Patch::Merge(json!({ "status": status }));
     let (name, params) = (vmi.name_any(), PatchParams::apply(MANAGER));
     let patched = absent_is_fine(instances.patch(&name, &params, &patch).await)?;
     // KubeVirt's CRD has no status subresource; the one in the recordings of release 0.1.0 has.
-    if patched.is_some_and(|vmi| !says(&vmi.data["status"], &status)) {
+    if patched.is_some_and(|vmi| !reports(&vmi.data["status"], &status)) {
         absent_is_fine(instances.patch_status(&name, &params, &patch).await)?;
     }
     Ok(())
 }
 
-/// Whether a status says already what a new one would, times aside.
-fn says(old: &Value, new: &Value) -> bool {
+/// Whether a status already reports what a new one would, times aside.
+fn reports(old: &Value, new: &Value) -> bool {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => new.iter().all(|(key, value)| {
-            key == "lastTransitionTime" || old.get(key).is_some_and(|o| says(o, value))
+            key == "lastTransitionTime" || old.get(key).is_some_and(|o| reports(o, value))
         }),
         (Value::Array(old), Value::Array(new)) => {
-            old.len() == new.len() && old.iter().zip(new).all(|(o, n)| says(o, n))
+            old.len() == new.len() && old.iter().zip(new).all(|(o, n)| reports(o, n))
         }
         _ => old == new,
     }

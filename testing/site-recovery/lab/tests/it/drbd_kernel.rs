@@ -48,11 +48,11 @@ async fn carry_out(pair: &Pair, step: Do) -> String {
         Do::Discard(s) => told(pair.kernel(s).connect(RESOURCE, true).await),
         Do::Down(s) => told(pair.kernel(s).down(RESOURCE).await),
         Do::Cut => {
-            pair.world.link(false);
+            pair.drbd.link(false);
             String::new()
         }
         Do::Heal => {
-            pair.world.link(true);
+            pair.drbd.link(true);
             String::new()
         }
         Do::Crash(s) => {
@@ -278,7 +278,7 @@ async fn an_interrupted_sync_goes_on_where_it_was() {
         "ten blocks a tick, about one second: {left} left"
     );
     let began = Instant::now();
-    pair.world.link(true);
+    pair.drbd.link(true);
     pair.quiet().await;
     assert!(
         began.elapsed() < Duration::from_millis(1400),
@@ -308,7 +308,7 @@ async fn an_open_device_holds_its_primary() {
     drop(device);
     pair.kernel(EAST).secondary(RESOURCE).await.unwrap();
     assert!(
-        pair.world
+        pair.drbd
             .open("east", "n1", crate::pair::MINOR, "qemu")
             .is_err(),
         "a Secondary cannot be opened"
@@ -322,7 +322,7 @@ async fn a_write_is_acknowledged_only_when_the_peer_has_it_or_is_gone() {
     device.write(1, block("one")).await.unwrap();
     assert_eq!(pair.volume(WEST).read(1), Some(block("one")));
 
-    pair.world.link(false);
+    pair.drbd.link(false);
     let began = Instant::now();
     device.write(2, block("two")).await.unwrap();
     assert_eq!(
@@ -333,7 +333,7 @@ async fn a_write_is_acknowledged_only_when_the_peer_has_it_or_is_gone() {
     assert_eq!(pair.volume(WEST).read(2), None);
     assert_eq!(pair.state(EAST).await.out_of_sync_bytes, BLOCK_BYTES as i64);
 
-    pair.world.link(true);
+    pair.drbd.link(true);
     pair.quiet().await;
     assert_eq!(pair.volume(WEST).read(2), Some(block("two")));
 
@@ -445,11 +445,11 @@ async fn a_device_grows_when_both_sides_have_room_and_see_each_other() {
     pair.volume(WEST).grow(16 * BLOCK_BYTES as u64);
     pair.adjust(WEST).await;
     assert_eq!(size(EAST).await, 8, "a Secondary does not decide it");
-    pair.world.link(false);
+    pair.drbd.link(false);
     sleep(Duration::from_secs(10)).await;
     pair.adjust(EAST).await;
     assert_eq!(size(EAST).await, 8, "the two are apart");
-    pair.world.link(true);
+    pair.drbd.link(true);
     pair.quiet().await;
     pair.adjust(EAST).await;
     for side in [EAST, WEST] {

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_lab::drbd::Device;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_core::drbd::model::ResourceState;
+use farshore_site_recovery_lab::drbd::Device;
 use proptest::prelude::*;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -85,11 +85,7 @@ impl Story {
     fn open(&mut self) {
         if self.device.is_none() {
             for (side, cluster) in [(EAST, "east"), (WEST, "west")] {
-                if let Ok(device) = self
-                    .pair
-                    .world
-                    .open(cluster, "n1", crate::pair::MINOR, "vm")
-                {
+                if let Ok(device) = self.pair.drbd.open(cluster, "n1", crate::pair::MINOR, "vm") {
                     self.device = Some((side, device));
                     return;
                 }
@@ -128,9 +124,7 @@ impl Story {
                         let side = self.device.as_ref().map_or(EAST, |(side, _)| *side);
                         let cluster = ["east", "west"][side];
                         if let Ok(device) =
-                            self.pair
-                                .world
-                                .open(cluster, "n1", crate::pair::MINOR, "vm")
+                            self.pair.drbd.open(cluster, "n1", crate::pair::MINOR, "vm")
                         {
                             let at = *at;
                             self.sent.spawn(async move {
@@ -142,8 +136,8 @@ impl Story {
                     }
                 }
             }
-            Op::Cut => self.pair.world.link(false),
-            Op::Heal => self.pair.world.link(true),
+            Op::Cut => self.pair.drbd.link(false),
+            Op::Heal => self.pair.drbd.link(true),
             Op::Crash(side) => {
                 self.pair.crash(*side);
                 if self.device.as_ref().is_some_and(|(on, _)| on == side) {
@@ -221,7 +215,7 @@ impl Story {
                 .iter()
                 .any(|s| s.connection_state == ConnectionState::Connected)
         });
-        !(answers && self.pair.world.link_is_up())
+        !(answers && self.pair.drbd.link_is_up())
     }
 
     async fn never_two_connected_primaries(&self) -> Result<(), TestCaseError> {
@@ -245,7 +239,7 @@ impl Story {
     /// Everything repaired: links, nodes, roles; split brain resolved in favour of east.
     async fn repair(&mut self) {
         self.device = None;
-        self.pair.world.link(true);
+        self.pair.drbd.link(true);
         for side in [EAST, WEST] {
             self.pair.boot(side);
         }

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use farshore_lab::guest::{self, Disk, Ledger};
-use farshore_lab::guests::Guests;
 use farshore_lab::storage::{BLOCK_BYTES, Volume};
+use farshore_site_recovery_lab::guest::{self, Disk, Ledger};
+use farshore_site_recovery_lab::guests::Guests;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -43,7 +43,7 @@ async fn a_guest_continues_its_numbers_and_wraps_around_its_ring() {
     let verdict = verdict(&ledger, &volume);
     assert_eq!(verdict.acknowledged, 40);
     assert_eq!((verdict.present, verdict.highest), (30, 40));
-    assert!(verdict.is_whole());
+    assert!(verdict.is_complete());
     let gaps = ledger.gaps("shop/db01");
     assert_eq!(gaps.len(), 1);
     assert!((9..=10).contains(&(gaps[0].to - gaps[0].from).as_secs()));
@@ -99,7 +99,7 @@ async fn a_vm_that_moves_with_the_primary_loses_nothing() {
     for side in [EAST, WEST] {
         let verdict = verdict(&ledger, &pair.volume(side));
         assert!(
-            verdict.is_whole() && verdict.acknowledged > 80,
+            verdict.is_complete() && verdict.acknowledged > 80,
             "{verdict:?}"
         );
     }
@@ -114,7 +114,7 @@ async fn a_forced_move_to_a_side_that_was_cut_off_is_found_out() {
         &ledger,
     )
     .await;
-    pair.world.link(false);
+    pair.drbd.link(false);
     sleep(Duration::from_secs(7)).await;
     run_for(
         3,
@@ -129,7 +129,7 @@ async fn a_forced_move_to_a_side_that_was_cut_off_is_found_out() {
         &ledger,
     )
     .await;
-    assert!(!verdict(&ledger, &pair.volume(WEST)).is_whole());
+    assert!(!verdict(&ledger, &pair.volume(WEST)).is_complete());
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use farshore_agent::kernel::SharedKernel;
-use farshore_api::drbd::{ConnectionState, Protocol, ReplicationState};
-use farshore_lab::drbd::{Device, Options, World};
 use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
+use farshore_site_recovery_api::drbd::{ConnectionState, Protocol, ReplicationState};
 use farshore_site_recovery_core::drbd::model::{Host, ResourceConfig, ResourceState};
+use farshore_site_recovery_lab::drbd::{Device, Drbd, Options};
 use tokio_util::sync::CancellationToken;
 
 pub const RESOURCE: &str = "drbd-shop-db01-1a2b3c4d";
@@ -19,7 +19,7 @@ pub const WEST: usize = 1;
 const CLUSTERS: [&str; 2] = ["east", "west"];
 
 pub struct Pair {
-    pub world: World,
+    pub drbd: Drbd,
     pub storage: Storage,
     kernels: [SharedKernel; 2],
     _stop: tokio_util::sync::DropGuard,
@@ -48,10 +48,10 @@ impl Pair {
             }
         }
         let stop = CancellationToken::new();
-        let world = World::new(storage.clone(), options, stop.clone());
-        let kernels = CLUSTERS.map(|cluster| world.kernel(cluster, "n1"));
+        let drbd = Drbd::new(storage.clone(), options, stop.clone());
+        let kernels = CLUSTERS.map(|cluster| drbd.kernel(cluster, "n1"));
         let pair = Self {
-            world,
+            drbd,
             storage,
             kernels,
             _stop: stop.drop_guard(),
@@ -135,17 +135,15 @@ impl Pair {
     }
 
     pub fn open(&self, side: usize) -> Device {
-        self.world
-            .open(CLUSTERS[side], "n1", MINOR, "qemu")
-            .unwrap()
+        self.drbd.open(CLUSTERS[side], "n1", MINOR, "qemu").unwrap()
     }
 
     pub fn crash(&self, side: usize) {
-        self.world.set_node(CLUSTERS[side], "n1", false);
+        self.drbd.set_node(CLUSTERS[side], "n1", false);
     }
 
     pub fn boot(&self, side: usize) {
-        self.world.set_node(CLUSTERS[side], "n1", true);
+        self.drbd.set_node(CLUSTERS[side], "n1", true);
     }
 
     /// Waits until both sides are connected and no sync runs.

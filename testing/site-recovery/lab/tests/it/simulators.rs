@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_lab::bench::quiet_options;
-use farshore_lab::lab::{Lab, apply};
-use farshore_lab::sim::vm_resource;
-use farshore_lab::story::{User, Vm, eventually};
+use farshore_lab::lab::LabOptions;
+use farshore_lab::lab::apply;
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::kubevirt::vm_resource;
+use farshore_site_recovery_lab::user::{User, Vm};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod};
@@ -14,8 +16,8 @@ use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-async fn bare() -> Lab {
-    Lab::bare(quiet_options(7), CancellationToken::new())
+async fn bare() -> SiteRecoveryLab {
+    SiteRecoveryLab::bare(LabOptions::virtual_time(7), CancellationToken::new())
         .await
         .unwrap()
 }
@@ -32,7 +34,7 @@ async fn a_vm_runs_on_its_disks_and_stops_when_asked() {
     assert!(
         verdicts
             .values()
-            .all(|v| v.acknowledged > 10 && v.present == v.acknowledged && v.is_whole()),
+            .all(|v| v.acknowledged > 10 && v.present == v.acknowledged && v.is_complete()),
         "{verdicts:?}"
     );
 
@@ -88,7 +90,7 @@ async fn a_vm_that_shall_run_is_started_again_after_its_node_lost_power() {
             .await
             .unwrap()
             .values()
-            .all(|v| v.is_whole())
+            .all(|v| v.is_complete())
     );
 }
 
@@ -196,7 +198,7 @@ async fn a_lost_site_does_not_answer_and_comes_back_as_it_was() {
             .await
             .unwrap()
             .values()
-            .all(|v| v.is_whole())
+            .all(|v| v.is_complete())
     );
     let machines: Api<DynamicObject> =
         Api::namespaced_with(lab.cluster("east").admin.clone(), "shop", &vm_resource());
@@ -214,7 +216,7 @@ async fn a_lost_site_does_not_answer_and_comes_back_as_it_was() {
 /// A kill must be a crash: what a process has started by itself ends with it.
 #[tokio::test(start_paused = true)]
 async fn a_killed_process_leaves_no_task_behind() {
-    let lab = Lab::start(quiet_options(1), CancellationToken::new())
+    let lab = SiteRecoveryLab::start(LabOptions::virtual_time(1), CancellationToken::new())
         .await
         .unwrap();
     User::new(&lab, "metro").create_zone().await.unwrap();

@@ -1,48 +1,16 @@
 //! Every API server answers 3 s late: no process restarts, and failovers complete.
 
 use anyhow::Result;
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{FailoverRequest, ProtectionRequest, ProtectionZone};
-use farshore_lab::lab::{CLUSTERS, Lab};
-use farshore_lab::story::{User, Vm, has_condition};
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
-use kube::{Api, ResourceExt};
+use farshore_lab::topology::CLUSTERS;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::{User, Vm, has_condition};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use crate::setting::{options, pass};
-
-pub(crate) async fn slow_down(lab: &Lab) -> Result<()> {
-    for cluster in CLUSTERS {
-        lab.inject(&format!("slow {cluster} 3000").parse().unwrap())
-            .await?;
-    }
-    Ok(())
-}
-
-pub(crate) async fn assert_no_restarts(lab: &Lab, clusters: &[&str]) -> Result<()> {
-    for cluster in clusters {
-        let pods: Api<Pod> = Api::all(lab.cluster(cluster).admin.clone());
-        for pod in pods.list(&ListParams::default()).await? {
-            let restarts = lab.processes.restarts(&pod.uid().unwrap_or_default());
-            assert_eq!(restarts, 0, "{} on {cluster}", pod.name_any());
-        }
-    }
-    Ok(())
-}
-
-/// Waits for up to an hour. The simulated peers are as slow as the operators, so the stories' own timeouts are too short.
-pub(crate) async fn until(what: &str, holds: impl AsyncFn() -> Result<bool>) -> Result<()> {
-    for _ in 0..360 {
-        if holds().await? {
-            return Ok(());
-        }
-        pass(7).await;
-    }
-    anyhow::bail!("{what} did not happen within an hour")
-}
+use farshore_lab::scenario::{assert_no_restarts, options, pass, slow_down, until};
 
 async fn zone_is_ready(user: &User<'_>) -> Result<bool> {
     let zone = user.api::<ProtectionZone>().get("metro").await?;
@@ -67,7 +35,7 @@ async fn fail_over(user: &User<'_>, kind: &str, target: &str, vm: &Vm) -> Result
     user.vm_runs(target, vm).await?;
     for (disk, verdict) in user.verify(target, vm).await? {
         assert!(
-            verdict.is_whole() && verdict.present > 0,
+            verdict.is_complete() && verdict.present > 0,
             "{disk}: {verdict:?}"
         );
     }
@@ -76,7 +44,7 @@ async fn fail_over(user: &User<'_>, kind: &str, target: &str, vm: &Vm) -> Result
 
 #[tokio::test(start_paused = true)]
 async fn a_zone_installs_and_protects_a_vm() -> Result<()> {
-    let lab = Lab::start(options(), CancellationToken::new()).await?;
+    let lab = SiteRecoveryLab::start(options(), CancellationToken::new()).await?;
     let user = User::new(&lab, "metro");
     let vms = [Vm::new("shop", "db01", 1, 32)];
     user.create_vm("east", &vms[0]).await?;
@@ -97,7 +65,7 @@ async fn a_zone_installs_and_protects_a_vm() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn a_planned_and_an_unplanned_failover_complete() -> Result<()> {
-    let lab = Lab::start(options(), CancellationToken::new()).await?;
+    let lab = SiteRecoveryLab::start(options(), CancellationToken::new()).await?;
     let user = User::new(&lab, "metro");
     let vms = [Vm::new("shop", "db01", 1, 32)];
     user.create_zone().await?;

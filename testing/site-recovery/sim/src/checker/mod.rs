@@ -3,34 +3,37 @@
 //! The last line of defence (a disk that is not Primary cannot be opened) hides what the lines before
 //! it let through. So the order of the steps is checked too, not only their outcome.
 
-mod copies;
-mod splits;
+mod model;
+mod replicas;
+mod split_brain;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, taints};
 use farshore_apiserver::Commit;
-use farshore_lab::guest::Verdict;
-use farshore_lab::guests::Guests;
 use farshore_lab::storage::Storage;
-use farshore_lab::story::Vm;
 use farshore_runtime::Clock;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, taints};
+use farshore_site_recovery_lab::guest::Verdict;
+use farshore_site_recovery_lab::guests::Guests;
+use farshore_site_recovery_lab::user::Vm;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use crate::model::{Model, key, number, text};
-use crate::outcome::Violation;
-use crate::schedule::{Group, Stem, other};
-use crate::trace::Trace;
+use self::model::ZoneModel;
+use crate::schedule::{Checkpoint, Group};
+use farshore_lab::topology::peer_of;
+use farshore_sim::model::{key, number, text};
+use farshore_sim::outcome::Violation;
+use farshore_sim::trace::Trace;
 
-/// Time for a rollback, after the budget.
+/// Time for a rollback, after the timeout.
 const ROLLBACK_SECONDS: i64 = 60;
 /// Longest pause of the manager between two tries, and some.
 const GRACE_SECONDS: i64 = 90;
 /// Deletions of these on a site are what the invariant about the unknown is about: nobody asked.
-const PRECIOUS: [&str; 5] = [
+const NEVER_DELETED: [&str; 5] = [
     "DRBDResource",
     "DRBDVolume",
     "PersistentVolumeClaim",
@@ -43,13 +46,13 @@ const PRECIOUS: [&str; 5] = [
 pub struct Checker(Arc<Mutex<Inner>>);
 
 struct Inner {
-    /// Rings when a promise is broken.
+    /// Rings when an invariant is violated.
     alarm: Arc<Notify>,
     clock: Clock,
     guests: Guests,
     storage: Storage,
     trace: Trace,
-    model: Model,
+    model: ZoneModel,
     /// Each VM, as `namespace/name`, with the name of its group.
     vms: BTreeMap<String, (String, Vm)>,
     /// When the hub or the manager is kept from working, in order.
@@ -64,21 +67,21 @@ struct Inner {
     withdrawn: Vec<Value>,
     /// Epochs at which a side has reported a role: cluster, resource, role, epoch.
     reported: BTreeSet<(String, String, String, i64)>,
-    /// Groups of which a person has left a site that still ran, or held more than the other.
+    /// Groups of which a user has left a site that still ran, or held more than the other.
     left_behind: BTreeSet<String>,
-    /// Groups that a person has moved without the word of the site that they left.
+    /// Groups that a user has moved without the word of the site that they left.
     moved_alone: BTreeSet<String>,
-    /// Where people have given up the standby of a VM with its node: cluster, namespace.
+    /// Where users have given up the standby of a VM with its node: cluster, namespace.
     given_up: BTreeSet<(String, String)>,
-    /// VMs of which a person has chosen a side after a split brain.
+    /// VMs of which a user has chosen a side after a split brain.
     chosen: BTreeSet<String>,
     /// What each side has said that the other lacks: cluster, VM, bytes in words.
     differed: BTreeSet<(String, String, String)>,
     /// When the copies were last compared with what is said of them.
     compared: Timestamp,
-    /// Whether a person takes quorum taints off right now: what they do is their decision.
+    /// Whether a user takes quorum taints off right now: what they do is their decision.
     by_hand: bool,
-    /// Whether people unprotect everything: what protection made may go then.
+    /// Whether users unprotect everything: what protection made may go then.
     unprotecting: bool,
     /// Violations of the guests that were told already.
     told: usize,
@@ -86,8 +89,14 @@ struct Inner {
 }
 
 impl Checker {
-    /// A checker of a history.
-    pub fn new(stem: &Stem, clock: Clock, guests: Guests, storage: Storage, trace: Trace) -> Self {
+    /// A checker of a run.
+    pub fn new(
+        checkpoint: &Checkpoint,
+        clock: Clock,
+        guests: Guests,
+        storage: Storage,
+        trace: Trace,
+    ) -> Self {
         let of = |g: &Group| {
             let name = g.name.clone();
             g.machines()
@@ -100,8 +109,8 @@ impl Checker {
             guests,
             storage,
             trace,
-            model: Model::default(),
-            vms: stem.groups.iter().flat_map(of).collect(),
+            model: ZoneModel::default(),
+            vms: checkpoint.groups.iter().flat_map(of).collect(),
             hindered: Vec::new(),
             ran: BTreeMap::new(),
             paused: BTreeMap::new(),
@@ -121,18 +130,18 @@ impl Checker {
         })))
     }
 
-    /// Whether a person has left a site of this group that still ran, or held more than the other: two sides
+    /// Whether a user has left a site of this group that still ran, or held more than the other: two sides
     /// may run then, and writes may be lost.
     pub fn was_left_behind(&self, group: &str) -> bool {
         self.lock().left_behind.contains(group)
     }
 
-    /// Says whether a person takes quorum taints off from now on.
+    /// Says whether a user takes quorum taints off from now on.
     pub fn by_hand(&self, on: bool) {
         self.lock().by_hand = on;
     }
 
-    /// Says whether people unprotect everything from now on.
+    /// Says whether users unprotect everything from now on.
     pub fn unprotecting(&self, on: bool) {
         self.lock().unprotecting = on;
     }
@@ -170,7 +179,7 @@ impl Checker {
         inner.look(cluster, commit);
         inner.model.take(cluster, commit.object, commit.deleted);
         inner.guests_on_one_side();
-        inner.copies_are_as_told();
+        inner.replicas_match_their_status();
     }
 
     /// Something that was found otherwise.
@@ -178,7 +187,7 @@ impl Checker {
         self.lock().broken(invariant, what);
     }
 
-    /// Waits until a promise is broken.
+    /// Waits until an invariant is violated.
     pub async fn alarm(&self) {
         let alarm = self.lock().alarm.clone();
         alarm.notified().await;
@@ -221,7 +230,7 @@ impl Checker {
     }
 }
 
-/// When a failover must have ended whose budget ends at `deadline`. Each time in which the hub or the manager
+/// When a failover must have ended whose timeout ends at `deadline`. Each time in which the hub or the manager
 /// is kept from working puts it off.
 fn latest_end(deadline: Timestamp, hindered: &[(Timestamp, Timestamp)]) -> Timestamp {
     let spare = SignedDuration::from_secs(ROLLBACK_SECONDS + GRACE_SECONDS);
@@ -257,7 +266,8 @@ impl Inner {
             return;
         }
         let text = format!("{:.4} {what}", self.trace.seconds());
-        self.trace.did(&format!("VIOLATION of {invariant}: {what}"));
+        self.trace
+            .event(&format!("VIOLATION of {invariant}: {what}"));
         let invariant = invariant.into();
         self.violations.push(Violation { invariant, text });
         self.alarm.notify_one();
@@ -269,7 +279,7 @@ impl Inner {
         of_group.map(|(vm, _)| vm.clone()).collect()
     }
 
-    /// Every failover ends within its budget, whatever dies on the sites.
+    /// Every failover ends within its timeout, whatever dies on the sites.
     fn ends_in_time(&mut self) {
         let now = self.clock.now();
         let late = self.model.all("hub", "FailoverRequest").find_map(|f| {
@@ -277,7 +287,7 @@ impl Inner {
             let late = !ended(f) && now > latest_end(deadline, &self.hindered);
             late.then(|| {
                 format!(
-                    "FailoverRequest {} is {} although its budget ended at {deadline}: {}",
+                    "FailoverRequest {} is {} although it timed out at {deadline}: {}",
                     key(f),
                     text(f, "/status/state"),
                     text(f, "/status/message"),
@@ -309,16 +319,16 @@ impl Inner {
     fn look(&mut self, cluster: &str, commit: &Commit<'_>) {
         let object = commit.object;
         if cluster != "hub" {
-            self.nothing_precious_goes(cluster, commit);
+            self.nothing_is_deleted(cluster, commit);
         }
         match (cluster, text(object, "/kind"), commit.previous) {
             ("hub", "ProtectionRequest", Some(before)) => {
                 self.flips_when_stopped(before, object);
                 self.protected_when_copied(object);
-                self.people_chose(object);
+                self.note_user_choices(object);
                 self.conditions_speak_of_the_spec(before, object);
-                self.splits_are_made_by_people(before, object);
-                self.both_histories_are_told(object);
+                self.split_brain_needs_a_forced_failover(before, object);
+                self.both_sides_are_reported(object);
             }
             ("hub", "FailoverRequest", Some(_)) if commit.deleted => {
                 self.withdrawn.push(object.clone());
@@ -350,7 +360,7 @@ impl Inner {
 
     /// Unknown is not absent: no object of a protected VM is deleted, for nobody asked for it. One that is
     /// unprotected keeps itself and its own disks where it runs.
-    fn nothing_precious_goes(&mut self, cluster: &str, commit: &Commit<'_>) {
+    fn nothing_is_deleted(&mut self, cluster: &str, commit: &Commit<'_>) {
         let kind = text(commit.object, "/kind");
         let leaving = !text(commit.object, "/metadata/deletionTimestamp").is_empty();
         let theirs = !self.unprotecting || self.is_users(cluster, kind, &key(commit.object));
@@ -359,7 +369,7 @@ impl Inner {
         if of_a_test(commit.object) || self.given_up.contains(&given_up) || is_left(commit.object) {
             return;
         }
-        if PRECIOUS.contains(&kind) && (commit.deleted || leaving) && theirs {
+        if NEVER_DELETED.contains(&kind) && (commit.deleted || leaving) && theirs {
             let what = format!("{kind} {} on {cluster} is deleted", key(commit.object));
             self.broken("unknown-is-not-absent", &what);
         }
@@ -408,7 +418,7 @@ impl Inner {
         let stopped = told.is_some_and(|m| text(m, "/spec/desiredState") == "stopped");
         if running || !stopped {
             let what = format!(
-                "sourceCluster of {} changes from {from} to {to} while its VM {} and its group there is told to be {}",
+                "sourceCluster of {} changes from {from} to {to} while its VM {} and the desired state of its group there is {}",
                 key(after),
                 if running { "runs" } else { "is off" },
                 told.map_or("(no mirror)", |m| text(m, "/spec/desiredState")),
@@ -443,7 +453,7 @@ impl Inner {
         });
         if unseen {
             let what = format!(
-                "{} is called Protected for generation {generation} before {source} was seen Primary at epoch {epoch}",
+                "{} reports Protected for generation {generation} before {source} was seen Primary at epoch {epoch}",
                 key(after)
             );
             self.broken("conditions-speak-of-the-spec", &what);
@@ -464,7 +474,7 @@ impl Inner {
             && conditions.into_iter().flatten().any(denied)
         {
             let what = format!(
-                "{} is moved with DataAtRisk=False, but {lack}",
+                "{} failed over with DataAtRisk=False, but {lack}",
                 key(request)
             );
             self.broken("data-at-risk-is-true", &what);
@@ -496,10 +506,10 @@ impl Inner {
         if answered_for(after) == Some(epoch) {
             return;
         }
-        let peer = other(cluster);
+        let peer = peer_of(cluster);
         let there = self.model.get(peer, "DRBDResource", &name);
         if there.is_some_and(|p| text(p, "/spec/role") == "Primary") {
-            let what = format!("{name} is told to be Primary on {cluster} and on {peer}");
+            let what = format!("{name} is set to Primary on {cluster} and on {peer}");
             self.broken("roles", &what);
         }
         let secondary = self
@@ -508,7 +518,7 @@ impl Inner {
             .any(|(c, n, role, e)| c == peer && *n == name && role == "Secondary" && *e >= epoch);
         if !secondary {
             let what = format!(
-                "{name} is told to be Primary on {cluster} at epoch {epoch} before {peer} has reported Secondary"
+                "{name} is set to Primary on {cluster} at epoch {epoch} before {peer} has reported Secondary"
             );
             self.broken("roles", &what);
         }
@@ -525,12 +535,12 @@ impl Inner {
             text(after, "/metadata/namespace"),
             text(after, "/metadata/name"),
         );
-        let peer = other(cluster);
+        let peer = peer_of(cluster);
         let there = self.model.get(peer, "ProtectionGroup", &key(after));
         let holder = self.model.holder(namespace, group);
         let unplanned = holder.is_some_and(|f| text(f, "/spec/failoverType") == "unplanned");
         if there.is_some_and(|m| told(m) == "running") && !unplanned {
-            let what = format!("group {group} is told to run on {cluster} and on {peer}");
+            let what = format!("group {group} is set to run on {cluster} and on {peer}");
             self.broken("start-on-one-side", &what);
         }
         let by_failover = self
@@ -582,7 +592,7 @@ impl Inner {
             });
             if let Some(early) = early {
                 let what = format!(
-                    "FailoverRequest {} lets go of its lock in {}",
+                    "FailoverRequest {} releases its lock in {}",
                     key(early),
                     text(early, "/status/state")
                 );
@@ -642,14 +652,14 @@ impl Inner {
         if movers.is_empty() || movers.iter().any(|(_, forced)| *forced) {
             return;
         }
-        let hurt = self.vms.iter().find(|(vm, (group, _))| {
+        let faulty = self.vms.iter().find(|(vm, (group, _))| {
             let (of, name) = vm.split_once('/').unwrap_or_default();
             let here = self.model.resource(cluster, of, name);
             !movers.iter().any(|(moved, _)| *moved == **group)
                 && self.guests.places(vm).iter().any(|c| c == cluster)
                 && here.is_some_and(|r| text(r, "/spec/nodeName") == node)
         });
-        if let Some((vm, _)) = hurt {
+        if let Some((vm, _)) = faulty {
             let what = format!("quorum taints of {node} are removed while {vm} runs there");
             self.broken("taints-with-care", &what);
         }

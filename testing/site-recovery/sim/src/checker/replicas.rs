@@ -1,19 +1,19 @@
-//! What is said of the copies, and what becomes of them: compared with the bytes that the disks hold.
+//! Checks the reported state of replicas against the bytes on their disks.
 
-use farshore_api::meta::annotations;
-use farshore_lab::guest::Verdict;
-use farshore_lab::story::Vm;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_lab::guest::Verdict;
+use farshore_site_recovery_lab::user::Vm;
 use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::Inner;
-use crate::model::{key, text};
-use crate::schedule::other;
+use farshore_lab::topology::peer_of;
+use farshore_sim::model::{key, text};
 
 /// Within how long a copy that falls behind is told of: a look at the replication, and a write.
-const UNTOLD_SECONDS: i64 = 30;
+const REPORT_DELAY_SECONDS: i64 = 30;
 /// Most writes of a guest to a disk in that time.
-const UNTOLD_WRITES: u64 = 60;
+const REPORT_DELAY_WRITES: u64 = 60;
 /// How often copies are compared with what is said of them.
 const COMPARED_SECONDS: i64 = 5;
 
@@ -32,23 +32,23 @@ impl Inner {
         if !self.protected.insert(uid) || left {
             return;
         }
-        let peer = other(text(after, "/spec/sourceCluster"));
+        let peer = peer_of(text(after, "/spec/sourceCluster"));
         let of_some_moment = |copy: &Verdict| {
             let first = copy.missing.first();
             first.is_none_or(|n| copy.highest > 0 && *n > copy.highest)
         };
         if let Some(lack) = self.lack(after, peer, of_some_moment) {
-            let what = format!("{} is called Protected, but {lack}", key(after));
+            let what = format!("{} reports Protected, but {lack}", key(after));
             self.broken("protected-is-true", &what);
         }
     }
 
-    /// Notes what people have decided about a VM.
-    pub(super) fn people_chose(&mut self, request: &Value) {
+    /// Notes what users have decided about a VM.
+    pub(super) fn note_user_choices(&mut self, request: &Value) {
         let notes = &request["metadata"]["annotations"];
         let namespace = text(request, "/spec/vmNamespace");
         if notes[annotations::REPLACE_NODE].is_string() {
-            let standby = other(text(request, "/spec/sourceCluster"));
+            let standby = peer_of(text(request, "/spec/sourceCluster"));
             self.given_up.insert((standby.into(), namespace.into()));
         }
         if notes[annotations::RESOLVE_SPLIT_BRAIN].is_string() {
@@ -58,14 +58,14 @@ impl Inner {
     }
 
     /// A copy that is said to lack nothing lacks no more than the writes of the last moments.
-    pub(super) fn copies_are_as_told(&mut self) {
+    pub(super) fn replicas_match_their_status(&mut self) {
         let now = self.clock.now();
         if now.duration_since(self.compared) < SignedDuration::from_secs(COMPARED_SECONDS) {
             return;
         }
         self.compared = now;
         // Whoever cannot look or write cannot tell.
-        let spare = SignedDuration::from_secs(UNTOLD_SECONDS);
+        let spare = SignedDuration::from_secs(REPORT_DELAY_SECONDS);
         let mut hindered = self.hindered.iter();
         if hindered.any(|(from, to)| *from <= now && now <= *to + spare) {
             return;
@@ -81,8 +81,8 @@ impl Inner {
                 return None;
             }
             let claims = machine.disks.iter().map(|(claim, _)| claim);
-            let old = claims.filter(|claim| !self.has_recent(&vm, machine, claim, other(&place)));
-            old.map(|claim| format!("disk {claim} of {vm} on {} is said to lack nothing, and lacks what was written for {UNTOLD_SECONDS} s", other(&place))).next()
+            let old = claims.filter(|claim| !self.has_recent(&vm, machine, claim, peer_of(&place)));
+            old.map(|claim| format!("disk {claim} of {vm} on {} reports an RPO of 0, but lacks the writes of {REPORT_DELAY_SECONDS} s", peer_of(&place))).next()
         });
         if let Some(late) = late {
             self.broken("up-to-date-is-true", &late);
@@ -96,7 +96,7 @@ impl Inner {
         let key = format!("{}/{claim}", machine.namespace);
         let bound = self.model.get(peer, "PersistentVolumeClaim", &key);
         let volume = bound.and_then(|c| self.storage.volume(peer, text(c, "/spec/volumeName")));
-        let Some(number) = last.checked_sub(UNTOLD_WRITES).filter(|n| *n > 0) else {
+        let Some(number) = last.checked_sub(REPORT_DELAY_WRITES).filter(|n| *n > 0) else {
             return true;
         };
         volume.is_some_and(|v| ledger.holds(vm, claim, number, |block| v.read(block), v.blocks()))

@@ -1,11 +1,11 @@
-//! Both sides of a VM have written: who makes that so, what is told of it, and whose data is kept.
+//! Checks split brains: what may cause one, what is reported, and whose data is kept.
 
-use farshore_api::meta::annotations;
 use farshore_common::words;
+use farshore_site_recovery_api::meta::annotations;
 use serde_json::Value;
 
 use super::Inner;
-use crate::model::{key, number, text};
+use farshore_sim::model::{key, number, text};
 
 /// The words of a split brain, if there is one.
 fn split(request: &Value) -> Option<&str> {
@@ -16,21 +16,24 @@ fn split(request: &Value) -> Option<&str> {
 
 impl Inner {
     /// Only who leaves a site without its word makes a split brain: that may hold a write that nobody was told of, too.
-    pub(super) fn splits_are_made_by_people(&mut self, before: &Value, after: &Value) {
+    pub(super) fn split_brain_needs_a_forced_failover(&mut self, before: &Value, after: &Value) {
         let group = text(after, "/spec/vmNamespace");
         if split(after).is_some() && split(before).is_none() && !self.moved_alone.contains(group) {
-            let what = format!("{} has a split brain that nobody asked for", key(after));
+            let what = format!(
+                "{} has a split brain without an unplanned failover",
+                key(after)
+            );
             self.broken("no-split-brain", &what);
         }
     }
 
-    /// What one side has written is given up only when a person has chosen the other.
+    /// What one side has written is given up only when a user has chosen the other.
     pub(super) fn nothing_is_given_up_alone(&mut self, cluster: &str, resource: &Value) {
         let choice = &resource["metadata"]["annotations"][annotations::RESOLVE_SPLIT_BRAIN];
         let vm = vm_of(resource);
         if choice.is_string() && !self.chosen.contains(&vm) {
             let what = format!(
-                "{} on {cluster} is told to give up data that no person gave up",
+                "{} on {cluster} is set to discard data without a user's choice",
                 key(resource)
             );
             self.broken("a-person-gives-up", &what);
@@ -45,7 +48,7 @@ impl Inner {
     }
 
     /// Who chooses a side is told what each has written.
-    pub(super) fn both_histories_are_told(&mut self, request: &Value) {
+    pub(super) fn both_sides_are_reported(&mut self, request: &Value) {
         let Some(told) = split(request) else { return };
         let vm = format!(
             "{}/{}",
@@ -61,19 +64,21 @@ impl Inner {
                 || said.any(|(_, _, bytes)| told.contains(&format!("cluster {cluster} {bytes}")))
         };
         if let Some(cluster) = ["east", "west"].into_iter().find(|c| !is_told(c)) {
-            let what = format!("nobody hears what {vm} wrote on {cluster} while apart: {told}");
+            let what = format!(
+                "the SplitBrain condition omits what {vm} wrote on {cluster} while disconnected: {told}"
+            );
             self.broken("both-histories", &what);
         }
     }
 
-    /// The side that a person has chosen is not written over.
+    /// The side that a user has chosen is not written over.
     pub(super) fn the_chosen_side_is_kept(&mut self, cluster: &str, resource: &Value) {
         let choice = &resource["metadata"]["annotations"][annotations::RESOLVE_SPLIT_BRAIN];
         let volumes = resource["status"]["volumes"].as_array();
         let mut volumes = volumes.into_iter().flatten();
         if choice == cluster && volumes.any(|v| v["replicationState"] == "SyncTarget") {
             let what = format!(
-                "{} on {cluster} was chosen and gets the data of the other side",
+                "{} on {cluster} was chosen, but is overwritten by the other side",
                 key(resource)
             );
             self.broken("the-chosen-side-is-kept", &what);

@@ -1,33 +1,34 @@
-//! What people ask for and do, wisely or not.
+//! The actions of users, including their mistakes.
 
 use std::time::Duration;
 
-use farshore_api::meta::annotations;
-use farshore_api::{
+use farshore_lab::topology::node_names;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
 };
-use farshore_lab::sim::{node_names, vmi_resource};
-use farshore_lab::story::{User, Vm};
+use farshore_site_recovery_lab::kubevirt::vmi_resource;
+use farshore_site_recovery_lab::user::{User, Vm};
 use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim};
 use kube::Api;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::World;
-use crate::model::text;
-use crate::schedule::{Hook, What};
+use super::SiteRecoveryRun;
+use crate::schedule::{EventKind, Hook};
+use farshore_sim::model::text;
 
 /// The Secret that a VM refers to, and what it holds.
 pub(super) const KEYS: &str = "keys";
 pub(super) const KEY: &str = "of the door";
 
-impl World<'_> {
+impl SiteRecoveryRun<'_> {
     /// A user asks once, and again for a minute while the hub does not answer.
-    pub(super) async fn ask(&self, what: &What) {
+    pub(super) async fn ask(&self, what: &EventKind) {
         let requests: Api<FailoverRequest> = self.user.api();
         for _ in 0..60 {
             let said = match what {
-                What::FailOver {
+                EventKind::FailOver {
                     name,
                     group,
                     target,
@@ -51,12 +52,12 @@ impl World<'_> {
                     }
                     self.user.apply("hub", &manifest).await.map(|_| ())
                 }
-                What::Abort { name } => {
+                EventKind::Abort { name } => {
                     let abort = Patch::Merge(json!({ "spec": { "abort": true } }));
                     let done = requests.patch(name, &PatchParams::default(), &abort).await;
                     done.map(|_| ()).map_err(Into::into)
                 }
-                What::Delete { name } => {
+                EventKind::Delete { name } => {
                     let done = requests.delete(name, &DeleteParams::default()).await;
                     done.map(|_| ()).map_err(Into::into)
                 }
@@ -66,7 +67,7 @@ impl World<'_> {
                 Ok(()) => return,
                 Err(error) => match error.downcast_ref::<kube::Error>() {
                     Some(kube::Error::Api(status)) if status.code < 500 => {
-                        return self.trace.did(&format!("refused: {}", status.message));
+                        return self.trace.event(&format!("refused: {}", status.message));
                     }
                     _ => tokio::time::sleep(Duration::from_secs(1)).await,
                 },
@@ -75,7 +76,7 @@ impl World<'_> {
     }
 
     /// Makes a TestFailover of a group, or deletes it. Who began one ends it, however long nobody answers.
-    pub(super) async fn rehearse(&self, name: &str, group: Option<&str>) {
+    pub(super) async fn test_failover(&self, name: &str, group: Option<&str>) {
         let tests: Api<TestFailover> = self.user.api();
         for attempt in 1.. {
             let done = match group {
@@ -113,7 +114,7 @@ impl World<'_> {
 
     /// The first VM of a group, and the cluster that has its role.
     fn first_vm(&self, group: &str) -> Option<(Vm, String)> {
-        let group = self.stem.groups.iter().find(|g| g.name == group)?;
+        let group = self.checkpoint.groups.iter().find(|g| g.name == group)?;
         let vm = group.machines().into_iter().next()?;
         let request = format!("{}/{}", self.user.namespace(), vm.name);
         let request = self.checker.object("hub", "ProtectionRequest", &request)?;
@@ -271,7 +272,7 @@ impl World<'_> {
         }
     }
 
-    /// People have the standbys made anew that a node holds, as the condition `NodeLost` advises.
+    /// Users have the standbys made anew that a node holds, as the condition `NodeLost` advises.
     pub(super) async fn give_up(&self, cluster: &str, node: &str) {
         let requests: Api<ProtectionRequest> = self.user.api();
         for request in self.checker.objects("hub", "ProtectionRequest") {
@@ -310,8 +311,8 @@ impl World<'_> {
     /// Puts a quorum taint on all nodes of a cluster, or takes it off.
     pub(super) async fn taint(&self, cluster: &str, on: bool) {
         let nodes: Api<Node> = Api::all(self.lab.cluster(cluster).admin.clone());
-        let quorum = farshore_api::meta::taints::QUORUM[0];
-        for name in node_names(cluster, self.stem.nodes) {
+        let quorum = farshore_site_recovery_api::meta::taints::QUORUM[0];
+        for name in node_names(cluster, self.checkpoint.nodes) {
             for _ in 0..60 {
                 let done = async {
                     let node = nodes.get(&name).await?;

@@ -1,131 +1,109 @@
-//! One history: the lab is started, set up, hurt, healed, and must be well again.
+//! One run: the lab starts, the groups are protected, faults are injected and end, and the zone must become healthy again.
 
-mod farewell;
-mod happen;
-mod people;
-mod recover;
+mod actions;
+mod events;
+mod recovery;
+mod unprotection;
 
 use std::fmt::Display;
 use std::time::Duration;
 
-use farshore_api::{ProtectionZone, names};
-use farshore_lab::drbd;
-use farshore_lab::engine::Engine;
-use farshore_lab::lab::{CLUSTERS, Lab, LabOptions};
-use farshore_lab::sim::Timings;
-use farshore_lab::story::{User, Vm, has_condition};
-use farshore_runtime::{CancellationToken, Clock};
+use farshore_lab::lab::LabOptions;
+use farshore_runtime::CancellationToken;
+use farshore_site_recovery_api::{ProtectionZone, names};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::{User, Vm, has_condition};
 use kube::Api;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::branches::Branches;
 use crate::checker::Checker;
-use crate::model::text;
-use crate::outcome::Outcome;
-use crate::schedule::{Group, Schedule, Stem};
-use crate::trace::Trace;
+use crate::schedule::{Checkpoint, Group, Schedule};
+use farshore_sim::forks::Forks;
+use farshore_sim::model::text;
+use farshore_sim::outcome::{Broken, Outcome};
+use farshore_sim::simulation::lab_options;
+use farshore_sim::trace::{Fields, Trace};
 
 /// Name of the zone.
 const ZONE: &str = "metro";
-/// How long a person waits for anything to come about when nothing is broken any more: retries are a
+/// How long a user waits for anything to come about when nothing is broken any more: retries are a
 /// minute apart, and one thing waits for the other.
-const PATIENCE: Duration = Duration::from_secs(480);
-/// How often a person looks.
-const LOOK: Duration = Duration::from_millis(500);
-/// How often a person helps a group on before giving up on it.
-const HELP: usize = 4;
-/// Time in which a world that is well settles, and for which it must not write then: longer than the minute
+const TIMEOUT: Duration = Duration::from_secs(480);
+/// How often a user looks.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a user helps a group on before giving up on it.
+const MAX_INTERVENTIONS: usize = 4;
+/// Time in which a healthy zone settles, and for which it must not write then: longer than the minute
 /// in which everything is looked at again, and than the 90 s in which a watch that fell silent is noticed.
 const SETTLE: Duration = Duration::from_secs(100);
-/// How often a world is asked for writes meanwhile.
+/// How often its writes are counted meanwhile.
 const LISTEN: Duration = Duration::from_secs(10);
 
-/// A history under way.
-struct World<'a> {
-    stem: &'a Stem,
-    lab: &'a Lab,
+/// A run under way.
+struct SiteRecoveryRun<'a> {
+    checkpoint: &'a Checkpoint,
+    lab: &'a SiteRecoveryLab,
     user: User<'a>,
     checker: Checker,
     trace: Trace,
 }
 
-/// The lab of a history.
-pub(crate) fn options(seed: u64, nodes: usize) -> LabOptions {
-    LabOptions {
-        engine: Engine::Embedded,
-        nodes,
-        dir: None,
-        timings: Timings {
-            guest_write: Duration::from_millis(500),
-            // Each is a write that tells nothing; Leases of nodes last 40 s.
-            node_heartbeat: Duration::from_secs(20),
-            ..Timings::default()
-        },
-        drbd: drbd::Options::default(),
-        clock: Clock::virtual_from(jiff::Timestamp::constant(1_767_225_600, 0)), // 2026-01-01
-        seed,
-        webhooks: false,
-    }
-}
+/// The fields that the log shows of each kind.
+#[rustfmt::skip]
+const FIELDS: Fields = &[
+    ("FailoverRequest", "/spec/targetCluster /status/state /status/message"),
+    ("ProtectionGroup", "/spec/desiredState /status/currentState /status/activeCluster"),
+    ("ProtectionRequest", "/spec/sourceCluster /status/phase"),
+    ("TestFailover", "/status/phase"),
+    ("DRBDResource", "/spec/role /spec/roleEpoch /status/role /status/roleEpoch /status/connectionState /status/diskState /status/message"),
+    ("VirtualMachine", "/spec/runStrategy /status/printableStatus"),
+    ("VirtualMachineInstance", "/status/phase /metadata/deletionTimestamp"),
+];
 
-/// Lets a world come about in the current runtime, whose time must be paused, and go on as each branch
-/// of its own: returns the outcome of a branch in the process of that branch, and nothing in the process
-/// that they come from.
-pub async fn history(stem: &Stem, branches: &mut Branches<Schedule>) -> Option<Outcome> {
-    let trace = Trace::new();
+pub(crate) async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) -> Option<Outcome> {
+    let trace = Trace::new(FIELDS);
     let options = LabOptions {
-        webhooks: stem.webhooks,
-        ..options(stem.seed, stem.nodes)
+        webhooks: checkpoint.webhooks,
+        ..lab_options(checkpoint.seed, checkpoint.nodes)
     };
     let clock = options.clock.clone();
-    let lab = match Lab::start(options, CancellationToken::new()).await {
+    let lab = match SiteRecoveryLab::start(options, CancellationToken::new()).await {
         Ok(lab) => lab,
-        Err(error) => {
-            branches.branch()?;
-            return Some(Outcome::broken("starts", format!("{error:#}")));
-        }
+        Err(error) => return forks.fail_to_start(&error),
     };
     let checker = Checker::new(
-        stem,
+        checkpoint,
         clock,
         lab.guests.clone(),
         lab.storage.clone(),
         trace.clone(),
     );
-    for cluster in CLUSTERS {
-        let (checker, trace) = (checker.clone(), trace.clone());
-        let server = lab.cluster(cluster).server.embedded();
-        server
-            .expect("the engine is Embedded")
-            .observe(move |commit| {
-                trace.changed(cluster, commit);
-                checker.changed(cluster, commit);
-            });
-    }
-    let listener = trace.clone();
-    lab.faults().listen(move |traffic| listener.passed(traffic));
-    let world = World {
-        stem,
+    let observer = checker.clone();
+    trace.observe(&lab, move |cluster, commit| {
+        observer.changed(cluster, commit)
+    });
+    let run = SiteRecoveryRun {
+        checkpoint,
         lab: &lab,
         user: User::new(&lab, ZONE),
         checker: checker.clone(),
         trace: trace.clone(),
     };
-    let grown = world.grow().await;
-    let stem_seconds = trace.seconds();
-    let schedule = branches.branch()?;
-    let lived = match grown {
+    let reached = run.reach_checkpoint().await;
+    let checkpoint_seconds = trace.seconds();
+    let schedule = forks.fork()?;
+    let ended = match reached {
         Ok(()) => tokio::select! {
             biased;
-            // What a broken promise leads to is of no interest, and may have no end.
+            // What a violation leads to is of no interest, and may have no end.
             () = checker.alarm() => Ok(()),
-            lived = world.live(&schedule) => lived,
+            ended = run.run_schedule(&schedule) => ended,
         },
         Err(why) => Err(why),
     };
-    if let Err(why) = lived {
-        checker.broken(why.invariant, &why.text);
+    if let Err(why) = ended {
+        checker.broken(why.0, &why.1);
     }
     let mut lost = lab.guests.ledger().lost();
     lost.retain(|(vm, ..)| !checker.was_left_behind(vm.split('/').next().unwrap_or_default()));
@@ -138,38 +116,29 @@ pub async fn history(stem: &Stem, branches: &mut Branches<Schedule>) -> Option<O
     Some(Outcome {
         violations: checker.violations(),
         seconds: trace.seconds(),
-        stem_seconds,
+        checkpoint_seconds,
         lines: trace.lines(),
     })
 }
 
-/// Why a history cannot go on.
-struct Stuck {
-    invariant: &'static str,
-    text: String,
+fn broken(invariant: &'static str, text: impl Display) -> Broken {
+    (invariant, text.to_string())
 }
 
-fn stuck(invariant: &'static str, text: impl Display) -> Stuck {
-    Stuck {
-        invariant,
-        text: text.to_string(),
-    }
-}
-
-impl World<'_> {
+impl SiteRecoveryRun<'_> {
     /// From nothing until everything is protected.
-    async fn grow(&self) -> Result<(), Stuck> {
-        self.trace.did("setting up");
-        let setup = &self.stem.setup;
-        self.lab.faults().set(self.stem.seed, &setup.faults);
-        let (set_up, ()) = tokio::join!(self.set_up(), self.suffer(setup, Instant::now()));
+    async fn reach_checkpoint(&self) -> Result<(), Broken> {
+        self.trace.event("setting up");
+        let setup = &self.checkpoint.setup;
+        self.lab.faults().set(self.checkpoint.seed, &setup.faults);
+        let (set_up, ()) = tokio::join!(self.set_up(), self.run_phase(setup, Instant::now()));
         set_up?;
-        self.trace.did("everything is protected");
+        self.trace.event("everything is protected");
         Ok(())
     }
 
     /// From then on to the end.
-    async fn live(&self, schedule: &Schedule) -> Result<(), Stuck> {
+    async fn run_schedule(&self, schedule: &Schedule) -> Result<(), Broken> {
         let (begun, drill) = (Instant::now(), &schedule.drill);
         self.lab.faults().set(schedule.seed, &drill.faults);
         let now = self.lab.clock.now();
@@ -177,26 +146,26 @@ impl World<'_> {
         let hindered = drill.hinders_hub().into_iter();
         self.checker
             .hindered(hindered.map(|(from, to)| (at(from), at(to))).collect());
-        self.suffer(drill, begun).await;
+        self.run_phase(drill, begun).await;
         self.heal(drill).await;
         self.recover().await?;
         self.quiet().await?;
         if schedule.proof {
-            self.prove().await?;
+            self.final_failover().await?;
         }
-        match &schedule.farewell {
-            Some(farewell) => self.part(schedule.seed, farewell).await,
+        match &schedule.unprotection {
+            Some(unprotection) => self.unprotection(schedule.seed, unprotection).await,
             None => Ok(()),
         }
     }
 
     /// Waits until `look` is true.
-    async fn until<F, Fut>(&self, what: &str, look: F) -> Result<(), Stuck>
+    async fn until<F, Fut>(&self, what: &str, look: F) -> Result<(), Broken>
     where
         F: Fn() -> Fut,
         Fut: Future<Output = anyhow::Result<bool>>,
     {
-        let limit = Instant::now() + PATIENCE;
+        let limit = Instant::now() + TIMEOUT;
         let mut last = String::new();
         loop {
             match look().await {
@@ -206,17 +175,17 @@ impl World<'_> {
             }
             if Instant::now() >= limit {
                 let text = format!(
-                    "{what} did not happen within {} s{last}",
-                    PATIENCE.as_secs()
+                    "timed out after {} s waiting for {what}{last}",
+                    TIMEOUT.as_secs()
                 );
-                return Err(stuck("converges", text));
+                return Err(broken("converges", text));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Applies a manifest, again and again while the server does not answer.
-    async fn insist(&self, cluster: &str, manifest: &Value) -> Result<(), Stuck> {
+    async fn retry(&self, cluster: &str, manifest: &Value) -> Result<(), Broken> {
         let what = format!("applying {} on {cluster}", text(manifest, "/metadata/name"));
         self.until(&what, || async {
             self.user.apply(cluster, manifest).await?;
@@ -225,51 +194,53 @@ impl World<'_> {
         .await
     }
 
-    async fn set_up(&self) -> Result<(), Stuck> {
+    async fn set_up(&self) -> Result<(), Broken> {
         self.until("creating the zone's credentials", || async {
             self.user.create_credentials().await?;
             Ok(true)
         })
         .await?;
-        self.insist("hub", &self.user.zone_manifest()).await?;
+        self.retry("hub", &self.user.zone_manifest()).await?;
         let zones: Api<ProtectionZone> = self.user.api();
-        self.until("the zone being Ready", || async {
+        self.until("the zone to be Ready", || async {
             let status = zones.get(ZONE).await?.status.unwrap_or_default();
             Ok(has_condition(&status.conditions, "Ready", "True"))
         })
         .await?;
-        for group in &self.stem.groups {
+        for group in &self.checkpoint.groups {
             for manifest in group.machines().iter().flat_map(Vm::manifests) {
-                self.insist(&group.home, &manifest).await?;
+                self.retry(&group.home, &manifest).await?;
             }
             self.protect(group, &group.home).await?;
         }
-        for group in &self.stem.groups {
+        for group in &self.checkpoint.groups {
             let what = format!(
-                "group {} being Ready and running on {}",
+                "group {} to be Ready and running on {}",
                 group.name, group.home
             );
-            self.until(&what, || async { Ok(self.well(group, Some(&group.home))) })
-                .await?;
+            self.until(&what, || async {
+                Ok(self.is_healthy(group, Some(&group.home)))
+            })
+            .await?;
         }
         Ok(())
     }
 
     /// Asks for the protection of a group that runs on `home`.
-    async fn protect(&self, group: &Group, home: &str) -> Result<(), Stuck> {
+    async fn protect(&self, group: &Group, home: &str) -> Result<(), Broken> {
         let vms = group.machines();
         let mode = if group.offline { "Offline" } else { "Online" };
         for vm in &vms {
             let request = self.user.protection_manifest(vm, home, mode);
-            self.insist("hub", &request).await?;
+            self.retry("hub", &request).await?;
         }
         let manifest = self.user.group_manifest(&group.name, &vms);
-        self.insist("hub", &manifest).await
+        self.retry("hub", &manifest).await
     }
 
     /// Whether a group is ready, in sync and runs where its requests say, and there alone. Whoever asks twice a second
     /// asks the checker, which has heard of every change: a server would work on it.
-    fn well(&self, group: &Group, on: Option<&str>) -> bool {
+    fn is_healthy(&self, group: &Group, on: Option<&str>) -> bool {
         let stored = |kind: &str, name: &str| {
             let key = format!("{}/{name}", self.user.namespace());
             let object = self.checker.object("hub", kind, &key);

@@ -1,40 +1,39 @@
-//! A world in which nothing is broken any more is well again, if need be with the help that its messages advise; then it is
-//! quiet, and can do everything once more.
+//! The end of a run. Without faults the zone becomes healthy, if necessary with the fixes that its messages name. Then it
+//! writes nothing, and can fail over once more.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::meta::annotations;
-use farshore_lab::lab::CLUSTERS;
-use farshore_lab::measure::Marks;
+use farshore_lab::bench::Marks;
+use farshore_lab::topology::{CLUSTERS, peer_of};
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::meta::annotations;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::people::{KEY, KEYS};
-use super::{HELP, LISTEN, SETTLE, Stuck, World, stuck};
-use crate::model::{key, text};
+use super::actions::{KEY, KEYS};
+use super::{Broken, LISTEN, MAX_INTERVENTIONS, SETTLE, SiteRecoveryRun, broken};
 use crate::schedule::Group;
+use farshore_sim::model::{key, text};
 
-impl World<'_> {
+impl SiteRecoveryRun<'_> {
     /// Nothing is broken any more: all requests end, and all groups are well, if need be with the
     /// help that the messages advise.
-    pub(super) async fn recover(&self) -> Result<(), Stuck> {
+    pub(super) async fn recover(&self) -> Result<(), Broken> {
         let ends = self
             .until("the end of all failovers", || async {
                 Ok(self.checker.open().is_empty())
             })
             .await;
         if ends.is_err() {
-            return Err(stuck("ends", self.checker.open().join("; ")));
+            return Err(broken("ends", self.checker.open().join("; ")));
         }
-        self.until(
-            "the end of all tests, with nothing left of them",
-            || async { Ok(self.checker.tests().is_empty()) },
-        )
+        self.until("the end of all tests and their cleanup", || async {
+            Ok(self.checker.tests().is_empty())
+        })
         .await
-        .map_err(|_| stuck("ends", self.checker.tests().join("; ")))?;
-        for group in &self.stem.groups {
+        .map_err(|_| broken("ends", self.checker.tests().join("; ")))?;
+        for group in &self.checkpoint.groups {
             self.recover_group(group).await?;
             self.verify(group).await?;
             self.has_its_secret(group).await?;
@@ -44,7 +43,7 @@ impl World<'_> {
 
     /// What a VM refers to, and is to be copied with it, is on the other side too. Who changed a VM on the side that it was
     /// just leaving changed its standby.
-    async fn has_its_secret(&self, group: &Group) -> Result<(), Stuck> {
+    async fn has_its_secret(&self, group: &Group) -> Result<(), Broken> {
         let copied = |r: &&Value| {
             text(r, "/spec/vmNamespace") == group.name
                 && r["spec"]["copyDependencies"] == json!(true)
@@ -59,14 +58,14 @@ impl World<'_> {
         };
         let machines = self.user.machines(source, &group.name);
         let machine = machines.get(text(request, "/spec/vmName")).await;
-        let volumes = machine.map_err(|e| stuck("converges", e))?.data;
+        let volumes = machine.map_err(|e| broken("converges", e))?.data;
         let volumes = volumes.pointer("/spec/template/spec/volumes").cloned();
         let named = volumes.is_some_and(|v| v.to_string().contains(KEYS));
         let there = secrets(source).get_opt(KEYS).await;
-        if !named || there.map_err(|e| stuck("converges", e))?.is_none() {
+        if !named || there.map_err(|e| broken("converges", e))?.is_none() {
             return Ok(());
         }
-        let other = crate::schedule::other(source);
+        let other = peer_of(source);
         self.until(&format!("Secret {KEYS} on {other}"), || async {
             let copy = secrets(other).get_opt(KEYS).await?;
             let data = copy.and_then(|s| s.data).unwrap_or_default();
@@ -75,31 +74,31 @@ impl World<'_> {
         .await
     }
 
-    async fn recover_group(&self, group: &Group) -> Result<(), Stuck> {
-        let what = format!("group {} being well", group.name);
-        for help in 0..=HELP {
+    async fn recover_group(&self, group: &Group) -> Result<(), Broken> {
+        let what = format!("group {} to be healthy", group.name);
+        for help in 0..=MAX_INTERVENTIONS {
             let Err(why) = self
-                .until(&what, || async { Ok(self.well(group, None)) })
+                .until(&what, || async { Ok(self.is_healthy(group, None)) })
                 .await
             else {
                 return Ok(());
             };
-            if help < HELP && self.settle_splits().await {
+            if help < MAX_INTERVENTIONS && self.settle_splits().await {
                 continue;
             }
             let target = self.resumable(group);
-            let Some(target) = target.filter(|_| help < HELP) else {
-                return Err(stuck(
+            let Some(target) = target.filter(|_| help < MAX_INTERVENTIONS) else {
+                return Err(broken(
                     "converges",
-                    format!("{}; {}", why.text, self.report(group).await),
+                    format!("{}; {}", why.1, self.report(group).await),
                 ));
             };
             let name = format!("help-{}-{help}", group.name);
             self.trace
-                .did(&format!("a person helps: {name} to {target}"));
+                .event(&format!("the user retries: {name} to {target}"));
             let manifest = self.user.failover_manifest(&name, &group.name, &target);
-            self.insist("hub", &manifest).await?;
-            self.until("the end of a helping failover", || async {
+            self.retry("hub", &manifest).await?;
+            self.until("the end of the retried failover", || async {
                 Ok(self.checker.open().is_empty())
             })
             .await?;
@@ -124,7 +123,7 @@ impl World<'_> {
             let resumable = last["status"]["resumable"] == json!(true);
             return resumable.then(|| text(last, "/spec/targetCluster").to_owned());
         }
-        // A person deleted it, and its advice with it; the members tell where they are. Those that were moved
+        // A user deleted it, and its advice with it; the members tell where they are. Those that were moved
         // although others were not show the way.
         let requests = self.checker.objects("hub", "ProtectionRequest");
         let mut sources = requests
@@ -136,7 +135,7 @@ impl World<'_> {
         Some(moved.unwrap_or(first))
     }
 
-    /// What a person would look at.
+    /// What a user would look at.
     pub(super) async fn report(&self, group: &Group) -> String {
         let mut told = Vec::new();
         let kinds = [
@@ -183,7 +182,7 @@ impl World<'_> {
         told.concat()
     }
 
-    /// Both sides of a VM have written: a person keeps the one that has it now. Tells whether there was one.
+    /// Both sides of a VM have written: a user keeps the one that has it now. Tells whether there was one.
     pub(super) async fn settle_splits(&self) -> bool {
         let mut settled = false;
         let requests: Api<ProtectionRequest> = self.user.api();
@@ -197,7 +196,8 @@ impl World<'_> {
                 text(&request, "/metadata/name"),
                 text(&request, "/spec/sourceCluster"),
             );
-            self.trace.did(&format!("a person keeps {name} of {keep}"));
+            self.trace
+                .event(&format!("the user keeps {name} of {keep}"));
             let choice = json!({ "metadata": { "annotations": { annotations::RESOLVE_SPLIT_BRAIN: keep } } });
             let choice = Patch::Merge(choice);
             let _ = requests.patch(name, &PatchParams::default(), &choice).await;
@@ -207,28 +207,28 @@ impl World<'_> {
     }
 
     /// Nothing that was acknowledged is missing where the group runs.
-    pub(super) async fn verify(&self, group: &Group) -> Result<(), Stuck> {
+    pub(super) async fn verify(&self, group: &Group) -> Result<(), Broken> {
         if self.checker.was_left_behind(&group.name) {
             return Ok(());
         }
         for vm in group.machines() {
             let places = self.lab.guests.places(&vm.key());
             let Some(place) = places.first() else {
-                return Err(stuck("converges", format!("{} runs nowhere", vm.key())));
+                return Err(broken("converges", format!("{} runs nowhere", vm.key())));
             };
             let verdicts = self.user.verify(place, &vm).await;
-            for (disk, verdict) in verdicts.map_err(|e| stuck("verifies", format!("{e:#}")))? {
-                if !verdict.is_whole() {
+            for (disk, verdict) in verdicts.map_err(|e| broken("verifies", format!("{e:#}")))? {
+                if !verdict.is_complete() {
                     let text = format!("{} {disk} on {place}: {verdict:?}", vm.key());
-                    return Err(stuck("no-loss", text));
+                    return Err(broken("no-loss", text));
                 }
             }
         }
         Ok(())
     }
 
-    /// A world that is well soon writes nothing.
-    pub(super) async fn quiet(&self) -> Result<(), Stuck> {
+    /// A healthy zone soon writes nothing.
+    pub(super) async fn quiet(&self) -> Result<(), Broken> {
         let settled = Instant::now() + SETTLE;
         let (mut since, mut marks) = (Instant::now(), Marks::now(self.lab));
         while since.elapsed() < SETTLE {
@@ -240,27 +240,28 @@ impl World<'_> {
             (since, marks) = (Instant::now(), Marks::now(self.lab));
             if since > settled {
                 let text = format!(
-                    "{} s after all was well: {writes:?}",
+                    "{} s after the zone was healthy, the operators still write: {writes:?}",
                     (since - settled + SETTLE).as_secs()
                 );
-                return Err(stuck("quiet", text));
+                return Err(broken("quiet", text));
             }
         }
         Ok(())
     }
 
     /// Each group can still be moved.
-    pub(super) async fn prove(&self) -> Result<(), Stuck> {
-        for group in &self.stem.groups {
+    pub(super) async fn final_failover(&self) -> Result<(), Broken> {
+        for group in &self.checkpoint.groups {
             let vms = group.machines();
             let places = vms.first().map(|vm| self.lab.guests.places(&vm.key()));
             let from = places.and_then(|p| p.first().cloned()).unwrap_or_default();
-            let target = crate::schedule::other(&from);
+            let target = peer_of(&from);
             let name = format!("proof-{}", group.name);
-            self.trace.did(&format!("proof: {name} to {target}"));
+            self.trace
+                .event(&format!("final failover: {name} to {target}"));
             let manifest = self.user.failover_manifest(&name, &group.name, target);
-            self.insist("hub", &manifest).await?;
-            self.until("the end of the proof", || async {
+            self.retry("hub", &manifest).await?;
+            self.until("the end of the final failover", || async {
                 Ok(self.checker.open().is_empty())
             })
             .await?;
@@ -269,14 +270,14 @@ impl World<'_> {
             let request = request.unwrap_or_default();
             if text(&request, "/status/state") != "Completed" {
                 let text = format!(
-                    "with nothing broken, {name} ended {}: {}",
+                    "without any fault, {name} ended {}: {}",
                     text(&request, "/status/state"),
                     text(&request, "/status/message")
                 );
-                return Err(stuck("proof", text));
+                return Err(broken("proof", text));
             }
-            self.until("the moved group being well", || async {
-                Ok(self.well(group, Some(target)))
+            self.until("the group to be healthy", || async {
+                Ok(self.is_healthy(group, Some(target)))
             })
             .await?;
             self.verify(group).await?;

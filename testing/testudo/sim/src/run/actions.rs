@@ -1,27 +1,29 @@
-//! What a user does, and what they must find when it is said to be done.
+//! The actions of users.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use farshore_api::testudo::operation::OperationType;
 use farshore_lab::objects::{items, text};
-use farshore_lab::testudo::state_of;
+use farshore_testudo_api::operation::OperationType;
+use farshore_testudo_lab::state_of;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::World;
-use crate::schedule::other;
-use crate::stage::{Broken, insist, promise};
-use crate::testudo::schedule::Action;
-use crate::testudo::{COPY, SHOP, SYNCS};
+use super::TestudoRun;
+use crate::schedule::Action;
+use crate::{DRILL_NAMESPACE, SHOP, SYNCS};
+use farshore_lab::topology::peer_of;
+use farshore_sim::invariant;
+use farshore_sim::outcome::Broken;
+use farshore_sim::steps::retry;
 
 /// For each step of an operation, and each Backup and Restore.
 const TIMEOUT_MINUTES: u64 = 2;
 
-impl World {
+impl TestudoRun {
     /// Returns the status in which the operation, the drill or the instance has ended up.
     pub(super) async fn act(&self, action: Action, seed: u64) -> Result<Value, Broken> {
-        self.trace.did(&format!("{action:?}"));
+        self.trace.event(&format!("{action:?}"));
         match action {
             Action::Protect => self.protect().await,
             Action::Operate(kind) => self.operate(kind, false).await,
@@ -37,7 +39,7 @@ impl World {
     }
 
     async fn create(&self, kind: &str, name: &str, spec: Value) -> Result<(), Broken> {
-        insist(|| self.user.create(kind, name, spec.clone())).await
+        retry(|| self.user.create(kind, name, spec.clone())).await
     }
 
     async fn ended(&self, kind: &str, name: &str) -> Result<Value, Broken> {
@@ -52,7 +54,7 @@ impl World {
     }
 
     /// Waits for something that a fault may prevent for as long as it lasts.
-    async fn a_while(&self, look: impl Fn() -> bool) -> Result<(), Broken> {
+    async fn wait_briefly(&self, look: impl Fn() -> bool) -> Result<(), Broken> {
         let limit = Instant::now() + Duration::from_mins(TIMEOUT_MINUTES);
         self.until("the end of a wait", || look() || Instant::now() >= limit)
             .await
@@ -60,13 +62,13 @@ impl World {
 
     pub(super) async fn protect(&self) -> Result<Value, Broken> {
         let mut spec = json!({ "operationTimeoutMinutes": TIMEOUT_MINUTES });
-        if self.stem.scheduled {
+        if self.checkpoint.scheduled {
             spec["dataSyncPolicy"] = json!("data-every-minute");
         }
-        insist(|| self.user.create_instance(SHOP, spec.clone())).await?;
+        retry(|| self.user.create_instance(SHOP, spec.clone())).await?;
         self.until("a status of the instance", || !self.instance().is_null())
             .await?;
-        self.a_while(|| self.instance()["fsmState"] == "Protected")
+        self.wait_briefly(|| self.instance()["fsmState"] == "Protected")
             .await?;
         Ok(self.instance())
     }
@@ -100,11 +102,11 @@ impl World {
             .any(|step| text(&step["name"]).ends_with("Sync") && step["state"] == "Completed");
         if written && synced && status["sourceCluster"] == source {
             for claim in self.user.apps(source).claims(SHOP).keys() {
-                let copy = self.user.volume(other(source), SHOP, claim);
-                promise!(
+                let copy = self.user.volume(peer_of(source), SHOP, claim);
+                invariant!(
                     copy.is_ok_and(|copy| copy.tree().contains_key(&file)),
                     "fresh-sync",
-                    "{name} has synced, but the copy of {claim} lacks a file that was written before it was asked for"
+                    "{name} has synced, but the standby of {claim} lacks a file that was written before the operation began"
                 );
             }
         }
@@ -127,16 +129,16 @@ impl World {
             .workloads(cluster, namespace)
             .into_iter()
             .filter(|w| w["spec"]["replicas"] == 1 && w["status"]["readyReplicas"] == 1);
-        ready.count() == 1 + usize::from(self.stem.database)
+        ready.count() == 1 + usize::from(self.checkpoint.database)
     }
 
     async fn drill(&self) -> Result<Value, Broken> {
-        let (name, standby) = (self.name("drill"), other(self.primary()));
+        let (name, standby) = (self.name("drill"), peer_of(self.primary()));
         let apps = self.user.apps(standby);
         let starts = || {
             apps.starts()
                 .iter()
-                .filter(|start| start.namespace == COPY)
+                .filter(|start| start.namespace == DRILL_NAMESPACE)
                 .count()
         };
         let (kind, sync) = SYNCS[0];
@@ -145,40 +147,40 @@ impl World {
             self.user.files(standby, SHOP),
             self.status(kind, sync),
         );
-        let spec = json!({ "instanceName": SHOP, "namespaceMapping": { SHOP: COPY }, "confirmed": true, "waitUntilReady": true });
+        let spec = json!({ "instanceName": SHOP, "namespaceMapping": { SHOP: DRILL_NAMESPACE }, "confirmed": true, "waitUntilReady": true });
         self.create("DisasterDrill", &name, spec).await?;
         let status = self.ended("DisasterDrill", &name).await?;
         // The oracle compares what each start finds.
-        promise!(
+        invariant!(
             state_of(&status) != "Completed"
-                || starts() - started == 1 + usize::from(self.stem.database),
+                || starts() - started == 1 + usize::from(self.checkpoint.database),
             "drill",
-            "{name} is Completed, but the copy has not started on each restored volume"
+            "{name} is Completed, but the application has not started on each restored volume"
         );
         let rests = synced["state"] == "Ready"
             && synced == self.status(kind, sync)
             && self.checker().is_stopped(standby);
-        promise!(
+        invariant!(
             !rests || files == self.user.files(standby, SHOP),
             "drill",
             "{name} has changed the standby's files"
         );
         let drills = self.user.hub("DisasterDrill");
-        insist(|| drills.delete(&name)).await?;
-        self.a_while(|| self.status("DisasterDrill", &name).is_null())
+        retry(|| drills.delete(&name)).await?;
+        self.wait_briefly(|| self.status("DisasterDrill", &name).is_null())
             .await?;
         Ok(status)
     }
 
     async fn start_standby(&self) -> Result<Value, Broken> {
-        let standby = other(self.primary());
+        let standby = peer_of(self.primary());
         let deployments = self.user.objects(standby, "Deployment", SHOP);
         let scale = |n: u32| deployments.patch("web", json!({ "spec": { "replicas": n } }));
-        insist(|| scale(1)).await?;
+        retry(|| scale(1)).await?;
         self.until("the standby's start", || self.user.apps(standby).runs(SHOP))
             .await?;
         let status = self.operate(OperationType::SyncData, false).await?;
-        insist(|| scale(0)).await?;
+        retry(|| scale(0)).await?;
         Ok(status)
     }
 }

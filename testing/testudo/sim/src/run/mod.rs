@@ -1,91 +1,94 @@
-//! One history: the lab is started, each scene is played, and the application must end up protected.
+//! One run: the lab starts, each step is executed, and the applications must end up healthy and protected.
 
+mod actions;
 mod faults;
-mod person;
-mod recover;
+mod recovery;
 
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use farshore_lab::lab::{CLUSTERS, Lab};
 use farshore_lab::objects::{items, text};
-use farshore_lab::testudo::{App, Options, User};
 use farshore_runtime::CancellationToken;
+use farshore_testudo_lab::{App, Options, User};
 use farshore_velero_sim::Version;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::checker::Checker;
-use super::schedule::{Scene, Schedule, Stem, What};
+use super::schedule::{Checkpoint, FaultKind, Schedule, Step};
 use super::{SHOP, SYNCS};
-use crate::branches::Branches;
-use crate::outcome::Outcome;
-use crate::script::Script;
-use crate::stage::{Broken, ENDED, Finding, GROWN, LOOK, PATIENCE, promise};
-use crate::trace::Trace;
+use farshore_sim::forks::Forks;
+use farshore_sim::invariant;
+use farshore_sim::outcome::Broken;
+use farshore_sim::outcome::Outcome;
+use farshore_sim::schedule::AnySchedule;
+use farshore_sim::simulation::lab_options;
+use farshore_sim::steps::{
+    self, ACTION_ENDED, CHECKPOINT_REACHED, FirstViolation, POLL_INTERVAL, TIMEOUT,
+};
+use farshore_sim::trace::{Fields, Trace};
 
-/// A history under way.
-struct World {
-    stem: Stem,
+/// A run under way.
+struct TestudoRun {
+    checkpoint: Checkpoint,
     user: User,
     trace: Trace,
     checker: Mutex<Checker>,
-    finding: Finding,
-    /// Counts the objects that people create.
+    violation: FirstViolation,
+    /// Counts the objects that users create.
     created: AtomicU32,
 }
 
-/// As [`crate::world::history`], for Testudo.
-pub async fn history(stem: &Stem, branches: &mut Branches<Schedule>) -> Option<Outcome> {
-    let world = match World::start(stem).await {
-        Ok(world) => world,
-        Err(error) => {
-            branches.branch()?;
-            return Some(Outcome::broken("starts", format!("{error:#}")));
-        }
-    };
-    world.finding.note(world.grow().await);
-    let stem_seconds = world.trace.seconds();
-    let schedule = branches.branch()?;
-    if world.finding.is_none() {
-        world.finding.note(world.live(&schedule).await);
-    }
-    Some(world.finding.outcome(stem_seconds))
+/// The fields that the log shows of each kind.
+#[rustfmt::skip]
+const FIELDS: Fields = &[
+    ("DisasterInstance", "/status/fsmState /status/primaryCluster /status/standbyLock /status/reason"),
+    ("DisasterOperation DisasterDrill DataSync ResourceSync", "/status/state /status/message"),
+    ("AppRestore", "/status/status /status/message"),
+    ("Backup Restore PodVolumeBackup PodVolumeRestore", "/status/phase"),
+];
+
+pub(crate) async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) -> Option<Outcome> {
+    steps::run(
+        TestudoRun::start(checkpoint).await,
+        forks,
+        |run| &run.violation,
+        async |run| run.reach_checkpoint().await,
+        async |run, schedule| run.run_schedule(schedule).await,
+    )
+    .await
 }
 
-impl World {
-    async fn start(stem: &Stem) -> anyhow::Result<Arc<Self>> {
-        let trace = Trace::new();
+impl TestudoRun {
+    async fn start(checkpoint: &Checkpoint) -> anyhow::Result<Arc<Self>> {
+        let trace = Trace::new(FIELDS);
         let mut testudo = Options::default();
-        if stem.old_velero {
+        if checkpoint.old_velero {
             testudo.velero.version = Version::V1_17;
         }
-        let options = crate::world::options(stem.seed, 1);
-        let lab = Arc::new(Lab::with_testudo(options, testudo, CancellationToken::new()).await?);
-        let world = Arc::new(Self {
-            stem: stem.clone(),
-            user: User::new(lab.clone())?,
+        let user = User::start(
+            lab_options(checkpoint.seed, 1),
+            testudo,
+            CancellationToken::new(),
+        )
+        .await?;
+        let run = Arc::new(Self {
+            checkpoint: checkpoint.clone(),
+            user,
             checker: Mutex::new(Checker::new(trace.clone())),
             trace: trace.clone(),
-            finding: Finding::new(trace.clone()),
+            violation: FirstViolation::new(trace.clone()),
             created: AtomicU32::new(1),
         });
-        for cluster in CLUSTERS {
-            let (world, server) = (world.clone(), lab.cluster(cluster).server.embedded());
-            server
-                .expect("the engine is Embedded")
-                .observe(move |commit| {
-                    world.trace.changed(cluster, commit);
-                    world.finding.note(world.checker().changed(
-                        cluster,
-                        commit.object,
-                        commit.deleted,
-                    ));
-                });
-        }
-        lab.faults().listen(move |traffic| trace.passed(traffic));
-        let user = &world.user;
+        let observer = run.clone();
+        run.trace.observe(&run.user.lab, move |cluster, commit| {
+            let checked = observer
+                .checker()
+                .changed(cluster, commit.object, commit.deleted);
+            observer.violation.note(checked);
+        });
+        let user = &run.user;
         user.register().await?;
         // Deadlines that a fault can outlast.
         let limits = json!({
@@ -93,7 +96,7 @@ impl World {
         });
         user.create("OperatorRuntimeConfig", "default", limits)
             .await?;
-        let app = if stem.database {
+        let app = if checkpoint.database {
             App::shop()
         } else {
             App::new(SHOP).deployment("web")
@@ -101,7 +104,7 @@ impl World {
         user.deploy("east", &app).await?;
         // Time for it to write some files.
         sleep(Duration::from_secs(3)).await;
-        Ok(world)
+        Ok(run)
     }
 
     fn checker(&self) -> MutexGuard<'_, Checker> {
@@ -124,96 +127,95 @@ impl World {
         }
     }
 
-    /// Waits until `look` is true, or a promise is broken. It asks the checker: a server would work on each look.
+    /// Waits until `look` is true, or an invariant is violated. It asks the checker: a server would work on each look.
     async fn until(&self, what: &str, look: impl Fn() -> bool) -> Result<(), Broken> {
-        let limit = Instant::now() + PATIENCE;
+        let limit = Instant::now() + TIMEOUT;
         loop {
             self.user
-                .promises_kept()
+                .check_invariants()
                 .map_err(|how| ("oracle", how.to_string()))?;
-            promise!(
-                self.finding.is_none() && Instant::now() < limit,
+            invariant!(
+                self.violation.is_none() && Instant::now() < limit,
                 "converges",
-                "{what} did not come within {PATIENCE:?}: {}",
+                "timed out after {TIMEOUT:?} waiting for {what}: {}",
                 self.instance()["message"]
             );
             if look() {
                 return Ok(());
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn grow(&self) -> Result<(), Broken> {
-        for action in &self.stem.actions {
-            completed(&self.act(*action, self.stem.seed).await?)?;
+    async fn reach_checkpoint(&self) -> Result<(), Broken> {
+        for action in &self.checkpoint.actions {
+            completed(&self.act(*action, self.checkpoint.seed).await?)?;
         }
-        self.trace.did(GROWN);
+        self.trace.event(CHECKPOINT_REACHED);
         Ok(())
     }
 
-    async fn live(self: &Arc<Self>, schedule: &Schedule) -> Result<(), Broken> {
-        for scene in &schedule.scenes {
-            self.play(scene, schedule).await?;
+    async fn run_schedule(self: &Arc<Self>, schedule: &Schedule) -> Result<(), Broken> {
+        for step in &schedule.steps {
+            self.run_step(step, schedule).await?;
         }
         let mended = self.user.lab.clock.now();
         self.recover(schedule.seed).await?;
-        if !schedule.scenes.iter().all(only_kills) {
-            self.prove(schedule.seed, mended).await?;
+        if !schedule.steps.iter().all(only_kills) {
+            self.verify_sync(schedule.seed, mended).await?;
         }
         Ok(())
     }
 
-    async fn play(self: &Arc<Self>, scene: &Scene, schedule: &Schedule) -> Result<(), Broken> {
-        self.checker().cues.end();
-        let faults = self.arm(&scene.faults, schedule.branch_seed()).await;
-        let ended = self.act(scene.action, schedule.seed).await?;
-        self.trace.did(ENDED);
-        let missed = self.checker().cues.end();
-        promise!(
+    async fn run_step(self: &Arc<Self>, step: &Step, schedule: &Schedule) -> Result<(), Broken> {
+        self.checker().triggers.end();
+        let faults = self.arm_faults(&step.faults, schedule.fork_seed()).await;
+        let ended = self.act(step.action, schedule.seed).await?;
+        self.trace.event(ACTION_ENDED);
+        let missed = self.checker().triggers.end();
+        invariant!(
             !schedule.enumerated || missed.is_empty(),
-            "moment",
-            "the story never reached {missed:?}"
+            "crash-point",
+            "the flow never reached {missed:?}"
         );
-        if schedule.enumerated && only_kills(scene) {
+        if schedule.enumerated && only_kills(step) {
             completed(&ended)?;
             for (kind, name) in SYNCS {
                 for run in items(&self.status(kind, name)["history"]) {
-                    promise!(
+                    invariant!(
                         run["status"] == "Completed",
                         "completes",
-                        "a restart has cost {name} a run: {run}"
+                        "a restart failed a sync of {name}: {run}"
                     );
                 }
             }
         }
         let lost = faults.await;
         if let [place] = lost[..] {
-            self.do_without(place, scene.action, schedule.enumerated)
+            self.recover_without(place, step.action, schedule.enumerated)
                 .await?;
         }
         for place in lost {
             self.power(place, true).await;
         }
-        self.trace.did("everything is mended");
+        self.trace.event("all faults ended");
         Ok(())
     }
 }
 
 /// Whether nothing happens that could excuse a failure.
-fn only_kills(scene: &Scene) -> bool {
-    scene
-        .faults
+fn only_kills(step: &Step) -> bool {
+    step.faults
         .iter()
-        .all(|f| matches!(f.what, What::KillAtWrite(..)))
+        .all(|f| matches!(f.what, FaultKind::KillAtWrite(..)))
 }
 
 /// Fails unless this is the status of an action that went well.
 fn completed(status: &Value) -> Result<(), Broken> {
-    promise!(
+    invariant!(
         status["state"] == "Completed" || status["fsmState"] == "Protected",
         "completes",
-        "nothing was in the way, yet: {}",
+        "the action failed without a fault: {}",
         text(&status["message"])
     );
     Ok(())

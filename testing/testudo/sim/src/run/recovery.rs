@@ -1,26 +1,27 @@
-//! The runbook: what a person does while a place is lost, and when everything is back. They never accept an incomplete
+//! The runbook: what a user does while a place is lost, and when everything is back. They never accept an incomplete
 //! standby, touch no workload, and leave a failed sync to its retry.
 
-use farshore_api::testudo::operation::OperationType::{
+use farshore_lab::objects::{name_of, namespace_of, text};
+use farshore_lab::topology::STORE;
+use farshore_testudo_api::operation::OperationType::{
     self, Cancel, DrillCleanup, Failover, Reprotect, Resume, SyncOnce, Undo,
 };
-use farshore_lab::objects::{name_of, namespace_of, text};
-use farshore_lab::testudo::{SITES, state_of};
-use farshore_lab::wire::STORE;
+use farshore_testudo_lab::{SITES, state_of};
 
-use super::{World, completed};
-use crate::schedule::other;
-use crate::stage::{Broken, insist};
-use crate::testudo::schedule::Action;
-use crate::testudo::{COPY, SHOP, SYNCS};
+use super::{TestudoRun, completed};
+use crate::schedule::Action;
+use crate::{DRILL_NAMESPACE, SHOP, SYNCS};
+use farshore_lab::topology::peer_of;
+use farshore_sim::outcome::Broken;
+use farshore_sim::steps::retry;
 
-/// Operations that a person tries before giving up.
-const HELP: usize = 5;
+/// Operations that a user tries before giving up.
+const MAX_INTERVENTIONS: usize = 5;
 
-impl World {
+impl TestudoRun {
     /// Moves the application away from a lost site; without the store, finishes a failover. `must` says that no other
     /// fault could excuse a failure.
-    pub(super) async fn do_without(
+    pub(super) async fn recover_without(
         &self,
         lost: &str,
         during: Action,
@@ -31,9 +32,9 @@ impl World {
             "" | "Failover"
                 if lost == primary || (lost == STORE && during == Action::Operate(Failover)) =>
             {
-                (Some(Failover), other(primary))
+                (Some(Failover), peer_of(primary))
             }
-            _ if lost == primary => (Some(Undo), other(primary)),
+            _ if lost == primary => (Some(Undo), peer_of(primary)),
             "Failover" | "Undo" => (Some(Cancel), primary),
             _ => (None, primary),
         };
@@ -61,10 +62,10 @@ impl World {
             self.protect().await?;
         }
         let mut last = String::new();
-        for _ in 0..=HELP {
+        for _ in 0..=MAX_INTERVENTIONS {
             self.until("a protected application", || {
                 self.is_idle()
-                    && (self.is_well()
+                    && (self.is_healthy()
                         || self.advice(seed).is_some()
                         || self.failed_clean_up().is_some())
             })
@@ -72,7 +73,7 @@ impl World {
             if let Some(name) = self.failed_clean_up() {
                 // As the drill's status says.
                 let operations = self.user.hub("DisasterOperation");
-                insist(|| operations.delete(&name)).await?;
+                retry(|| operations.delete(&name)).await?;
                 self.until("another clean-up", || {
                     self.failed_clean_up().as_ref() != Some(&name)
                 })
@@ -88,7 +89,11 @@ impl World {
     }
 
     /// Sees a sync succeed that began after the faults: `Protected` may be older than a Velero that is stuck.
-    pub(super) async fn prove(&self, seed: u64, mended: jiff::Timestamp) -> Result<(), Broken> {
+    pub(super) async fn verify_sync(
+        &self,
+        seed: u64,
+        mended: jiff::Timestamp,
+    ) -> Result<(), Broken> {
         let (kind, name) = SYNCS[0];
         let proven = || {
             text(&self.status(kind, name)["lastSuccess"]["startTime"])
@@ -113,7 +118,7 @@ impl World {
             "Undo" => Some(Undo),
             "FormerPrimary" => Some(Reprotect),
             _ if instance["reason"] == "RoleDriftDetected" => {
-                let standby = other(self.primary());
+                let standby = peer_of(self.primary());
                 (!self.checker().is_stopped(standby)).then_some(Reprotect)
             }
             _ => (instance["fsmState"] == "Paused").then_some(Resume),
@@ -150,7 +155,7 @@ impl World {
     }
 
     /// Protected, running on the primary alone, and nothing left of any restore or drill.
-    fn is_well(&self) -> bool {
+    fn is_healthy(&self) -> bool {
         let primary = self.primary();
         if self.instance()["fsmState"] != "Protected" || !self.serves(primary, SHOP) {
             return false;
@@ -160,13 +165,15 @@ impl World {
         SYNCS
             .iter()
             .all(|(kind, name)| checker.status(kind, name)["state"] == "Ready")
-            && checker.is_stopped(other(primary))
+            && checker.is_stopped(peer_of(primary))
             && model
-                .all(other(primary), "Pod")
+                .all(peer_of(primary), "Pod")
                 .all(|pod| namespace_of(pod) != SHOP)
             && model.all("hub", "DisasterDrill").next().is_none()
-            && SITES
-                .iter()
-                .all(|site| model.all(site, "Namespace").all(|n| name_of(n) != COPY))
+            && SITES.iter().all(|site| {
+                model
+                    .all(site, "Namespace")
+                    .all(|n| name_of(n) != DRILL_NAMESPACE)
+            })
     }
 }

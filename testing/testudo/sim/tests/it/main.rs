@@ -1,13 +1,13 @@
-//! Testudo's checker sees each of its rules broken in a forged history, and a schedule is data.
+//! Testudo's checker sees each of its rules broken in a forged run, and a schedule is data.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use farshore_lab::testudo::NAMESPACE;
-use farshore_sim::script::Script;
+use farshore_sim::schedule::AnySchedule;
 use farshore_sim::shrink::shrink;
-use farshore_sim::testudo::checker::Checker;
-use farshore_sim::testudo::draw;
-use farshore_sim::testudo::schedule::Schedule;
+use farshore_testudo_lab::NAMESPACE;
+use farshore_testudo_sim::checker::Checker;
+use farshore_testudo_sim::generate;
+use farshore_testudo_sim::schedule::Schedule;
 use serde_json::{Value, json};
 
 /// A cluster, and an object that is written there.
@@ -17,7 +17,7 @@ fn object(kind: &str, namespace: &str, name: &str, spec: Value, status: Value) -
     json!({"kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec, "status": status})
 }
 
-/// The first rule that a history breaks when these changes are left out.
+/// The first rule that a run breaks when these changes are left out.
 fn broken(history: &[Change], without: &[usize]) -> Option<&'static str> {
     let mut checker = Checker::default();
     let mut left = history
@@ -118,16 +118,13 @@ fn a_failover_that_leaves_out_the_stop_the_start_or_the_switch_is_seen() {
 }
 
 #[test]
-fn a_schedule_reads_back_as_printed_and_shrinks_to_the_guilty_fault_and_its_scene() {
-    for schedule in (0..100).map(draw::schedule) {
+fn a_schedule_reads_back_as_printed_and_shrinks_to_the_causing_fault_and_its_step() {
+    for schedule in (0..100).map(generate::schedule) {
         let read: Schedule = serde_json::from_value(json!(schedule)).unwrap();
         assert_eq!(read, schedule);
-        for guilty in schedule.scenes.iter().flat_map(|scene| &scene.faults) {
-            let breaks = |s: &Schedule| {
-                Ok(s.scenes
-                    .iter()
-                    .position(|scene| scene.faults.contains(guilty)))
-            };
+        for guilty in schedule.steps.iter().flat_map(|step| &step.faults) {
+            let breaks =
+                |s: &Schedule| Ok(s.steps.iter().position(|step| step.faults.contains(guilty)));
             assert_eq!(shrink(&schedule, 100, breaks).unwrap().0.size(), 2);
         }
     }
@@ -135,7 +132,7 @@ fn a_schedule_reads_back_as_printed_and_shrinks_to_the_guilty_fault_and_its_scen
 
 #[test]
 fn a_schedule_with_a_misspelt_key_is_refused() {
-    let mut written = json!(draw::schedule(0));
+    let mut written = json!(generate::schedule(0));
     let fault = json!({"afterMs": 0, "forMs": 0, "what": "cancel"});
     written["scenes"] = json!([{"action": "protect", "faults": [fault]}]);
     serde_json::from_value::<Schedule>(written.clone()).unwrap();

@@ -12,7 +12,7 @@ use http_body_util::{BodyExt, Empty};
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use super::{metrics, recorded};
+use farshore_lab::upgrade::{metrics, recorded};
 
 type Lines = BTreeSet<String>;
 

@@ -10,23 +10,34 @@ use quote::ToTokens;
 use syn::punctuated::Punctuated;
 use syn::{Attribute, FnArg, ImplItem, Item, Signature, Token, UseTree, Visibility};
 
-use super::recorded;
+use farshore_lab::scenario::repository;
+use farshore_lab::upgrade::recorded;
 
 #[test]
 fn every_public_item_of_the_api_is_kept() {
-    recorded::assert_kept("farshore-api", &of_crate("api"));
+    recorded::assert_kept("farshore-api", &of_crate("crates/api"));
 }
 
 #[test]
 fn every_public_item_of_the_api_server_is_kept() {
-    recorded::assert_kept("farshore-apiserver", &of_crate("apiserver"));
+    recorded::assert_kept("farshore-apiserver", &of_crate("testing/apiserver"));
 }
 
-fn of_crate(name: &str) -> BTreeSet<String> {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../{name}/src"));
-    let (root, mut lines) = (Module::read(&source, "lib"), BTreeSet::new());
-    root.describe("", &mut lines);
+fn of_crate(folder: &str) -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    Module::root(folder).describe("", &mut lines);
     lines
+}
+
+/// The folder of a crate that `farshore-api` re-exports from.
+fn folder_of(name: &syn::Ident) -> Option<&'static str> {
+    Some(match name.to_string().as_str() {
+        "farshore_common" => "crates/common",
+        "farshore_ramen_api" => "crates/ramen/api",
+        "farshore_site_recovery_api" => "crates/site-recovery/api",
+        "farshore_testudo_api" => "crates/testudo/api",
+        _ => return None,
+    })
 }
 
 struct Module {
@@ -36,6 +47,10 @@ struct Module {
 }
 
 impl Module {
+    fn root(folder: &str) -> Self {
+        Self::read(&repository().join(folder).join("src"), "lib")
+    }
+
     fn read(parent: &Path, name: &str) -> Self {
         let mut file = parent.join(format!("{name}.rs"));
         if !file.exists() {
@@ -82,12 +97,13 @@ impl Module {
         }
     }
 
-    /// Follows a `pub use`. What it takes from a private module is described under its public path.
+    /// Follows a `pub use`. What it takes from a private module or another crate is described under its public path.
     fn export(&self, tree: &UseTree, public: bool, path: &str, lines: &mut BTreeSet<String>) {
         match tree {
             UseTree::Path(step) => {
-                let (open, inner) =
-                    (self.submodule(&step.ident.to_string())).unwrap_or_else(|| {
+                let other_crate = || Some((false, Self::root(folder_of(&step.ident)?)));
+                let (open, inner) = (self.submodule(&step.ident.to_string()).or_else(other_crate))
+                    .unwrap_or_else(|| {
                         panic!("teach this test to follow `pub use {}`", step.ident)
                     });
                 inner.export(&step.tree, public && open, path, lines);
@@ -103,6 +119,10 @@ impl Module {
                 let own = all
                     .filter(|line| name.ident == line.split([' ', ':', '.', '(']).next().unwrap());
                 lines.extend(own.map(|line| format!("{path}{line}")));
+            }
+            UseTree::Glob(_) => self.describe(path, lines),
+            UseTree::Rename(renamed) if let Some(folder) = folder_of(&renamed.ident) => {
+                Self::root(folder).describe(&format!("{path}{}::", renamed.rename), lines);
             }
             other => panic!("teach this test to follow `pub use {}`", code(other)),
         }

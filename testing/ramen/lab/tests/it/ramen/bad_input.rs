@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 use farshore_lab::objects::condition;
-use farshore_lab::ramen::classes::VOLUME;
-use farshore_lab::ramen::{App, DRPC, SITES, Transport};
+use farshore_ramen_lab::classes::VOLUME;
+use farshore_ramen_lab::{App, DRPC, SITES, Transport};
 use serde_json::{Value, json};
 
 use super::steps::*;
-use super::{Scene, pass, simulators};
+use super::{CheckedUser, pass, simulators};
 
 on_both_transports!(each_mistake_is_named_and_moves_nothing);
 
@@ -29,7 +29,7 @@ async fn each_mistake_is_named_and_moves_nothing(transport: Transport) -> Result
     Ok(())
 }
 
-async fn the_api_server_refuses(user: &Scene) -> Result<()> {
+async fn the_api_server_refuses(user: &CheckedUser) -> Result<()> {
     let selector = json!({ "matchLabels": { "other": "yes" } });
     for (kind, name, field, value, message) in [
         (
@@ -114,12 +114,12 @@ async fn the_api_server_refuses(user: &Scene) -> Result<()> {
     Ok(())
 }
 
-async fn a_wrong_drpc_gets_no_vrg(user: &Scene) -> Result<()> {
+async fn a_wrong_drpc_gets_no_vrg(user: &CheckedUser) -> Result<()> {
     let policies = user.objects("hub", "DRPolicy", "");
     policies.create(json!({ "metadata": { "name": "policy-7m" }, "spec": { "drClusters": SITES, "schedulingInterval": "7m" } })).await?;
     let policy = user
         .until(policies, "policy-7m", |policy| {
-            tells(policy, "Validated", "False", &["no peer class", "7m"])
+            tells(policy, "Validated", "False", &["No peer class", "7m"])
         })
         .await?;
     assert!(policy["status"]["drType"].is_null(), "it is never guessed");
@@ -172,7 +172,7 @@ async fn a_wrong_drpc_gets_no_vrg(user: &Scene) -> Result<()> {
     Ok(())
 }
 
-async fn a_wrong_action_does_not_begin(user: &Scene, app: &App) -> Result<()> {
+async fn a_wrong_action_does_not_begin(user: &CheckedUser, app: &App) -> Result<()> {
     for (spec, told) in [
         (
             json!({ "action": "Failover" }),
@@ -215,7 +215,7 @@ async fn a_wrong_action_does_not_begin(user: &Scene, app: &App) -> Result<()> {
     Ok(())
 }
 
-async fn a_wrong_vrg_does_nothing(user: &Scene) -> Result<()> {
+async fn a_wrong_vrg_does_nothing(user: &CheckedUser) -> Result<()> {
     let app = App {
         namespace: "default".into(),
         ..App::global("wrong")

@@ -2,8 +2,8 @@
 
 use anyhow::Result;
 use farshore_lab::objects::{has_finalizer, is_deleting, items, label, text};
-use farshore_lab::ramen::classes::{GLOBAL, GROUP, VOLUME};
-use farshore_lab::ramen::{App, NAMESPACE, Options, PV, PVC, Transport};
+use farshore_ramen_lab::classes::{GLOBAL, GROUP, VOLUME};
+use farshore_ramen_lab::{App, NAMESPACE, Options, PV, PVC, Transport};
 use serde_json::{Value, json};
 
 use super::steps::*;

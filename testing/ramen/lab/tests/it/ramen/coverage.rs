@@ -1,16 +1,16 @@
-//! docs/ramen/coverage.md, held against the tests that it names.
+//! coverage.md, checked against the tests that it names.
 
-use std::path::Path;
+use farshore_lab::scenario::repository;
 
-/// A file of the repository.
+/// A file in this folder.
 fn read(path: &str) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = repository().join("testing/ramen/lab/tests/it/ramen");
     std::fs::read_to_string(root.join(path)).unwrap_or_else(|why| panic!("{path}: {why}"))
 }
 
 #[test]
 fn each_statement_of_the_source_names_tests_that_exist() {
-    let (page, mut numbers) = (read("docs/ramen/coverage.md"), Vec::new());
+    let (page, mut numbers) = (read("coverage.md"), Vec::new());
     for row in page
         .lines()
         .filter(|line| line.starts_with('|') && line.contains("::"))
@@ -18,7 +18,7 @@ fn each_statement_of_the_source_names_tests_that_exist() {
         let cells = Vec::from_iter(row.trim_matches('|').split('|').map(str::trim));
         for test in cells.last().unwrap().split(", ") {
             let (file, name) = test.trim_matches('`').split_once("::").unwrap();
-            let code = read(&format!("testing/lab/tests/it/ramen/{file}.rs"));
+            let code = read(&format!("{file}.rs"));
             assert!(
                 code.contains(&format!("fn {name}(")),
                 "there is no test {test}"

@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 use farshore_lab::objects::{has_finalizer, is_deleting, items, label, name_of, namespace_of};
-use farshore_lab::ramen::classes::{GLOBAL, GLOBAL_2};
-use farshore_lab::ramen::{App, GLOBAL_VGR, GROUP, NAMESPACE, PVC, SITES, Transport, VGR, VRG};
+use farshore_ramen_lab::classes::{GLOBAL, GLOBAL_2};
+use farshore_ramen_lab::{App, GLOBAL_VGR, GROUP, NAMESPACE, PVC, SITES, Transport, VGR, VRG};
 use serde_json::{Value, json};
 
 use super::steps::*;
-use super::{Scene, pass};
+use super::{CheckedUser, pass};
 
 on_both_transports!(
     a_group_shares_one_vgr_from_its_first_member_to_its_last,
@@ -54,7 +54,7 @@ async fn a_group_shares_one_vgr_from_its_first_member_to_its_last(
     is_disabled_by_consensus(&user, &apps).await
 }
 
-async fn has_one_vgr(user: &Scene) -> Result<Value> {
+async fn has_one_vgr(user: &CheckedUser) -> Result<Value> {
     let mut all = user.objects("east", VGR, "").list("").await?;
     assert_eq!(all.len(), 1, "S1");
     let vgr = all.remove(0);
@@ -82,7 +82,7 @@ async fn has_one_vgr(user: &Scene) -> Result<Value> {
     Ok(vgr)
 }
 
-async fn has_the_printed_status(user: &Scene, app: &App) -> Result<()> {
+async fn has_the_printed_status(user: &CheckedUser, app: &App) -> Result<()> {
     let primary = user.vrg("east", app).await?;
     assert_eq!(primary["status"]["state"], "Primary");
     for (kind, printed) in [
@@ -164,7 +164,7 @@ async fn has_the_printed_status(user: &Scene, app: &App) -> Result<()> {
     Ok(())
 }
 
-async fn follows_the_state_of_the_vgr_alone(user: &Scene, apps: &[App]) -> Result<()> {
+async fn follows_the_state_of_the_vgr_alone(user: &CheckedUser, apps: &[App]) -> Result<()> {
     user.ramen.set_vendor("east", |vendor| vendor.paused = true);
     let (groups, vgr) = (
         user.objects("east", VGR, NAMESPACE),
@@ -195,7 +195,7 @@ async fn follows_the_state_of_the_vgr_alone(user: &Scene, apps: &[App]) -> Resul
 }
 
 /// The group is on west, and both sites have a VGR.
-async fn is_disabled_by_consensus(user: &Scene, apps: &[App]) -> Result<()> {
+async fn is_disabled_by_consensus(user: &CheckedUser, apps: &[App]) -> Result<()> {
     for leaving in 0..2 {
         let app = &apps[leaving];
         user.begin_disable(app, false).await?;
@@ -303,7 +303,7 @@ async fn a_group_needs_both_classes_one_id_and_with_a_schedule_the_providers_con
     user.settled(&[app], "Deployed").await
 }
 
-async fn has_global_peers_where_both_sites_say_so(user: &Scene) -> Result<()> {
+async fn has_global_peers_where_both_sites_say_so(user: &CheckedUser) -> Result<()> {
     fn peer(classes: &Value) -> &Value {
         items(classes)
             .find(|class| class["storageClassName"] == GLOBAL)

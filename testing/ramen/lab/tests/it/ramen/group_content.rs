@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result};
 use farshore_lab::objects::name_of;
-use farshore_lab::ramen::classes::GROUP;
-use farshore_lab::ramen::{App, BUCKET, Transport, VGR};
+use farshore_ramen_lab::classes::GROUP;
+use farshore_ramen_lab::{App, BUCKET, Transport, VGR};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use serde_json::{Value, json};
 

@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 use farshore_lab::objects::{annotation, name_of, namespace_of};
-use farshore_lab::ramen::{App, DRPC, Role, SITES, Transport};
+use farshore_ramen_lab::{App, DRPC, Role, SITES, Transport};
 use serde_json::{Value, json};
 
 use super::steps::*;
-use super::{Scene, pass};
+use super::{CheckedUser, pass};
 
 on_both_transports!(
     a_hub_from_a_current_backup_goes_on_and_asks_only_if_the_primary_is_silent,
@@ -23,7 +23,7 @@ enum Holds {
 }
 
 /// What the hub has for applications, with its kind.
-async fn backup(user: &Scene) -> Result<Vec<(&'static str, Value)>> {
+async fn backup(user: &CheckedUser) -> Result<Vec<(&'static str, Value)>> {
     let mut kinds = vec![DRPC, "PlacementDecision"];
     if user.ramen.options.transport == Transport::Ocm {
         kinds.extend([WORK, "ManagedClusterView"]);
@@ -41,7 +41,7 @@ async fn backup(user: &Scene) -> Result<Vec<(&'static str, Value)>> {
 }
 
 /// Makes all of that vanish, without the sites hearing of it, and makes anew what the backup holds.
-async fn restore(user: &Scene, saved: &[(&str, Value)], holds: Holds) -> Result<()> {
+async fn restore(user: &CheckedUser, saved: &[(&str, Value)], holds: Holds) -> Result<()> {
     user.set_operator("hub", false).await?;
     for (kind, object) in backup(user).await? {
         let (objects, name) = (
@@ -84,7 +84,7 @@ async fn restore(user: &Scene, saved: &[(&str, Value)], holds: Holds) -> Result<
 }
 
 /// The UIDs of the pods with data on a site.
-async fn pods(user: &Scene, site: &str) -> Result<Vec<String>> {
+async fn pods(user: &CheckedUser, site: &str) -> Result<Vec<String>> {
     let all = user
         .objects(site, "Pod", "")
         .list("app in (app-1,app-2)")
@@ -92,7 +92,7 @@ async fn pods(user: &Scene, site: &str) -> Result<Vec<String>> {
     Ok(Vec::from_iter(all.iter().map(|pod| uid(pod).to_owned())))
 }
 
-async fn are_paused(user: &Scene, apps: &[App], parts: &[&str]) -> Result<()> {
+async fn are_paused(user: &CheckedUser, apps: &[App], parts: &[&str]) -> Result<()> {
     for app in apps {
         let drpc = user.hears(app, "Available", "False", parts).await?;
         assert_eq!(said(&drpc, "Available")[1], "Paused");
@@ -163,7 +163,7 @@ async fn a_hub_from_an_old_backup_moves_nothing_until_it_is_told(
         (Holds::Specs, false),
         (Holds::StatusAndWorks, true),
     ] {
-        user.promises_kept()?;
+        user.check_invariants()?;
         user.lab.set_site("east", east_answers).await?;
         restore(&user, &old, holds).await?;
         are_paused(&user, &apps, &["west was promoted last", "Run it on west"]).await?;

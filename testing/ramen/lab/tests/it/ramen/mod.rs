@@ -1,7 +1,7 @@
 //! Ramen as a whole: both operators under their RBAC, a storage array with real records, GitOps, and either transport.
 //!
 //! A test starts a lab of its own, in virtual time, or on real API servers with `FARSHORE_ENGINE=kube`. Whatever else it
-//! asserts, it fails if the oracle saw a promise broken. `FARSHORE_LOG=farshore=debug` shows the logs.
+//! asserts, it fails if the oracle saw a violation. `FARSHORE_LOG=farshore=debug` shows the logs.
 
 mod bad_input;
 mod claims;
@@ -19,20 +19,16 @@ mod simulators;
 mod steps;
 mod story;
 
-use std::sync::Arc;
-
 use anyhow::Result;
-use farshore_lab::lab::Lab;
-use farshore_lab::ramen::{Options, User};
+use farshore_ramen_lab::{Options, User};
 use tokio_util::sync::CancellationToken;
-use tracing_subscriber::EnvFilter;
 
-use crate::setting::{options, pass};
+use farshore_lab::scenario::{options, pass};
 
-/// A user whose lab is judged when the test ends.
-struct Scene(User);
+/// A user whose lab's invariants are checked when the test ends.
+struct CheckedUser(User);
 
-impl std::ops::Deref for Scene {
+impl std::ops::Deref for CheckedUser {
     type Target = User;
 
     fn deref(&self) -> &User {
@@ -40,28 +36,23 @@ impl std::ops::Deref for Scene {
     }
 }
 
-impl Drop for Scene {
+impl Drop for CheckedUser {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.promises_kept().unwrap();
+            self.check_invariants().unwrap();
         }
     }
 }
 
 /// A lab in which nothing is registered yet.
-async fn lab_of(ramen: Options) -> Result<Scene> {
-    if let Ok(filter) = EnvFilter::try_from_env("FARSHORE_LOG") {
-        let _ = tracing_subscriber::fmt()
-            .with_env_filter(filter)
-            .with_test_writer()
-            .try_init();
-    }
-    let lab = Lab::with_ramen(options(), ramen, CancellationToken::new()).await?;
-    Ok(Scene(User::new(Arc::new(lab))?))
+async fn lab_of(ramen: Options) -> Result<CheckedUser> {
+    Ok(CheckedUser(
+        User::start(options(), ramen, CancellationToken::new()).await?,
+    ))
 }
 
 /// A lab without our operators, in which a test plays Ramen.
-async fn bare() -> Result<Scene> {
+async fn bare() -> Result<CheckedUser> {
     lab_of(Options {
         operators: false,
         ..Options::default()

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use farshore_lab::objects::{is_deleting, items, name_of, text};
-use farshore_lab::ramen::{App, GROUP, PVC, Removal, SITES, Transport, VRG};
+use farshore_ramen_lab::{App, GROUP, PVC, Removal, SITES, Transport, VRG};
 use serde_json::{Value, json};
 
 use super::steps::*;
-use super::{Scene, pass};
+use super::{CheckedUser, pass};
 
 on_both_transports!(
     a_group_fails_over_and_relocates_together_or_not_at_all,
@@ -36,7 +36,7 @@ async fn a_group_fails_over_and_relocates_together_or_not_at_all(
     Ok(())
 }
 
-async fn waits_for_the_same_action_and_target(user: &Scene, apps: &[App; 2]) -> Result<()> {
+async fn waits_for_the_same_action_and_target(user: &CheckedUser, apps: &[App; 2]) -> Result<()> {
     let [one, two] = apps;
     let before = user.vrg("east", one).await?;
     user.ask(one, "Relocate", "west").await?;
@@ -90,11 +90,16 @@ async fn waits_for_the_same_action_and_target(user: &Scene, apps: &[App; 2]) -> 
     Ok(())
 }
 
-async fn fails_over(user: &Scene, apps: &[App; 2]) -> Result<()> {
+async fn fails_over(user: &CheckedUser, apps: &[App; 2]) -> Result<()> {
     let [one, two] = apps;
     user.fault("east down").await?;
-    user.hears(one, "Available", "Unknown", &["east", "fail over with"])
-        .await?;
+    user.hears(
+        one,
+        "Available",
+        "Unknown",
+        &["east", "fail over to west. Run: kubectl"],
+    )
+    .await?;
     user.ask(one, "Failover", "west").await?;
     let drpc = user.progressed(one, "WaitOnGlobalAction").await?;
     assert_eq!(
@@ -134,7 +139,7 @@ async fn fails_over(user: &Scene, apps: &[App; 2]) -> Result<()> {
     Ok(())
 }
 
-async fn demotes_when_nothing_is_in_use(user: &Scene, apps: &[App; 2]) -> Result<()> {
+async fn demotes_when_nothing_is_in_use(user: &CheckedUser, apps: &[App; 2]) -> Result<()> {
     let [one, two] = apps;
     user.set_removal(one, Removal::KeepingClaims).await?;
     user.set_removal(two, Removal::Held).await?;
@@ -194,7 +199,7 @@ async fn demotes_when_nothing_is_in_use(user: &Scene, apps: &[App; 2]) -> Result
     user.settled(apps, "FailedOver").await
 }
 
-async fn relocates(user: &Scene, apps: &[App; 2]) -> Result<()> {
+async fn relocates(user: &CheckedUser, apps: &[App; 2]) -> Result<()> {
     let [one, two] = apps;
     user.set_removal(two, Removal::KeepingClaims).await?;
     user.ask_all(apps, "Relocate", "east").await?;

@@ -2,12 +2,12 @@
 
 use anyhow::Result;
 use farshore_lab::objects::name_of;
-use farshore_lab::ramen::{App, DRPC, GLOBAL_VGR, GROUP, NAMESPACE, PV, PVC, User, VGR};
+use farshore_ramen_lab::{App, DRPC, GLOBAL_VGR, GROUP, NAMESPACE, PV, PVC, User, VGR};
 use serde_json::json;
 
 use super::simulators::{ask_global, place, restore, vrg};
 use super::{bare, pass};
-use crate::setting::engine;
+use farshore_lab::scenario::engine;
 
 async fn seen(user: &User, wanted: &[&str]) {
     pass(3).await;
@@ -22,7 +22,7 @@ async fn seen(user: &User, wanted: &[&str]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_oracle_sees_each_promise_broken_in_virtual_time() -> Result<()> {
+async fn the_oracle_reports_each_violation_in_virtual_time() -> Result<()> {
     assert!(engine().is_virtual(), "use --skip in_virtual_time");
     let (user, apps) = (bare().await?, ["one", "two"].map(App::global));
     let [one, two] = &apps;

@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Result;
-use farshore_lab::lab::CLUSTERS;
 use farshore_lab::objects::{condition, items, text};
-use farshore_lab::ramen::classes::{GROUP, VOLUME};
-use farshore_lab::ramen::{App, NAMESPACE, SITES, Transport};
+use farshore_lab::topology::CLUSTERS;
+use farshore_ramen_lab::classes::{GROUP, VOLUME};
+use farshore_ramen_lab::{App, NAMESPACE, SITES, Transport};
 use serde_json::{Value, json};
 
 use super::steps::*;
-use super::{Scene, pass};
+use super::{CheckedUser, pass};
 
 on_both_transports!(a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served);
 
@@ -78,7 +78,7 @@ async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served(
     Ok(())
 }
 
-async fn serves_its_metrics(user: &Scene, scheduled: &App) -> Result<()> {
+async fn serves_its_metrics(user: &CheckedUser, scheduled: &App) -> Result<()> {
     let synced: jiff::Timestamp =
         text(&user.drpc(scheduled).await?["status"]["lastGroupSyncTime"]).parse()?;
     for (metric, value) in [
@@ -118,7 +118,7 @@ async fn serves_its_metrics(user: &Scene, scheduled: &App) -> Result<()> {
 /// Those of docs/ramen/alerts.yaml.
 fn rules() -> Result<Vec<Value>> {
     let file = serde_saphyr::from_multiple::<Value>(include_str!(
-        "../../../../../docs/ramen/alerts.yaml"
+        "../../../../../../docs/ramen/alerts.yaml"
     ))?;
     let groups = file
         .iter()

@@ -2,13 +2,13 @@
 
 use anyhow::Result;
 use farshore_lab::objects::{items, name_of, namespace_of, text};
-use farshore_lab::ramen::classes::{GROUP, MAINTENANCE, METRO, OFFLOADED, VOLUME};
-use farshore_lab::ramen::{App, Options, Removal, SITES, Transport, VGR, VR, VRG};
+use farshore_ramen_lab::classes::{GROUP, MAINTENANCE, METRO, OFFLOADED, VOLUME};
+use farshore_ramen_lab::{App, Options, Removal, SITES, Transport, VGR, VR, VRG};
 use serde_json::{Value, json};
 
 use super::simulators::place;
 use super::steps::*;
-use super::{Scene, pass};
+use super::{CheckedUser, pass};
 
 on_both_transports!(
     each_sort_of_replication_fails_over_returns_and_ends,
@@ -30,7 +30,7 @@ async fn each_sort_of_replication_fails_over_returns_and_ends(transport: Transpo
     user.apply("hub", &apps[3].drpc()).await?;
     // Outside a global group the state alone is not enough.
     let why = [
-        "volumes on east are not primary yet",
+        "Promoting the volumes on east",
         "reports no observedGeneration",
     ];
     user.hears(&apps[3], "Available", "False", &why).await?;
@@ -74,7 +74,7 @@ async fn each_sort_of_replication_fails_over_returns_and_ends(transport: Transpo
     returns_and_ends(&user, &apps).await
 }
 
-async fn has_its_replications(user: &Scene, site: &str) -> Result<()> {
+async fn has_its_replications(user: &CheckedUser, site: &str) -> Result<()> {
     let all = user.objects(site, VR, "").list("").await?;
     assert_eq!(
         Vec::from_iter(all.iter().map(name_of)),
@@ -113,7 +113,7 @@ async fn has_its_replications(user: &Scene, site: &str) -> Result<()> {
     Ok(())
 }
 
-async fn lists_what_is_stored(user: &Scene, apps: &[App]) -> Result<()> {
+async fn lists_what_is_stored(user: &CheckedUser, apps: &[App]) -> Result<()> {
     let mut groups = user.keys("west");
     groups.retain(|key| key.contains("VolumeGroupReplication"));
     let content = user
@@ -157,7 +157,7 @@ async fn lists_what_is_stored(user: &Scene, apps: &[App]) -> Result<()> {
 }
 
 /// The applications have failed over to west.
-async fn returns_and_ends(user: &Scene, apps: &[App]) -> Result<()> {
+async fn returns_and_ends(user: &CheckedUser, apps: &[App]) -> Result<()> {
     user.fault("east up").await?;
     user.settled(apps, "FailedOver").await?;
     for left in user.objects("east", VR, "").list("").await? {
@@ -218,7 +218,7 @@ async fn each_sort_of_placement_fails_over_returns_and_ends(transport: Transport
         found,
         "PeerReady",
         "False",
-        &["removed the application", "found-ns/found-0"],
+        &["Remove the application", "found-ns/found-0"],
     )
     .await?;
     assert_eq!(user.gauge("ramen_progression_state", found).await?, Some(1));
@@ -259,7 +259,7 @@ async fn without_a_placement_a_person_deploys_and_only_with_direct_access(
     place(&user, app, &["east", "west"]).await?;
     user.runs(app, "west").await?;
     user.fault("east up").await?;
-    user.hears(app, "PeerReady", "False", &["removed the application"])
+    user.hears(app, "PeerReady", "False", &["Remove the application"])
         .await?;
     place(&user, app, &["west"]).await?;
     user.settled(&apps, "FailedOver").await?;
@@ -269,7 +269,7 @@ async fn without_a_placement_a_person_deploys_and_only_with_direct_access(
         app,
         "Available",
         "False",
-        &["removed the application", "app-ns/app-0"],
+        &["Remove the application", "app-ns/app-0"],
     )
     .await?;
     place(&user, app, &[]).await?;

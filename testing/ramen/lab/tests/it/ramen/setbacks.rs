@@ -2,13 +2,13 @@
 
 use anyhow::Result;
 use farshore_lab::objects::annotation;
-use farshore_lab::ramen::classes::VOLUME;
-use farshore_lab::ramen::{App, BUCKET, PVC, Removal, SITES, Transport};
+use farshore_ramen_lab::classes::VOLUME;
+use farshore_ramen_lab::{App, BUCKET, PVC, Removal, SITES, Transport};
 use serde_json::{Value, json};
 
 use super::steps::*;
-use super::{Scene, pass};
-use crate::setting::engine;
+use super::{CheckedUser, pass};
+use farshore_lab::scenario::engine;
 
 on_both_transports!(
     a_relocation_can_be_called_off_at_each_stage_and_loses_nothing,
@@ -39,7 +39,7 @@ impl Stage {
         }
     }
 
-    async fn hold(self, user: &Scene, apps: &[App], held: bool) -> Result<()> {
+    async fn hold(self, user: &CheckedUser, apps: &[App], held: bool) -> Result<()> {
         match self {
             Self::Preparing => user.set_operator("east", !held).await?,
             Self::Storing => user.ramen.set_store("west", !held),
@@ -102,7 +102,7 @@ async fn a_relocation_can_be_called_off_at_each_stage_and_loses_nothing(
                 &apps[2],
                 "Available",
                 "False",
-                &["removed in the middle", "Go back with"],
+                &["removed during a relocation", "returns it to east"],
             )
             .await?;
         }
@@ -148,7 +148,7 @@ async fn a_former_primary_that_was_never_demoted_is_a_target_only_by_consent(
     user.ask_all(&apps, "Failover", "east").await?;
     let refusal = [
         "not a valid Secondary target",
-        "written on west",
+        "writes on west",
         "accept-data-loss=east",
     ];
     user.hears(one, "Available", "False", &refusal).await?;
@@ -157,7 +157,7 @@ async fn a_former_primary_that_was_never_demoted_is_a_target_only_by_consent(
         one,
         "Available",
         "False",
-        &["app-2-ns/app-2 cannot move yet"],
+        &["app-2-ns/app-2 is not ready for the action"],
     )
     .await?;
     pass(20).await;
@@ -174,7 +174,7 @@ async fn a_former_primary_that_was_never_demoted_is_a_target_only_by_consent(
     Ok(())
 }
 
-fn empty(user: &Scene, site: &str) {
+fn empty(user: &CheckedUser, site: &str) {
     user.keys(site)
         .iter()
         .for_each(|key| user.ramen.store(site).remove(BUCKET, key));
@@ -190,7 +190,7 @@ async fn no_application_is_started_without_what_the_stores_held(
 
     SITES.iter().for_each(|site| empty(&user, site));
     user.ask(app, "Failover", "west").await?;
-    user.hears(app, "Available", "False", &["app-0", "in no store"])
+    user.hears(app, "Available", "False", &["app-0", "in no S3 store"])
         .await?;
     pass(20).await;
     assert_eq!(user.places(app), ["east"]);
@@ -221,7 +221,7 @@ async fn no_application_is_started_without_what_the_stores_held(
     )
     .await?;
     user.runs(app, "west").await?;
-    user.hears(app, "Protected", "Unknown", &["second copy", "east"])
+    user.hears(app, "Protected", "Unknown", &["replica is unknown", "east"])
         .await?;
     assert_eq!(user.keys("west"), keys);
     Ok(())

@@ -1,12 +1,12 @@
 //! The VRGs of one group on one cluster. `S1` and so on are the rows of docs/ramen/coverage.md.
 
 use anyhow::Result;
-use farshore_lab::ramen::{App, GLOBAL_VGR, GROUP, NAMESPACE, SITES, Transport, VGR};
+use farshore_ramen_lab::{App, GLOBAL_VGR, GROUP, NAMESPACE, SITES, Transport, VGR};
 use serde_json::{Value, json};
 
 use super::steps::*;
-use super::{Scene, pass, simulators};
-use crate::setting::engine;
+use super::{CheckedUser, pass, simulators};
+use farshore_lab::scenario::engine;
 
 on_both_transports!(
     the_vgr_is_left_alone_while_one_vrg_wants_another_state,
@@ -14,7 +14,7 @@ on_both_transports!(
 );
 
 /// A member of the group that no hub manages, so that it disagrees for as long as the test wants.
-async fn stray(user: &Scene, site: &str, state: &str) -> Result<()> {
+async fn stray(user: &CheckedUser, site: &str, state: &str) -> Result<()> {
     let app = App {
         namespace: "default".into(),
         ..App::global("stray")
@@ -139,7 +139,7 @@ async fn racing_vrgs_create_demote_and_delete_their_vgr_once(transport: Transpor
 }
 
 /// Makes the VGR between a VRG's decision to do so and its request.
-async fn loses_the_race_to_create(user: &Scene, app: &App) -> Result<()> {
+async fn loses_the_race_to_create(user: &CheckedUser, app: &App) -> Result<()> {
     user.deploy(app).await?;
     user.fault("wire latency --process ramen-dr-cluster --to east --delay 300ms --for 1h")
         .await?;

@@ -1,14 +1,14 @@
 //! The simulators by themselves. The test does by hand what Ramen would.
 
 use anyhow::Result;
-use farshore_lab::lab::CLUSTERS;
 use farshore_lab::objects::{condition, is_deleting, label, name_of, text};
-use farshore_lab::ramen::classes::{GROUP as GROUP_CLASS, VOLUME};
-use farshore_lab::ramen::{App, GROUP, NAMESPACE, PV, PVC, Role, User, VGR, VR, VRG};
+use farshore_lab::topology::CLUSTERS;
+use farshore_ramen_lab::classes::{GROUP as GROUP_CLASS, VOLUME};
+use farshore_ramen_lab::{App, GROUP, NAMESPACE, PV, PVC, Role, User, VGR, VR, VRG};
 use serde_json::{Value, json};
 
 use super::{bare, pass};
-use crate::setting::engine;
+use farshore_lab::scenario::engine;
 
 const CONSISTENCY_GROUP: &str = "ramendr.openshift.io/consistency-group";
 

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use farshore_lab::objects::{annotation, condition, has_finalizer, items, label, name_of, text};
-use farshore_lab::ramen::{App, DRPC, GLOBAL_VGR, GROUP, NAMESPACE, Options, PVC, Transport};
-use farshore_lab::ramen::{SITES, VGR, VR, VRG};
+use farshore_ramen_lab::{App, DRPC, GLOBAL_VGR, GROUP, NAMESPACE, Options, PVC, Transport};
+use farshore_ramen_lab::{SITES, VGR, VR, VRG};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
-use super::{Scene, lab_of};
-use crate::setting::engine;
+use super::{CheckedUser, lab_of};
+use farshore_lab::scenario::engine;
 
 pub const CONSISTENCY_GROUP: &str = "ramendr.openshift.io/consistency-group";
 pub const PVC_FINALIZER: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
@@ -22,7 +22,7 @@ pub const CONSENSUS: &str = "ramen_global_action_consensus_status";
 macro_rules! on_both_transports {
     ($($scenario:ident),+ $(,)?) => {$(
         mod $scenario {
-            use farshore_lab::ramen::Transport;
+            use farshore_ramen_lab::Transport;
 
             #[tokio::test(start_paused = true)]
             async fn ocm() -> anyhow::Result<()> {
@@ -39,7 +39,7 @@ macro_rules! on_both_transports {
 pub(super) use on_both_transports;
 
 /// A lab with its DRClusters and DRPolicies.
-pub async fn registered(transport: Transport) -> Result<Scene> {
+pub async fn registered(transport: Transport) -> Result<CheckedUser> {
     registered_with(Options {
         transport,
         ..Options::default()
@@ -47,7 +47,7 @@ pub async fn registered(transport: Transport) -> Result<Scene> {
     .await
 }
 
-pub async fn registered_with(options: Options) -> Result<Scene> {
+pub async fn registered_with(options: Options) -> Result<CheckedUser> {
     let user = Box::pin(lab_of(options)).await?;
     Box::pin(user.register()).await?;
     Ok(user)
@@ -95,7 +95,7 @@ pub async fn promptly(what: &str, wait: BoxFuture<'_, Result<Value>>) -> Result<
     waited.with_context(|| format!("{what} waits for a poll"))?
 }
 
-impl Scene {
+impl CheckedUser {
     /// Waits until a DRPC [`tells`] this, and returns it.
     pub async fn hears(
         &self,

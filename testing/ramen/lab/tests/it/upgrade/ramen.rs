@@ -2,20 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use farshore_lab::bench::quiet_options;
-use farshore_lab::lab::Lab;
-use farshore_lab::objects::name_of;
-use farshore_lab::ramen::{App, BUCKET, DRPC, Options, SITES, User, VGR, VR, classes, peer_of};
+use farshore_lab::lab::LabOptions;
+use farshore_lab::objects::{name_of, uid_of};
 use farshore_lab::recording::Recording;
+use farshore_ramen_lab::{App, BUCKET, DRPC, Options, SITES, User, VGR, VR, classes, peer_of};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    OBSERVATION, Recorder, ensure_survived, metrics, recorded, restart_operators, resume, states,
-    uid,
+use farshore_lab::upgrade::{
+    OBSERVATION, Recorder, ensure_survived, metrics, recorded, restart_operators, states,
 };
 
 const ENGINE: &str = "ramen";
@@ -33,13 +30,22 @@ fn is_failing_over(state: &Recording) -> bool {
     controls.all(|drpc| drpc["spec"]["action"] == "Failover")
 }
 
+async fn resume(state: &Recording) -> Result<User> {
+    User::start(
+        LabOptions::resuming(state)?,
+        Options::default(),
+        CancellationToken::new(),
+    )
+    .await
+}
+
 async fn record(release: &Path) -> Result<()> {
-    let lab = Lab::with_ramen(
-        quiet_options(1),
+    let user = User::start(
+        LabOptions::virtual_time(1),
         Options::default(),
         CancellationToken::new(),
     );
-    let (user, apps) = (User::new(Arc::new(lab.await?))?, apps());
+    let (user, apps) = (user.await?, apps());
     user.register().await?;
     user.protect(&apps).await?;
     let mut recorder = Recorder::new(&user.lab, release.join(ENGINE));
@@ -73,7 +79,7 @@ async fn no_pod_restarts_no_replication_restarts_and_failovers_end_and_work() ->
             .await
             .context(file.clone())?;
         for (file, state) in states {
-            let user = User::new(Arc::new(resume(&state).await.context(file.clone())?))?;
+            let user = resume(&state).await.context(file.clone())?;
             let (primary, upgraded) = Box::pin(upgrade(&user, &state))
                 .await
                 .context(file.clone())?;
@@ -97,7 +103,7 @@ async fn upgrade(user: &User, before: &Recording) -> Result<(&'static str, Recor
     sleep(OBSERVATION).await;
     user.settled(&apps(), phase).await?;
 
-    let after = Recording::of(&user.lab)?;
+    let after = user.lab.record()?;
     for app in apps() {
         ensure!(
             user.places(&app) == [primary],
@@ -114,7 +120,8 @@ async fn upgrade(user: &User, before: &Recording) -> Result<(&'static str, Recor
         let now = after.objects(primary, kind);
         for was in before.objects(primary, kind) {
             let same = now.iter().any(|is| {
-                uid(is) == uid(was) && is["metadata"]["generation"] == was["metadata"]["generation"]
+                uid_of(is) == uid_of(was)
+                    && is["metadata"]["generation"] == was["metadata"]["generation"]
             });
             ensure!(same, "{kind} {} was changed or replaced", name_of(was));
         }
@@ -128,7 +135,7 @@ async fn upgrade(user: &User, before: &Recording) -> Result<(&'static str, Recor
             "gone from {folder}: {gone:?}"
         );
     }
-    user.promises_kept()?;
+    user.check_invariants()?;
     Ok((primary, after))
 }
 
@@ -139,12 +146,12 @@ async fn goes_on(user: &User, primary: &str) -> Result<()> {
     user.settled(&apps(), "FailedOver").await?;
     let compared = user.ramen.oracle.compared() - compared;
     ensure!(compared == apps().len(), "{compared} volumes were compared");
-    user.promises_kept()
+    user.check_invariants()
 }
 
 /// A restarted operator writes its keys in S3 again. If the primary site is lost first, the release's keys must do.
 async fn loses_east(protected: &Recording) -> Result<()> {
-    let user = User::new(Arc::new(resume(protected).await?))?;
+    let user = resume(protected).await?;
     restart_operators(&user.lab, protected).await?;
     user.lab.set_site("east", false).await?;
     let store = user.ramen.store("west");
@@ -155,5 +162,5 @@ async fn loses_east(protected: &Recording) -> Result<()> {
     user.fail_over(&apps(), "west").await?;
     let compared = user.ramen.oracle.compared();
     ensure!(compared == apps().len(), "{compared} volumes were compared");
-    user.promises_kept()
+    user.check_invariants()
 }

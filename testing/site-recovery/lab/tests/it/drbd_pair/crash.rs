@@ -1,7 +1,7 @@
 //! An agent killed at any of its API writes.
 
-use farshore_api::drbd::Role;
-use farshore_lab::guest::Ledger;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_lab::guest::Ledger;
 
 use super::support::{EAST, Pair, WEST};
 
@@ -22,7 +22,7 @@ async fn story(side: usize, at: u64) -> u64 {
         .await;
     assert_eq!(pair.status(EAST).await.role, Some(Role::Primary));
     assert_eq!(pair.status(WEST).await.role, Some(Role::Secondary));
-    pair.assert_whole(&ledger);
+    pair.assert_no_data_loss(&ledger);
     let writes = pair.writes(side);
     pair.delete(EAST).await;
     pair.delete(WEST).await;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use farshore_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_api::drbd_resource::DRBDResourcePhase;
-use farshore_api::{DRBDResource, names};
-use farshore_lab::guest::Ledger;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDResourcePhase;
+use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_lab::guest::Ledger;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
@@ -65,7 +65,7 @@ async fn a_pair_syncs_offers_its_frontends_and_then_rests() {
         assert_eq!(
             pair.servers[side].request_log().writes_since(marks[side]),
             [],
-            "an unchanged world writes nothing"
+            "an unchanged drbd writes nothing"
         );
     }
 }
@@ -91,7 +91,7 @@ async fn a_running_sync_is_told_at_most_once_a_second() {
 async fn roles_follow_their_epoch_and_an_open_device_is_waited_for() {
     let pair = ready().await;
     let device = pair
-        .world
+        .drbd
         .open("east", NODES[EAST], pair.minor(), "qemu")
         .unwrap();
     pair.patch(EAST, json!({"role": "Secondary", "roleEpoch": 2}))
@@ -128,7 +128,7 @@ async fn a_cut_link_degrades_and_heals_without_loss() {
     let pair = ready().await;
     let ledger = Ledger::new();
     pair.run_vm(EAST, 2, &ledger).await;
-    pair.world.link(false);
+    pair.drbd.link(false);
     pair.run_vm(EAST, 60, &ledger).await;
     let (east, west) = (pair.status(EAST).await, pair.status(WEST).await);
     assert_eq!(
@@ -154,10 +154,10 @@ async fn a_cut_link_degrades_and_heals_without_loss() {
             .status,
         "False"
     );
-    pair.world.link(true);
+    pair.drbd.link(true);
     pair.until_ready("the link has healed").await;
     pair.assert_alike();
-    pair.assert_whole(&ledger);
+    pair.assert_no_data_loss(&ledger);
 }
 
 #[tokio::test(start_paused = true)]
@@ -165,7 +165,7 @@ async fn without_its_peer_a_side_is_promoted_only_by_the_managers_word() {
     let pair = ready().await;
     let ledger = Ledger::new();
     pair.run_vm(EAST, 2, &ledger).await;
-    pair.world.set_node("east", NODES[EAST], false);
+    pair.drbd.set_node("east", NODES[EAST], false);
     sleep(Duration::from_secs(10)).await;
     pair.patch(WEST, json!({"role": "Primary", "roleEpoch": 2}))
         .await;
@@ -177,8 +177,7 @@ async fn without_its_peer_a_side_is_promoted_only_by_the_managers_word() {
     })
     .await;
     assert_eq!(pair.status(WEST).await.role, Some(Role::Secondary));
-    let word =
-        json!({"metadata": {"annotations": {farshore_api::meta::annotations::FORCE_PRIMARY: "2"}}});
+    let word = json!({"metadata": {"annotations": {farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY: "2"}}});
     pair.resources(WEST)
         .patch(&pair.name, &PatchParams::default(), &Patch::Merge(word))
         .await
@@ -190,7 +189,7 @@ async fn without_its_peer_a_side_is_promoted_only_by_the_managers_word() {
     pair.run_vm(WEST, 2, &ledger).await;
 
     // The old site comes back, still asked to be Primary at the old epoch: it follows its peer.
-    pair.world.set_node("east", NODES[EAST], true);
+    pair.drbd.set_node("east", NODES[EAST], true);
     pair.until("east is the target", || async {
         pair.status(EAST).await.disk_state == Some(DiskState::UpToDate)
             && pair.status(EAST).await.role == Some(Role::Secondary)
@@ -200,20 +199,20 @@ async fn without_its_peer_a_side_is_promoted_only_by_the_managers_word() {
         .await;
     pair.until_ready("the old site is back").await;
     pair.assert_alike();
-    pair.assert_whole(&ledger);
+    pair.assert_no_data_loss(&ledger);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_split_brain_is_told_and_resolved_by_annotation() {
     let pair = ready().await;
     let ledger = Ledger::new();
-    pair.world.link(false);
+    pair.drbd.link(false);
     sleep(Duration::from_secs(10)).await;
     pair.run_vm(EAST, 2, &ledger).await;
-    let kernel = pair.world.kernel("west", NODES[WEST]);
+    let kernel = pair.drbd.kernel("west", NODES[WEST]);
     kernel.primary(&pair.name, true).await.unwrap();
     pair.patch(EAST, json!({"paused": false})).await;
-    pair.world.link(true);
+    pair.drbd.link(true);
     pair.until("both sides tell the split brain", || async {
         pair.status(EAST).await.split_brain == Some(true)
             && pair.status(WEST).await.split_brain == Some(true)
@@ -225,7 +224,7 @@ async fn a_split_brain_is_told_and_resolved_by_annotation() {
             .contains(&"SplitBrain".to_string())
     );
     for side in [EAST, WEST] {
-        let keep = json!({"metadata": {"annotations": {farshore_api::meta::annotations::RESOLVE_SPLIT_BRAIN: "east"}}});
+        let keep = json!({"metadata": {"annotations": {farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN: "east"}}});
         pair.resources(side)
             .patch(&pair.name, &PatchParams::default(), &Patch::Merge(keep))
             .await
@@ -233,7 +232,7 @@ async fn a_split_brain_is_told_and_resolved_by_annotation() {
     }
     pair.until_ready("the split brain is resolved").await;
     pair.assert_alike();
-    pair.assert_whole(&ledger);
+    pair.assert_no_data_loss(&ledger);
 }
 
 #[tokio::test(start_paused = true)]
@@ -245,9 +244,9 @@ async fn a_crashed_node_comes_back_as_it_was() {
     let ledger = Ledger::new();
     pair.run_vm(EAST, 2, &ledger).await;
     kill.cancel();
-    pair.world.set_node("east", NODES[EAST], false);
+    pair.drbd.set_node("east", NODES[EAST], false);
     sleep(Duration::from_secs(30)).await;
-    pair.world.set_node("east", NODES[EAST], true);
+    pair.drbd.set_node("east", NODES[EAST], true);
     pair.start(EAST);
     pair.until("the node is tainted until DRBD has converged", || {
         pair.tainted(EAST)
@@ -258,7 +257,7 @@ async fn a_crashed_node_comes_back_as_it_was() {
     pair.until_ready("the node is back").await;
     assert_eq!(pair.status(EAST).await.role, Some(Role::Primary));
     pair.run_vm(EAST, 2, &ledger).await;
-    pair.assert_whole(&ledger);
+    pair.assert_no_data_loss(&ledger);
 }
 
 #[tokio::test(start_paused = true)]
@@ -279,14 +278,14 @@ async fn a_paused_pair_rests_and_catches_up() {
     }
     pair.until_ready("the pause is over").await;
     pair.assert_alike();
-    pair.assert_whole(&ledger);
+    pair.assert_no_data_loss(&ledger);
 }
 
 #[tokio::test(start_paused = true)]
 async fn deletion_waits_for_the_device_to_be_closed() {
     let pair = ready().await;
     let device = pair
-        .world
+        .drbd
         .open("east", NODES[EAST], pair.minor(), "qemu")
         .unwrap();
     pair.delete(EAST).await;

@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use farshore_api::drbd::{DiskState, Role};
-use farshore_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
-use farshore_api::{DRBDResource, VmRef, names};
 use farshore_apiserver::{ApiServer, ApiService, Options as ServerOptions};
-use farshore_lab::drbd::{Options, World};
-use farshore_lab::guest::{self, Disk, Ledger};
 use farshore_lab::storage::{BLOCK_BYTES, Storage};
 use farshore_runtime::{Clock, Connector, Process};
+use farshore_site_recovery_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
+use farshore_site_recovery_api::{DRBDResource, VmRef, names};
+use farshore_site_recovery_lab::drbd::{Drbd, Options};
+use farshore_site_recovery_lab::guest::{self, Disk, Ledger};
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{Namespace, Node, PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::api::events::v1::Event;
@@ -34,7 +34,7 @@ pub const PORT: i32 = 7003;
 const BLOCKS: i64 = 2048;
 
 pub struct Pair {
-    pub world: World,
+    pub drbd: Drbd,
     pub storage: Storage,
     pub servers: [ApiServer; 2],
     pub name: String,
@@ -68,7 +68,7 @@ impl Pair {
             latency: Duration::from_millis(1),
             peer_timeout: Duration::from_secs(6),
         };
-        let world = World::new(storage.clone(), options, shutdown.clone());
+        let drbd = Drbd::new(storage.clone(), options, shutdown.clone());
         let mut seed = 0;
         let servers = CLUSTERS.map(|name| {
             seed += 1;
@@ -85,7 +85,7 @@ impl Pair {
             name: "db01".into(),
         };
         let pair = Self {
-            world,
+            drbd,
             storage,
             servers,
             name: names::drbd_resource("uid", &vm),
@@ -250,12 +250,12 @@ impl Pair {
 
     fn spawn(&self, side: usize, client: Client, kill: CancellationToken, again: bool) {
         let process = self.process(side, client);
-        let kernel = self.world.kernel(CLUSTERS[side], NODES[side]);
+        let kernel = self.drbd.kernel(CLUSTERS[side], NODES[side]);
         let next = again.then(|| {
             let client = self.counting(side, u64::MAX, CancellationToken::new());
             (
                 self.process(side, client),
-                self.world.kernel(CLUSTERS[side], NODES[side]),
+                self.drbd.kernel(CLUSTERS[side], NODES[side]),
             )
         });
         tokio::spawn(async move {
@@ -360,7 +360,7 @@ impl Pair {
     /// Runs the VM on a side for so many seconds, then stops it.
     pub async fn run_vm(&self, side: usize, seconds: u64, ledger: &Ledger) {
         let device = self
-            .world
+            .drbd
             .open(CLUSTERS[side], NODES[side], self.minor(), "qemu")
             .unwrap();
         let stop = CancellationToken::new();
@@ -374,12 +374,12 @@ impl Pair {
         vm.await.unwrap();
     }
 
-    pub fn assert_whole(&self, ledger: &Ledger) {
+    pub fn assert_no_data_loss(&self, ledger: &Ledger) {
         for cluster in CLUSTERS {
             let volume = self.storage.volume(cluster, "pv-db01-root").unwrap();
             let verdict = ledger.verify("shop/db01", "root", |b| volume.read(b), volume.blocks());
             assert!(
-                verdict.is_whole() && verdict.acknowledged > 0,
+                verdict.is_complete() && verdict.acknowledged > 0,
                 "{cluster}: {verdict:?}"
             );
         }
@@ -408,7 +408,7 @@ impl Pair {
                     .unwrap()
                     .is_none();
                 gone &= self
-                    .world
+                    .drbd
                     .kernel(CLUSTERS[side], NODES[side])
                     .status()
                     .await
@@ -447,7 +447,7 @@ impl Pair {
             .and_then(|s| s.taints)
             .unwrap_or_default()
             .iter()
-            .any(|t| t.key == farshore_api::meta::taints::NOT_READY)
+            .any(|t| t.key == farshore_site_recovery_api::meta::taints::NOT_READY)
     }
 }
 

@@ -1,19 +1,20 @@
 //! What people hear at once: the webhooks of both control planes, called by the API servers.
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::{DRBDResource, FailoverRequest, ProtectionRequest};
-use farshore_lab::lab::Lab;
-use farshore_lab::story::{Vm, eventually};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::{DRBDResource, FailoverRequest, ProtectionRequest};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
 use serde_json::{Value, json};
 
-use super::{assert_whole, lab_with_group, refusal, user};
+use super::{assert_no_data_loss, lab_with_group, refusal, user};
 
 /// Asks as a person with all rights, and expects a refusal.
-async fn refused(lab: &Lab, cluster: &str, manifest: Value) -> String {
+async fn refused(lab: &SiteRecoveryLab, cluster: &str, manifest: Value) -> String {
     refusal(user(lab).apply(cluster, &manifest).await)
 }
 
@@ -37,7 +38,7 @@ where
 }
 
 /// What is heard by who makes this object in the zone.
-pub(super) async fn hears_no<K>(lab: &Lab, manifest: Value) -> String
+pub(super) async fn hears_no<K>(lab: &SiteRecoveryLab, manifest: Value) -> String
 where
     K: kube::Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>
         + Clone
@@ -103,7 +104,7 @@ async fn what_makes_no_sense_is_refused_on_the_hub() {
     let ended = user(&lab).failover_ended("to-west").await.unwrap();
     let state = ended.status.and_then(|s| s.state);
     assert_eq!(state, Some(FailoverState::Completed), "it changes nothing");
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -132,7 +133,7 @@ async fn a_dry_run_tells_what_a_failover_would_do() {
             .items
             .is_empty()
     );
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -222,7 +223,7 @@ async fn nobody_starts_migrates_or_deletes_by_hand_what_is_protected() {
             .to_string();
         assert!(said.contains("managed by Site Recovery"), "{said}");
     }
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 /// A disaster may have taken the very process that is to be asked.
@@ -244,13 +245,13 @@ async fn a_failover_is_accepted_while_nobody_answers_and_other_requests_are_not(
     lab.set_node("hub", "hub-1", true).await.unwrap();
     let ended = user(&lab).failover_ended("to-west").await.unwrap();
     assert_eq!(ended.status.unwrap().state.unwrap().as_str(), "Completed");
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_zone_takes_its_webhooks_with_it() {
     let (lab, vms) = lab_with_group().await;
-    let groups: Api<farshore_api::ProtectionGroup> = user(&lab).api();
+    let groups: Api<farshore_site_recovery_api::ProtectionGroup> = user(&lab).api();
     groups
         .delete("shop", &DeleteParams::default())
         .await
@@ -262,7 +263,7 @@ async fn a_zone_takes_its_webhooks_with_it() {
             .await
             .unwrap();
     }
-    let zones: Api<farshore_api::ProtectionZone> = user(&lab).api();
+    let zones: Api<farshore_site_recovery_api::ProtectionZone> = user(&lab).api();
     eventually("the VMs unprotected", || async {
         Ok(requests
             .list(&Default::default())

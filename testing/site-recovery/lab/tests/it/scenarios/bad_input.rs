@@ -1,19 +1,20 @@
 //! Bad input ends in a condition or a state with its reason and what to do; nothing else suffers.
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{FailoverRequest, ProtectionRequest, ProtectionZone};
-use farshore_lab::lab::Lab;
-use farshore_lab::story::{Vm, eventually};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{Api, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use super::{ZONE, assert_whole, lab_of, lab_without_guards, pass, user, with_zone};
+use super::{ZONE, assert_no_data_loss, lab_of, lab_without_guards, pass, user, with_zone};
 
 /// Waits until a zone is not validated for a reason.
-async fn zone_refused(lab: &Lab, reason: &str) -> Condition {
+async fn zone_refused(lab: &SiteRecoveryLab, reason: &str) -> Condition {
     let zones: Api<ProtectionZone> = user(lab).api();
     eventually(reason, || async {
         let conditions = zones.get(ZONE).await?.status.unwrap_or_default().conditions;
@@ -106,7 +107,7 @@ async fn the_same_cluster_twice_is_refused_until_the_right_one_is_named() {
 }
 
 /// Applies a request that cannot work and returns the condition that says why.
-async fn request_refused(lab: &Lab, manifest: &Value, reason: &str) -> Condition {
+async fn request_refused(lab: &SiteRecoveryLab, manifest: &Value, reason: &str) -> Condition {
     user(lab).apply("hub", manifest).await.unwrap();
     let requests: Api<ProtectionRequest> = user(lab).api();
     let name = manifest["metadata"]["name"].as_str().unwrap();
@@ -140,7 +141,7 @@ async fn a_request_for_a_vm_that_does_not_exist_waits_for_it() {
 #[tokio::test(start_paused = true)]
 async fn a_storage_class_without_counterpart_is_named() {
     let lab = with_zone(lab_of(false).await).await;
-    let policies: Api<farshore_api::DRBDReplicationPolicy> = user(&lab).api();
+    let policies: Api<farshore_site_recovery_api::DRBDReplicationPolicy> = user(&lab).api();
     let map = Patch::Merge(
         json!({ "spec": { "storageClassMappings": [{ "source": "other", "target": "lab-block" }] } }),
     );
@@ -197,7 +198,7 @@ async fn sixteen_disks_are_too_many_and_fifteen_are_not() {
         .await
         .unwrap();
     pass(2).await;
-    assert_whole(&lab, "west", std::slice::from_ref(&most)).await;
+    assert_no_data_loss(&lab, "west", std::slice::from_ref(&most)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -269,7 +270,7 @@ async fn a_name_that_does_not_fit_where_it_is_put_is_refused_with_the_limit_and_
 }
 
 /// Applies a failover that cannot work and returns its last word.
-async fn failover_refused(lab: &Lab, manifest: &Value) -> (FailoverState, String) {
+async fn failover_refused(lab: &SiteRecoveryLab, manifest: &Value) -> (FailoverState, String) {
     user(lab).apply("hub", manifest).await.unwrap();
     let name = manifest["metadata"]["name"].as_str().unwrap();
     let status = user(lab)
@@ -369,7 +370,7 @@ async fn a_second_failover_of_the_group_waits_for_the_lock() {
             .state,
         Some(FailoverState::Failed)
     );
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,18 +1,18 @@
 //! The safety check before quorum taints are removed.
 
-use farshore_api::failover_request::FailoverState;
-use farshore_lab::lab::Lab;
-use farshore_lab::story::Vm;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 
-use super::{assert_whole, lab_with_zone, user};
+use super::{assert_no_data_loss, lab_with_zone, user};
 
 const QUORUM: &str = "siterecovery.trilio.io/quorum-lost";
 
 /// Group `shop` on east, group `bank` on west, and quorum taints on both nodes of west.
-async fn two_groups() -> (Lab, Vec<Vm>, Vec<Vm>) {
+async fn two_groups() -> (SiteRecoveryLab, Vec<Vm>, Vec<Vm>) {
     let lab = lab_with_zone().await;
     let shop = vec![Vm::new("shop", "db01", 1, 16)];
     let bank = vec![Vm::new("bank", "ledger", 1, 16)];
@@ -40,7 +40,7 @@ async fn two_groups() -> (Lab, Vec<Vm>, Vec<Vm>) {
     (lab, shop, bank)
 }
 
-async fn tainted(lab: &Lab) -> usize {
+async fn tainted(lab: &SiteRecoveryLab) -> usize {
     let nodes: Api<Node> = Api::all(lab.cluster("west").admin.clone());
     let all = nodes.list(&ListParams::default()).await.unwrap().items;
     all.iter()
@@ -103,6 +103,6 @@ async fn force_passes_over_the_conflict_and_removes_the_taints() {
     );
     assert!(status.safety_check.unwrap().forced);
     assert!(tainted(&lab).await < 2, "the member's node is free");
-    assert_whole(&lab, "west", &shop).await;
+    assert_no_data_loss(&lab, "west", &shop).await;
     assert_eq!(lab.guests.places(&bank[0].key()), ["west"]);
 }

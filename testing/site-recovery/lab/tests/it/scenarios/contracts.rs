@@ -1,16 +1,19 @@
 //! The list of the contracts, held against the scenarios that name them.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+
+use farshore_lab::scenario::repository;
 
 #[test]
 fn each_contract_is_named_by_a_scenario() {
-    let lab = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let folders = ["tests/it/scenarios", "../cli/tests/it/tools"];
+    let folders = [
+        "testing/site-recovery/lab/tests/it/scenarios",
+        "crates/cli/tests/it/tools",
+    ];
     let mut kept = BTreeSet::new();
     for file in folders
         .iter()
-        .flat_map(|f| std::fs::read_dir(lab.join(f)).unwrap())
+        .flat_map(|f| std::fs::read_dir(repository().join(f)).unwrap())
     {
         let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
         let comments = text.lines().filter_map(|l| l.trim().strip_prefix("//"));

@@ -1,17 +1,18 @@
 //! VMs that refer to more than their disks.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::conditions::request::DEPENDENCIES_MISSING;
-use farshore_lab::lab::Lab;
-use farshore_lab::story::{eventually, has_condition};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::conditions::request::DEPENDENCIES_MISSING;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::has_condition;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::{assert_whole, lab_with_group, user};
+use super::{assert_no_data_loss, lab_with_group, user};
 
 /// Definitions of the instance types of KubeVirt and of Multus' networks, on both workload clusters.
-pub async fn install_kinds(lab: &Lab) {
+pub async fn install_kinds(lab: &SiteRecoveryLab) {
     let open = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
     for (group, version, scope, kind, plural) in [
         (
@@ -66,7 +67,7 @@ pub async fn install_kinds(lab: &Lab) {
 }
 
 /// Has a VM refer to more: a merge patch of its spec, and volumes beside those that it has.
-pub async fn refer(lab: &Lab, vm: &str, spec: Value, volumes: &[Value]) {
+pub async fn refer(lab: &SiteRecoveryLab, vm: &str, spec: Value, volumes: &[Value]) {
     let machines = user(lab).machines("east", "shop");
     let machine = machines.get(vm).await.unwrap();
     let mut all = machine.data["spec"]["template"]["spec"]["volumes"]
@@ -84,7 +85,7 @@ pub async fn refer(lab: &Lab, vm: &str, spec: Value, volumes: &[Value]) {
 }
 
 /// Has the request copy what its VM refers to.
-pub async fn copy(lab: &Lab, request: &str) {
+pub async fn copy(lab: &SiteRecoveryLab, request: &str) {
     let requests: Api<ProtectionRequest> = user(lab).api();
     let patch = Patch::Merge(json!({ "spec": { "copyDependencies": true } }));
     requests
@@ -94,7 +95,7 @@ pub async fn copy(lab: &Lab, request: &str) {
 }
 
 /// Waits until the standby of a VM lacks something, or does not.
-pub async fn lacks(lab: &Lab, request: &str, something: bool) {
+pub async fn lacks(lab: &SiteRecoveryLab, request: &str, something: bool) {
     let requests: Api<ProtectionRequest> = user(lab).api();
     eventually("what the standby lacks", || async {
         let status = requests.get(request).await?.status.unwrap_or_default();
@@ -167,5 +168,5 @@ async fn what_a_vm_refers_to_is_missed_before_the_failover_and_copied_when_asked
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }

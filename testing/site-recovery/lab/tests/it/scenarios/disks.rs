@@ -1,16 +1,17 @@
 //! Disks of protected VMs are added, grown and lost.
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{DRBDResource, ProtectionRequest};
-use farshore_lab::lab::Lab;
-use farshore_lab::story::{Vm, eventually};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use super::protection::{protected_says, set_volumes};
-use super::{assert_whole, lab_with_group, pass, plain, user};
+use super::{assert_no_data_loss, lab_with_group, pass, plain, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_is_added_later_is_said_and_holds_up_a_failover_until_it_is_detached() {
@@ -53,11 +54,11 @@ async fn a_disk_that_is_added_later_is_said_and_holds_up_a_failover_until_it_is_
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 /// Gives a VM one more disk of this size, where it runs.
-async fn add_disk(lab: &Lab, cluster: &str, vm: &Vm, mib: u32) -> Vm {
+async fn add_disk(lab: &SiteRecoveryLab, cluster: &str, vm: &Vm, mib: u32) -> Vm {
     let claim = format!("{}-extra", vm.name);
     let extra = Vm {
         disks: vec![(claim.clone(), mib)],
@@ -111,8 +112,8 @@ async fn a_disk_that_is_added_is_copied_while_the_vm_runs_and_moves_with_the_oth
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
-    assert_whole(&lab, "west", &[extra]).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &[extra]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -137,11 +138,11 @@ async fn disks_that_are_added_to_two_vms_at_once_get_different_ports() {
 }
 
 /// Has a VM on east started anew.
-async fn restart(lab: &Lab, vm: &Vm) {
+async fn restart(lab: &SiteRecoveryLab, vm: &Vm) {
     let instances: Api<kube::api::DynamicObject> = Api::namespaced_with(
         lab.cluster("east").admin.clone(),
         &vm.namespace,
-        &farshore_lab::sim::vmi_resource(),
+        &farshore_site_recovery_lab::kubevirt::vmi_resource(),
     );
     let old = instances.get(&vm.name).await.unwrap().metadata.uid;
     let params = DeleteParams::default();
@@ -210,8 +211,8 @@ async fn a_disk_that_takes_the_place_of_another_is_copied_itself() {
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
-    assert_whole(&lab, "west", &[second]).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &[second]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -231,13 +232,13 @@ async fn a_disk_that_is_half_copied_stays_on_the_site_that_is_lost() {
     .unwrap();
     lab.set_site("east", false).await.unwrap();
     let moved = user(&lab)
-        .leave("east-is-lost", "shop", "west")
+        .fail_over_unplanned("east-is-lost", "shop", "west")
         .await
         .unwrap();
     let told = moved.status.unwrap().conditions;
     let risk = told.iter().find(|c| c.type_ == "DataAtRisk").unwrap();
     assert!(risk.message.contains("volume extra"), "{}", risk.message);
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
     lab.set_site("east", true).await.unwrap();
     for vm in &vms {
         user(&lab).protected(vm).await.unwrap();
@@ -250,7 +251,7 @@ async fn a_disk_that_is_half_copied_stays_on_the_site_that_is_lost() {
         None
     );
     user(&lab).fail_over("home", "shop", "east").await.unwrap();
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -296,7 +297,7 @@ async fn a_disk_that_is_grown_grows_on_both_sides_while_the_vm_runs() {
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 
     // The site that the VM came from is its standby now, and grows and gets disks like any other.
     let larger = json!({ "spec": { "resources": { "requests": { "storage": "41Gi" } } } });
@@ -317,7 +318,7 @@ async fn a_disk_that_is_grown_grows_on_both_sides_while_the_vm_runs() {
     .unwrap();
     user(&lab).group_ready("shop").await.unwrap();
     user(&lab).fail_over("home", "shop", "east").await.unwrap();
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]

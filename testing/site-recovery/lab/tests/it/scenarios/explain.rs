@@ -1,28 +1,29 @@
 //! What is broken is found from what suffers by it.
 
-use farshore_api::{FailoverRequest, ProtectionRequest};
-use farshore_cli::{look, plan};
+use farshore_cli::{plan, zone_state};
 use farshore_lab::fence::Fence;
-use farshore_lab::lab::Lab;
-use farshore_lab::story::eventually;
-use farshore_site_recovery_core::explain::{Asked, Explanation, explain};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionRequest};
+use farshore_site_recovery_core::explain::{Explanation, ObjectKind, explain};
+use farshore_site_recovery_lab::SiteRecoveryLab;
 use kube::Api;
 use serde_json::json;
 
 use super::{lab_with_group, pass, user};
 
 /// What `pgctl explain` would say.
-async fn told(lab: &Lab, kind: Asked, name: &str) -> anyhow::Result<Explanation> {
+async fn told(lab: &SiteRecoveryLab, kind: ObjectKind, name: &str) -> anyhow::Result<Explanation> {
     let connector = lab.wire.connector(&Fence::default());
     let hub = &lab.cluster("hub").admin;
-    let world = look::zone(hub, connector, &user(lab).namespace(), lab.clock.now()).await?;
-    Ok(explain(&world, kind, name))
+    let drbd = zone_state::read(hub, connector, &user(lab).namespace(), lab.clock.now()).await?;
+    Ok(explain(&drbd, kind, name))
 }
 
 /// Waits until the group is explained by this one cause, and nothing else.
-async fn blamed(lab: &Lab, cause: &str) {
+async fn blamed(lab: &SiteRecoveryLab, cause: &str) {
     eventually(cause, || async {
-        let Explanation::Ails(chains) = told(lab, Asked::ProtectionGroup, "shop").await? else {
+        let Explanation::Unhealthy(chains) = told(lab, ObjectKind::ProtectionGroup, "shop").await?
+        else {
             return Ok(None);
         };
         let only = chains.iter().all(|chain| {
@@ -40,14 +41,14 @@ async fn the_cause_of_a_group_that_is_not_well_is_named() {
     let (lab, vms) = lab_with_group().await;
     user(&lab).group_ready("shop").await.unwrap();
     for (kind, name) in [
-        (Asked::ProtectionZone, "metro"),
-        (Asked::ProtectionGroup, "shop"),
-        (Asked::ProtectionRequest, "db01"),
-        (Asked::ProtectionRequest, "web01"),
+        (ObjectKind::ProtectionZone, "metro"),
+        (ObjectKind::ProtectionGroup, "shop"),
+        (ObjectKind::ProtectionRequest, "db01"),
+        (ObjectKind::ProtectionRequest, "web01"),
     ] {
         // What a node says of itself may come a moment after all is ready.
         eventually(&format!("{name} is well"), || async {
-            let well = told(&lab, kind, name).await? == Explanation::Well;
+            let well = told(&lab, kind, name).await? == Explanation::Healthy;
             Ok(well.then_some(()))
         })
         .await
@@ -99,7 +100,7 @@ async fn the_way_out_of_a_lost_site_is_planned_in_time() {
     // Nobody plans for a namespace that is no zone's, and the hub says yes all the same.
     request.metadata.namespace = Some("default".into());
     let said = plan::plan(hub, &request).await.unwrap_err().to_string();
-    assert!(said.contains("-n (this was default)"), "{said}");
+    assert!(said.contains("default is not a zone's namespace"), "{said}");
 }
 
 #[tokio::test(start_paused = true)]

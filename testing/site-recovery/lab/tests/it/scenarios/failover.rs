@@ -2,22 +2,26 @@
 
 use std::time::Duration;
 
-use farshore_api::failover_request::{
+use farshore_lab::topology::CLUSTERS;
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::failover_request::{
     FailoverRequestStatus, FailoverState, StepState, VmFailoverPhase,
 };
-use farshore_api::meta::managers;
-use farshore_api::protection_group::{CurrentState, DesiredState};
-use farshore_api::{DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, names};
-use farshore_lab::lab::{CLUSTERS, Lab};
-use farshore_lab::measure::measure;
-use farshore_lab::story::{Vm, eventually, has_condition};
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::{
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, names,
+};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::measure::measure;
+use farshore_site_recovery_lab::user::{Vm, has_condition};
 use futures::StreamExt;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, WatchEvent, WatchParams};
 use serde_json::json;
 
-use super::{assert_whole, lab_with_group, lab_without_guards, pass, user};
+use super::{assert_no_data_loss, lab_with_group, lab_without_guards, pass, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_group_moves_to_the_other_site_and_back_without_losing_a_block() {
@@ -28,10 +32,10 @@ async fn a_group_moves_to_the_other_site_and_back_without_losing_a_block() {
         let failover = user.fail_over(name, "shop", target);
         let moved = measure(&user, target, &vms, failover).await.unwrap();
         for vm in &moved.vms {
-            assert!(vm.is_whole(), "{vm:?}");
+            assert!(vm.is_complete(), "{vm:?}");
         }
         user.group_ready("shop").await.unwrap();
-        assert_whole(&lab, target, &vms).await;
+        assert_no_data_loss(&lab, target, &vms).await;
         let groups: Api<ProtectionGroup> = user.api();
         let status = groups.get("shop").await.unwrap().status.unwrap();
         assert_eq!(status.active_cluster.as_deref(), Some(target));
@@ -230,7 +234,7 @@ async fn hooks_run_as_jobs_on_the_target() {
             .items
             .is_empty()
     );
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -268,7 +272,7 @@ async fn a_failing_hook_before_the_failover_leaves_the_vms_where_they_are() {
     for vm in &vms {
         user(&lab).vm_runs("east", vm).await.unwrap();
     }
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -304,12 +308,12 @@ async fn a_failover_that_cannot_go_on_ends_at_its_budget_with_the_vms_running() 
     lab.inject(&"link heal".parse().unwrap()).await.unwrap();
     user(&lab).group_ready("shop").await.unwrap();
     user(&lab).fail_over("again", "shop", "west").await.unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 /// Asks for a failover and comes back at the very moment at which the roles begin to change. That
 /// takes no time worth polling for: it is watched.
-async fn until_promoting(lab: &Lab, manifest: &serde_json::Value) {
+async fn until_promoting(lab: &SiteRecoveryLab, manifest: &serde_json::Value) {
     let requests: Api<FailoverRequest> = user(lab).api();
     let now = requests.list(&Default::default()).await.unwrap().metadata;
     // A real server may end a watch from 0 on at once, when it holds no object of the kind yet.
@@ -381,7 +385,7 @@ async fn a_link_that_is_cut_between_the_role_changes_brings_the_group_back_to_th
     for vm in &vms {
         user(&lab).vm_runs("east", vm).await.unwrap();
     }
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 
     // Nothing is left of it: the link heals without split brain, and the next one completes.
     lab.inject(&"link heal".parse().unwrap()).await.unwrap();
@@ -390,7 +394,7 @@ async fn a_link_that_is_cut_between_the_role_changes_brings_the_group_back_to_th
         user(&lab).protected(vm).await.unwrap();
     }
     user(&lab).fail_over("again", "shop", "west").await.unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -413,7 +417,7 @@ async fn a_spec_that_is_turned_between_the_role_changes_is_refused_or_not_follow
         has_condition(&status.conditions, "SpecChanged", "True"),
         was_taken
     );
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -448,12 +452,16 @@ async fn a_target_that_is_lost_between_the_role_changes_is_waited_for_and_never_
         user(&lab).vm_runs("west", vm).await.unwrap();
     }
     user(&lab).group_ready("shop").await.unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 /// Somebody deletes the DRBDResource of the first VM on one side while the roles change. Returns how the
 /// failover ended, which is at once: what is gone is not waited for.
-async fn resource_lost_while_promoting(lab: &Lab, vms: &[Vm], side: &str) -> FailoverRequestStatus {
+async fn resource_lost_while_promoting(
+    lab: &SiteRecoveryLab,
+    vms: &[Vm],
+    side: &str,
+) -> FailoverRequestStatus {
     pass(5).await;
     let manifest = user(lab).failover_manifest("to-west", "shop", "west");
     until_promoting(lab, &manifest).await;
@@ -487,7 +495,7 @@ async fn a_target_whose_resource_is_deleted_between_the_role_changes_gives_the_r
         user(&lab).protected(vm).await.unwrap();
     }
     user(&lab).group_ready("shop").await.unwrap();
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -564,7 +572,7 @@ async fn a_stopped_group_moves_and_stays_stopped_until_it_is_started() {
     for vm in &vms {
         user(&lab).vm_runs("west", vm).await.unwrap();
     }
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]

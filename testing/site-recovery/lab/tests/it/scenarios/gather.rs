@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_cli::gather::{Options, collect};
-use farshore_lab::fence::{Fence, Moment};
-use farshore_lab::lab::{CLUSTERS, Lab};
-use farshore_lab::story::User;
+use farshore_lab::fence::{CrashPoint, Fence};
+use farshore_lab::topology::CLUSTERS;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::User;
 use serde_json::json;
 
 use super::{engine, lab_with_group, pass, user};
 
 /// The files of a bundle, with so many seconds for each cluster.
-pub(super) async fn bundle(lab: &Lab, seconds: u64) -> BTreeMap<String, String> {
+pub(super) async fn bundle(lab: &SiteRecoveryLab, seconds: u64) -> BTreeMap<String, String> {
     let options = Options {
         zones: Vec::new(),
         clients: BTreeMap::new(),
@@ -23,7 +24,7 @@ pub(super) async fn bundle(lab: &Lab, seconds: u64) -> BTreeMap<String, String> 
     };
     let fence = Fence::of("gather", "hub");
     // It dies at its first write to any cluster, and reads nothing from then on.
-    fence.kill_at_write(1, Moment::BeforeSent);
+    fence.kill_at_write(1, CrashPoint::BeforeSent);
     let hub = lab
         .wire
         .client("hub", &lab.cluster("hub").token, &fence)
@@ -113,7 +114,7 @@ async fn gather_only_reads_and_covers_the_hub_and_the_clusters_of_all_zones() {
     );
     let summary = &files["summary.md"];
     for told in [
-        "workload/metro/east: its time was over",
+        "workload/metro/east: timed out",
         "[Node west-1](workload/metro/west/nodes.yaml) is not ready",
         "[ProtectionRequest db01](manager/zones/dr-metro/crs/protectionrequests/db01.yaml) is Degraded",
         "logs/agent/west-1/agent.current.log: node west-1 does not answer",

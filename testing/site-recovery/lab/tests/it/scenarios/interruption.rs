@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use farshore_lab::story::eventually;
+use farshore_lab::wait::eventually;
 
-use super::{assert_whole, lab_with_group, user};
+use super::{assert_no_data_loss, lab_with_group, user};
 
 /// Kills a process at many moments of a failover, one lab for each.
 async fn survives(process: &str) {
@@ -43,7 +43,7 @@ async fn survives(process: &str) {
             user(&lab).vm_runs("west", vm).await.unwrap();
         }
         user(&lab).group_ready("shop").await.unwrap();
-        assert_whole(&lab, "west", &vms).await;
+        assert_no_data_loss(&lab, "west", &vms).await;
         lab.stop();
     }
 }

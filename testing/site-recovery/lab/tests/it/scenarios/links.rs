@@ -1,16 +1,19 @@
 //! The replication link and the sites come and go.
 
-use farshore_api::meta::{managers, taints};
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::replication_group_status::RpoStatus;
-use farshore_api::{ProtectionRequest, ProtectionZone, RPOEvent, ReplicationGroupStatus, names};
 use farshore_apiserver::LogEntry;
-use farshore_lab::story::{eventually, has_condition};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::meta::{managers, taints};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_site_recovery_api::{
+    ProtectionRequest, ProtectionZone, RPOEvent, ReplicationGroupStatus, names,
+};
+use farshore_site_recovery_lab::user::has_condition;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 
-use super::{assert_rule, assert_whole, lab_with_group, pass, user};
+use super::{assert_no_data_loss, assert_rule, lab_with_group, pass, user};
 
 #[tokio::test(start_paused = true)]
 async fn rpo_rises_while_the_link_is_down_and_returns_to_zero() {
@@ -72,7 +75,7 @@ async fn rpo_rises_while_the_link_is_down_and_returns_to_zero() {
         )
         .await;
     assert_rule(edited, "RPOEvent is immutable");
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -85,11 +88,11 @@ async fn the_loss_of_one_site_does_not_stop_the_other() {
         user(&lab).vm_runs("east", vm).await.unwrap();
     }
     let groups = || async {
-        let api: Api<farshore_api::ProtectionGroup> = user(&lab).api();
+        let api: Api<farshore_site_recovery_api::ProtectionGroup> = user(&lab).api();
         api.get("shop").await
     };
     let patch = |state: &str| Patch::Merge(json!({ "spec": { "desiredState": state } }));
-    let api: Api<farshore_api::ProtectionGroup> = user(&lab).api();
+    let api: Api<farshore_site_recovery_api::ProtectionGroup> = user(&lab).api();
     for (wish, places) in [("stopped", vec![]), ("running", vec!["east".to_string()])] {
         api.patch("shop", &PatchParams::default(), &patch(wish))
             .await
@@ -107,7 +110,7 @@ async fn the_loss_of_one_site_does_not_stop_the_other() {
     assert_eq!(status.active_cluster.as_deref(), Some("east"));
     lab.set_site("west", true).await.unwrap();
     user(&lab).group_ready("shop").await.unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,7 +127,7 @@ async fn a_settled_zone_writes_nothing() {
     .await
     .unwrap();
     pass(180).await;
-    let marks = farshore_lab::measure::Marks::now(&lab);
+    let marks = farshore_lab::bench::Marks::now(&lab);
     pass(600).await;
     assert_eq!(marks.writes(&lab), Default::default());
 }
@@ -156,5 +159,5 @@ async fn a_returned_standby_site_catches_up_without_a_full_sync() {
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }

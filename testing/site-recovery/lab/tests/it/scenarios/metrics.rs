@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::FailoverRequest;
-use farshore_lab::lab::Lab;
-use farshore_lab::story::eventually;
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_lab::SiteRecoveryLab;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DeleteParams, ListParams};
 use kube::{Api, ResourceExt};
 
 use super::{lab_with_group, user};
 
-const DOCUMENTED: &str = include_str!("../../../../../docs/site-recovery/metrics.md");
-const ALERTS: &str = include_str!("../../../../../docs/site-recovery/alerts.yaml");
+const DOCUMENTED: &str = include_str!("../../../../../../docs/reference/metrics.md");
+const ALERTS: &str = include_str!("../../../../../../docs/site-recovery/alerts.yaml");
 
 /// What a process on a cluster tells; nothing while it does not answer.
-async fn told(lab: &Lab, cluster: &str, process: &str) -> Option<String> {
+async fn told(lab: &SiteRecoveryLab, cluster: &str, process: &str) -> Option<String> {
     let client = lab.cluster(cluster).admin.clone();
     let pods: Api<Pod> = Api::all(client.clone());
     let of = ListParams::default().labels(&format!("app.kubernetes.io/name={process}"));
@@ -31,7 +31,7 @@ const WORKLOAD: &str = "site-recovery-workload-control-plane";
 const ZONES: &str = "site-recovery-protectionzone-controller";
 
 /// Waits until a process tells this sample.
-async fn sample(lab: &Lab, cluster: &str, process: &str, sample: &str) {
+async fn sample(lab: &SiteRecoveryLab, cluster: &str, process: &str, sample: &str) {
     eventually(sample, async || {
         let text = told(lab, cluster, process).await.unwrap_or_default();
         Ok(text.lines().any(|line| line == sample).then_some(()))
@@ -43,7 +43,9 @@ async fn sample(lab: &Lab, cluster: &str, process: &str, sample: &str) {
 /// Names in a text.
 fn named(text: &str) -> BTreeSet<&str> {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    words.filter(|w| w.starts_with("siterecovery_")).collect()
+    words
+        .filter(|w| w.starts_with("siterecovery_") && !w.starts_with("siterecovery_console_"))
+        .collect()
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 //!
 //! Each test starts a lab of its own. By default everything is inside the process, in virtual time;
 //! with `FARSHORE_ENGINE=kube` the API servers are real ones and time is the machine's. `C1` to `C40`
-//! are the observable contracts of Site Recovery that (S1) and (S2) state.
+//! are the observable contracts of Site Recovery.
 
 mod admission;
 mod bad_input;
@@ -26,40 +26,43 @@ mod unprotecting;
 mod wire;
 mod zone;
 
-use farshore_lab::lab::{Lab, LabOptions};
-use farshore_lab::story::{User, Vm};
+use farshore_lab::lab::LabOptions;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::{User, Vm};
 use kube::api::DynamicObject;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-use crate::setting::{engine, options, pass};
+use farshore_lab::scenario::{engine, options, pass};
 
 const ZONE: &str = "metro";
 
-async fn lab() -> Lab {
+async fn lab() -> SiteRecoveryLab {
     lab_of(true).await
 }
 
 /// A lab whose zones have admission webhooks, or not: then what they would refuse is told in conditions.
-async fn lab_of(webhooks: bool) -> Lab {
+async fn lab_of(webhooks: bool) -> SiteRecoveryLab {
     let options = LabOptions {
         webhooks,
         ..options()
     };
-    Lab::start(options, CancellationToken::new()).await.unwrap()
+    SiteRecoveryLab::start(options, CancellationToken::new())
+        .await
+        .unwrap()
 }
 
 /// A lab with a ready zone.
-async fn lab_with_zone() -> Lab {
+async fn lab_with_zone() -> SiteRecoveryLab {
     with_zone(lab().await).await
 }
 
-async fn with_zone(lab: Lab) -> Lab {
+async fn with_zone(lab: SiteRecoveryLab) -> SiteRecoveryLab {
     User::new(&lab, ZONE).create_zone().await.unwrap();
     lab
 }
 
-fn user(lab: &Lab) -> User<'_> {
+fn user(lab: &SiteRecoveryLab) -> User<'_> {
     User::new(lab, ZONE)
 }
 
@@ -72,16 +75,16 @@ fn shop() -> Vec<Vm> {
 }
 
 /// A lab in which the group `shop` is protected and runs on east.
-async fn lab_with_group() -> (Lab, Vec<Vm>) {
+async fn lab_with_group() -> (SiteRecoveryLab, Vec<Vm>) {
     with_group(lab_with_zone().await).await
 }
 
 /// The same, where nobody keeps people from what breaks a pair.
-async fn lab_without_guards() -> (Lab, Vec<Vm>) {
+async fn lab_without_guards() -> (SiteRecoveryLab, Vec<Vm>) {
     with_group(with_zone(lab_of(false).await).await).await
 }
 
-async fn with_group(lab: Lab) -> (Lab, Vec<Vm>) {
+async fn with_group(lab: SiteRecoveryLab) -> (SiteRecoveryLab, Vec<Vm>) {
     let vms = shop();
     user(&lab).protect("east", &vms, "Online").await.unwrap();
     user(&lab).create_group("shop", &vms).await.unwrap();
@@ -92,11 +95,11 @@ async fn with_group(lab: Lab) -> (Lab, Vec<Vm>) {
 }
 
 /// Everything acknowledged is on the cluster, and no VM ever ran twice.
-async fn assert_whole(lab: &Lab, cluster: &str, vms: &[Vm]) {
+async fn assert_no_data_loss(lab: &SiteRecoveryLab, cluster: &str, vms: &[Vm]) {
     for vm in vms {
         for (disk, verdict) in user(lab).verify(cluster, vm).await.unwrap() {
             assert!(
-                verdict.is_whole() && verdict.present > 0,
+                verdict.is_complete() && verdict.present > 0,
                 "{} {disk} on {cluster}: {verdict:?}",
                 vm.key()
             );

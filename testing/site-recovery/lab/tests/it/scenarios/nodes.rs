@@ -1,14 +1,15 @@
 //! A node dies and does not come back.
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_api::{DRBDResource, ProtectionRequest};
-use farshore_lab::story::{eventually, has_condition};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
+use farshore_site_recovery_lab::user::has_condition;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
 
-use super::{assert_whole, engine, lab_with_group, pass, user};
+use super::{assert_no_data_loss, engine, lab_with_group, pass, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_whose_node_is_lost_is_made_anew_on_another_while_production_runs() {
@@ -78,5 +79,5 @@ async fn a_standby_whose_node_is_lost_is_made_anew_on_another_while_production_r
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }

@@ -1,22 +1,25 @@
 //! Which nodes a VM and its standby get. In every lab here a node's name differs from its label `kubernetes.io/hostname`.
 
-use farshore_api::conditions::request::{NO_ELIGIBLE_NODE, NODE_NOT_READY, VALIDATED};
-use farshore_api::test_failover::TestPhase;
-use farshore_api::{DRBDResource, ProtectionRequest};
 use farshore_common::conditions;
-use farshore_lab::lab::Lab;
 use farshore_lab::objects::Objects;
-use farshore_lab::sim::vmi_resource;
-use farshore_lab::story::{Vm, eventually};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::conditions::request::{
+    NO_ELIGIBLE_NODE, NODE_NOT_READY, VALIDATED,
+};
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::kubevirt::vmi_resource;
+use farshore_site_recovery_lab::user::Vm;
 use kube::api::{Api, DynamicObject};
 use serde_json::{Value, json};
 
-use super::{assert_whole, lab, user, with_zone};
-use crate::setting::pass;
+use super::{assert_no_data_loss, lab, user, with_zone};
+use farshore_lab::scenario::pass;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
-async fn site() -> Lab {
+async fn site() -> SiteRecoveryLab {
     let lab = lab().await;
     for node in ["east-1", "east-2", "west-1", "west-2"] {
         label(&lab, node, HOSTNAME, json!(format!("host-{node}"))).await;
@@ -24,13 +27,13 @@ async fn site() -> Lab {
     with_zone(lab).await
 }
 
-async fn patch_node(lab: &Lab, node: &str, patch: Value) {
+async fn patch_node(lab: &SiteRecoveryLab, node: &str, patch: Value) {
     let (cluster, _) = node.split_once('-').unwrap();
     let nodes = Objects::new(&lab.cluster(cluster).admin, "Node", "");
     nodes.patch(node, patch).await.unwrap();
 }
 
-async fn label(lab: &Lab, node: &str, key: &str, value: Value) {
+async fn label(lab: &SiteRecoveryLab, node: &str, key: &str, value: Value) {
     patch_node(
         lab,
         node,
@@ -39,7 +42,7 @@ async fn label(lab: &Lab, node: &str, key: &str, value: Value) {
     .await;
 }
 
-async fn cordon(lab: &Lab, node: &str, cordoned: bool) {
+async fn cordon(lab: &SiteRecoveryLab, node: &str, cordoned: bool) {
     patch_node(lab, node, json!({ "spec": { "unschedulable": cordoned } })).await;
 }
 
@@ -48,7 +51,7 @@ fn vm() -> Vm {
 }
 
 /// Starts the VM on east-2, with disks of this class and these fields in its template. Its root disk is a DataVolume.
-async fn start(lab: &Lab, class: &str, fields: Value) {
+async fn start(lab: &SiteRecoveryLab, class: &str, fields: Value) {
     let mut manifests = vm().manifests();
     let mut machine = manifests.pop().unwrap();
     for claim in &mut manifests[1..] {
@@ -71,7 +74,7 @@ async fn start(lab: &Lab, class: &str, fields: Value) {
 }
 
 /// Waits for the VM to run on the cluster of this node, and asserts the node. Returns the UID of the instance.
-async fn runs_on(lab: &Lab, node: &str) -> Option<String> {
+async fn runs_on(lab: &SiteRecoveryLab, node: &str) -> Option<String> {
     let (cluster, _) = node.split_once('-').unwrap();
     user(lab).vm_runs(cluster, &vm()).await.unwrap();
     let client = lab.cluster(cluster).admin.clone();
@@ -81,24 +84,24 @@ async fn runs_on(lab: &Lab, node: &str) -> Option<String> {
     instance.metadata.uid
 }
 
-async fn request(lab: &Lab, mode: &str, placement: Value) {
+async fn request(lab: &SiteRecoveryLab, mode: &str, placement: Value) {
     let mut manifest = user(lab).protection_manifest(&vm(), "east", mode);
     manifest["spec"]["placement"] = placement;
     user(lab).apply("hub", &manifest).await.unwrap();
 }
 
-async fn protected(lab: &Lab) {
+async fn protected(lab: &SiteRecoveryLab) {
     user(lab).protected(&vm()).await.unwrap();
     user(lab).create_group("shop", &[vm()]).await.unwrap();
     runs_on(lab, "east-2").await;
 }
 
-async fn protect(lab: &Lab) {
+async fn protect(lab: &SiteRecoveryLab) {
     request(lab, "Offline", json!({})).await;
     protected(lab).await;
 }
 
-async fn fail_over(lab: &Lab, node: &str) {
+async fn fail_over(lab: &SiteRecoveryLab, node: &str) {
     let (cluster, _) = node.split_once('-').unwrap();
     user(lab).group_ready("shop").await.unwrap();
     let name = format!("to-{cluster}");
@@ -106,13 +109,13 @@ async fn fail_over(lab: &Lab, node: &str) {
     runs_on(lab, node).await;
 }
 
-async fn spec(lab: &Lab) -> Value {
+async fn spec(lab: &SiteRecoveryLab) -> Value {
     let machine = user(lab).machines("east", "shop").get("db01").await;
     machine.unwrap().data["spec"].clone()
 }
 
 /// Protects, fails over to this node, fails back and unprotects. The VM ends as it began, with all of its data.
-async fn round_trip(lab: &Lab, mode: &str, standby: &str) {
+async fn round_trip(lab: &SiteRecoveryLab, mode: &str, standby: &str) {
     let before = spec(lab).await;
     request(lab, mode, json!({})).await;
     protected(lab).await;
@@ -121,11 +124,11 @@ async fn round_trip(lab: &Lab, mode: &str, standby: &str) {
     user(lab).unprotect(&vm()).await.unwrap();
     runs_on(lab, "east-2").await;
     assert_eq!(spec(lab).await, before);
-    assert_whole(lab, "east", &[vm()]).await;
+    assert_no_data_loss(lab, "east", &[vm()]).await;
 }
 
 /// Requests protection and asserts that validation stops for this reason, names this cause, and leaves the VM running.
-async fn refused(lab: &Lab, reason: &str, cause: &str) {
+async fn refused(lab: &SiteRecoveryLab, reason: &str, cause: &str) {
     let instance = runs_on(lab, "east-2").await;
     request(lab, "Offline", json!({})).await;
     let requests: Api<ProtectionRequest> = user(lab).api();
@@ -311,7 +314,7 @@ async fn a_test_failover_runs_on_node_local_storage() {
 }
 
 /// Starts a VM on this node of east, with the label `app` of its first two letters and this affinity.
-async fn start_on(lab: &Lab, name: &str, node: &str, affinity: Value) -> Vm {
+async fn start_on(lab: &SiteRecoveryLab, name: &str, node: &str, affinity: Value) -> Vm {
     let vm = Vm::new("shop", name, 1, 16);
     let mut manifests = vm.manifests();
     let template = &mut manifests.last_mut().unwrap()["spec"]["template"];
@@ -326,7 +329,7 @@ async fn start_on(lab: &Lab, name: &str, node: &str, affinity: Value) -> Vm {
 }
 
 /// Two VMs that must not share a value of this node label.
-async fn start_pair(lab: &Lab, key: &str) -> [Vm; 2] {
+async fn start_pair(lab: &SiteRecoveryLab, key: &str) -> [Vm; 2] {
     let apart = json!({ "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [
         { "topologyKey": key, "labelSelector": { "matchLabels": { "app": "db" } } },
     ] } });
@@ -337,7 +340,7 @@ async fn start_pair(lab: &Lab, key: &str) -> [Vm; 2] {
 }
 
 /// Requests protection for all at once.
-async fn request_all(lab: &Lab, vms: &[Vm], placement: Value) {
+async fn request_all(lab: &SiteRecoveryLab, vms: &[Vm], placement: Value) {
     for vm in vms {
         let mut request = user(lab).protection_manifest(vm, "east", "Online");
         request["spec"]["placement"] = placement.clone();
@@ -346,7 +349,7 @@ async fn request_all(lab: &Lab, vms: &[Vm], placement: Value) {
 }
 
 /// Protects them, and returns the nodes of their standbys, sorted.
-async fn protect_all(lab: &Lab, vms: &[Vm], placement: Value) -> Vec<String> {
+async fn protect_all(lab: &SiteRecoveryLab, vms: &[Vm], placement: Value) -> Vec<String> {
     request_all(lab, vms, placement).await;
     let requests: Api<ProtectionRequest> = user(lab).api();
     let mut nodes = Vec::new();
@@ -367,7 +370,7 @@ async fn protect_all(lab: &Lab, vms: &[Vm], placement: Value) -> Vec<String> {
 }
 
 /// Two protected VMs that must not share a rack, and whose standbys have come to share one.
-async fn pair_in_one_rack(lab: &Lab) -> [Vm; 2] {
+async fn pair_in_one_rack(lab: &SiteRecoveryLab) -> [Vm; 2] {
     let pair = start_pair(lab, "rack").await;
     protect_all(lab, &pair, json!({})).await;
     for node in ["west-1", "west-2"] {

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::drbd_volume::DRBDVolumePhase;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::drbd_volume::DRBDVolumePhase;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionGroup, ProtectionRequest,
     ProtectionZone, ReplicationGroupStatus, names,
 };
-use farshore_lab::lab::Lab;
-use farshore_lab::story::{Vm, eventually};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -18,8 +19,8 @@ use kube::runtime::watcher;
 use serde_json::json;
 
 use super::{
-    assert_rule, assert_whole, lab, lab_with_group, lab_with_zone, lab_without_guards, pass, plain,
-    user,
+    assert_no_data_loss, assert_rule, lab, lab_with_group, lab_with_zone, lab_without_guards, pass,
+    plain, user,
 };
 
 #[tokio::test(start_paused = true)]
@@ -61,8 +62,8 @@ async fn phases_appear_in_order_offline_and_online() {
         assert_eq!(phases, order, "{mode}");
         user(&lab).vm_runs("east", &vm).await.unwrap();
         pass(5).await;
-        assert_whole(&lab, "east", std::slice::from_ref(&vm)).await;
-        assert_whole(&lab, "west", std::slice::from_ref(&vm)).await;
+        assert_no_data_loss(&lab, "east", std::slice::from_ref(&vm)).await;
+        assert_no_data_loss(&lab, "west", std::slice::from_ref(&vm)).await;
     }
 }
 
@@ -86,7 +87,7 @@ async fn each_site_holds_one_resource_with_a_port_for_each_volume() {
             .map(|vm| {
                 names::drbd_resource(
                     &uid,
-                    &farshore_api::VmRef {
+                    &farshore_site_recovery_api::VmRef {
                         namespace: "shop".into(),
                         name: vm.name.clone(),
                     },
@@ -245,7 +246,7 @@ async fn the_group_is_mirrored_and_its_states_are_the_documented_ones() {
 }
 
 /// Sets the volumes of a VM's template.
-pub(super) async fn set_volumes(lab: &Lab, vm: &str, volumes: &serde_json::Value) {
+pub(super) async fn set_volumes(lab: &SiteRecoveryLab, vm: &str, volumes: &serde_json::Value) {
     let edit = Patch::Merge(json!({ "spec": { "template": { "spec": { "volumes": volumes } } } }));
     user(lab)
         .machines("east", "shop")
@@ -256,7 +257,7 @@ pub(super) async fn set_volumes(lab: &Lab, vm: &str, volumes: &serde_json::Value
 
 /// Waits until a request says this of `Protected`, and returns its phase and message.
 pub(super) async fn protected_says(
-    lab: &Lab,
+    lab: &SiteRecoveryLab,
     name: &str,
     reason: &str,
 ) -> (ProtectionPhase, String) {
@@ -309,7 +310,7 @@ async fn a_user_stops_the_group_and_a_vm_that_does_not_start_again_says_why() {
     let instances: Api<kube::api::DynamicObject> = Api::namespaced_with(
         lab.cluster("east").admin.clone(),
         "shop",
-        &farshore_lab::sim::vmi_resource(),
+        &farshore_site_recovery_lab::kubevirt::vmi_resource(),
     );
     eventually("the reason in the group", || async {
         let told = groups.get("shop").await?.status.unwrap_or_default().vms;
@@ -355,7 +356,7 @@ async fn a_failover_writes_the_status_of_each_request_twice() {
 }
 
 /// Conditions of every object of a kind on a cluster, each with the object's title.
-async fn conditions_of<K>(lab: &Lab, cluster: &str) -> Vec<(String, Condition)>
+async fn conditions_of<K>(lab: &SiteRecoveryLab, cluster: &str) -> Vec<(String, Condition)>
 where
     K: kube::Resource<DynamicType = ()> + Clone + serde::de::DeserializeOwned + std::fmt::Debug,
     K: serde::Serialize,

@@ -2,21 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::test_failover::TestPhase;
-use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 use farshore_chart::{Chart, Release, WORKLOAD_CONTROL_PLANE};
-use farshore_lab::engine::Engine;
-use farshore_lab::lab::{CLUSTERS, Lab};
-use farshore_lab::story::eventually;
+use farshore_lab::servers::ServerKind;
+use farshore_lab::topology::CLUSTERS;
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_core::zone::permissions::{Permission, of_roles};
+use farshore_site_recovery_lab::SiteRecoveryLab;
 use k8s_openapi::api::core::v1::{Node, Secret};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::{ZONE, dependencies, engine, lab_with_group, test_failover, user};
 
-/// Whom the zone's kubeconfigs authenticate as.
+/// Selector the zone's kubeconfigs authenticate as.
 const ACCOUNT: &str = "system:serviceaccount:site-recovery-access:site-recovery";
 
 /// Needed, and not in the log: an apply of what is not there yet is a patch in it, and takes both rights.
@@ -37,7 +38,7 @@ const APPLIED: [&str; 13] = [
 ];
 
 /// What the zone did on the workload clusters so far. The servers' logs forget, so that this is asked often.
-fn did(lab: &Lab, all: &mut BTreeSet<Permission>) {
+fn did(lab: &SiteRecoveryLab, all: &mut BTreeSet<Permission>) {
     for cluster in ["east", "west"] {
         let requests = lab.cluster(cluster).server.requests();
         all.extend(
@@ -55,7 +56,7 @@ fn did(lab: &Lab, all: &mut BTreeSet<Permission>) {
 }
 
 /// What these users were refused for want of a right.
-fn refusals(lab: &Lab, users: &str) -> Vec<String> {
+fn refusals(lab: &SiteRecoveryLab, users: &str) -> Vec<String> {
     let refused = |cluster: &str| {
         let requests = lab.cluster(cluster).server.requests().into_iter();
         requests
@@ -67,7 +68,7 @@ fn refusals(lab: &Lab, users: &str) -> Vec<String> {
 }
 
 /// VMs that refer to all that a VM can refer to: what each site has of its own, and what is copied.
-async fn refer(lab: &Lab) {
+async fn refer(lab: &SiteRecoveryLab) {
     dependencies::install_kinds(lab).await;
     let object = |api_version: &str, kind: &str, name: &str, data: &Value| {
         let mut object = data.clone();
@@ -129,7 +130,7 @@ async fn refer(lab: &Lab) {
 }
 
 /// A test of a VM that reads a Secret and a ConfigMap, with a Job that looks at it.
-async fn rehearse(lab: &Lab) {
+async fn rehearse(lab: &SiteRecoveryLab) {
     let standby = user(lab).machines("west", "shop");
     eventually("the standby in step", || async {
         Ok(standby
@@ -245,7 +246,7 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
         .filter(|right| !done.contains(right) && !given_on.contains(right))
         .map(ToString::to_string)
         .collect();
-    if engine() == Engine::Kube {
+    if engine() == ServerKind::Kube {
         // Their stores are used again and keep the definitions: none may have to be looked for by its name.
         unused.retain(|right| right != "get customresourcedefinitions.apiextensions.k8s.io");
     }

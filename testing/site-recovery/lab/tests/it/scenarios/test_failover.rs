@@ -1,14 +1,15 @@
 //! A rehearsal: copies of a group run beside it, and nobody else notices.
 
-use farshore_api::TestFailover;
-use farshore_api::test_failover::{TestFailoverStatus, TestPhase};
-use farshore_lab::lab::Lab;
-use farshore_lab::story::{Vm, eventually, has_condition};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::TestFailover;
+use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::{Vm, has_condition};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::{ZONE, assert_whole, engine, lab_with_group, pass, user};
+use super::{ZONE, assert_no_data_loss, engine, lab_with_group, pass, user};
 
 pub(super) fn manifest(name: &str, spec: Value) -> Value {
     let mut whole = json!({
@@ -24,11 +25,15 @@ pub(super) fn manifest(name: &str, spec: Value) -> Value {
 }
 
 /// Waits until a test is in this phase.
-pub(super) async fn in_phase(lab: &Lab, name: &str, phase: TestPhase) -> TestFailoverStatus {
+pub(super) async fn in_phase(
+    lab: &SiteRecoveryLab,
+    name: &str,
+    phase: TestPhase,
+) -> TestFailoverStatus {
     user(lab).test_in_phase(name, phase).await.unwrap()
 }
 
-pub(super) async fn clean_up(lab: &Lab, name: &str) {
+pub(super) async fn clean_up(lab: &SiteRecoveryLab, name: &str) {
     let tests: Api<TestFailover> = user(lab).api();
     let end = Patch::Merge(json!({ "spec": { "cleanup": true } }));
     tests
@@ -38,7 +43,7 @@ pub(super) async fn clean_up(lab: &Lab, name: &str) {
 }
 
 /// Namespaces of tests and disks made for them.
-async fn left(lab: &Lab, cluster: &str) -> Vec<String> {
+async fn left(lab: &SiteRecoveryLab, cluster: &str) -> Vec<String> {
     let of_tests = ListParams::default().labels("siterecovery.trilio.io/test-failover");
     let admin = &lab.cluster(cluster).admin;
     let namespaces: Api<Namespace> = Api::all(admin.clone());
@@ -101,12 +106,12 @@ async fn copies_run_beside_production_which_goes_on_writing() {
         );
     }
     user(&lab).group_ready("shop").await.unwrap();
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
     user(&lab)
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 /// db01 writes to its disks in turn: number n to the first, then n to the second.
@@ -182,10 +187,10 @@ async fn a_disaster_does_not_wait_for_a_test() {
     in_phase(&lab, "friday", TestPhase::Running).await;
     lab.set_site("east", false).await.unwrap();
     user(&lab)
-        .leave("east-is-lost", "shop", "west")
+        .fail_over_unplanned("east-is-lost", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
     let status = in_phase(&lab, "friday", TestPhase::Failed).await;
     assert!(
         status

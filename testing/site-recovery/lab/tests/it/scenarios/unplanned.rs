@@ -1,16 +1,17 @@
 //! A site is lost with everything in it, and comes back.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::failover_request::FailoverState;
-use farshore_api::meta::annotations;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_lab::story::{eventually, has_condition};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_lab::user::has_condition;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 
 use super::protection::{protected_says, set_volumes};
-use super::{assert_whole, lab_with_group, pass, plain, user};
+use super::{assert_no_data_loss, lab_with_group, pass, plain, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
@@ -18,7 +19,7 @@ async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
     pass(5).await;
     lab.set_site("east", false).await.unwrap();
     let moved = user(&lab)
-        .leave("east-is-lost", "shop", "west")
+        .fail_over_unplanned("east-is-lost", "shop", "west")
         .await
         .unwrap();
     for vm in &vms {
@@ -27,7 +28,7 @@ async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
     let conditions = moved.status.unwrap().conditions;
     assert!(has_condition(&conditions, "SourceStopped", "Unknown"));
     assert!(has_condition(&conditions, "DataAtRisk", "Unknown"));
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
     let requests: Api<ProtectionRequest> = user(&lab).api();
     let request = requests.get("db01").await.unwrap().status.unwrap();
     assert_eq!(request.phase, Some(ProtectionPhase::Degraded));
@@ -38,7 +39,7 @@ async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
         user(&lab).protected(vm).await.unwrap();
     }
     user(&lab).group_ready("shop").await.unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
     let events: Api<Event> = user(&lab).api();
     let twice = ListParams::default().fields("reason=RunsOnBothClusters");
     assert_eq!(
@@ -47,7 +48,7 @@ async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
         "nothing ran on east"
     );
     user(&lab).fail_over("home", "shop", "east").await.unwrap();
-    assert_whole(&lab, "east", &vms).await;
+    assert_no_data_loss(&lab, "east", &vms).await;
 }
 
 /// The power comes back before the link and before the hub is heard: nothing on the old site knows that the
@@ -63,7 +64,7 @@ async fn a_site_that_returns_alone_starts_nothing_that_has_left_it() {
         lab.set_node("east", node, false).await.unwrap();
     }
     user(&lab)
-        .leave("east-is-lost", "shop", "west")
+        .fail_over_unplanned("east-is-lost", "shop", "west")
         .await
         .unwrap();
     for node in nodes {
@@ -78,7 +79,7 @@ async fn a_site_that_returns_alone_starts_nothing_that_has_left_it() {
     for vm in &vms {
         user(&lab).protected(vm).await.unwrap();
     }
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 /// The API server answers, but nothing runs there any more: nobody is left who could confirm anything.
@@ -91,16 +92,16 @@ async fn a_group_leaves_nodes_that_are_lost() {
         }
         if !up {
             user(&lab)
-                .leave("east-is-lost", "shop", "west")
+                .fail_over_unplanned("east-is-lost", "shop", "west")
                 .await
                 .unwrap();
-            assert_whole(&lab, "west", &vms).await;
+            assert_no_data_loss(&lab, "west", &vms).await;
         }
     }
     for vm in &vms {
         user(&lab).protected(vm).await.unwrap();
     }
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
 
 /// Nobody can tell a site that was cut off from one that is lost. Both write, and a person chooses.
@@ -111,7 +112,7 @@ async fn after_a_split_the_chosen_side_is_kept() {
     lab.cluster("east").server.set_down(true);
     pass(30).await;
     user(&lab)
-        .leave("east-is-lost", "shop", "west")
+        .fail_over_unplanned("east-is-lost", "shop", "west")
         .await
         .unwrap();
     pass(30).await;
@@ -190,7 +191,9 @@ async fn what_was_written_to_a_disk_without_a_copy_is_told_as_lost_with_its_site
     protected_says(&lab, "db01", "UnreplicatedVolume").await;
     lab.set_site("east", false).await.unwrap();
     pass(60).await;
-    let moved = user(&lab).leave("east-is-lost", "shop", "west").await;
+    let moved = user(&lab)
+        .fail_over_unplanned("east-is-lost", "shop", "west")
+        .await;
     let conditions = moved.unwrap().status.unwrap().conditions;
     let told = conditions.iter().find(|c| c.type_ == "DataAtRisk").unwrap();
     assert_eq!(
@@ -228,10 +231,10 @@ async fn a_vm_whose_request_was_deleted_by_mistake_still_leaves_its_lost_site() 
         requests.delete("db01", &Default::default()).await.unwrap();
         pass(60).await;
         user(&lab)
-            .leave("east-is-lost", "shop", "west")
+            .fail_over_unplanned("east-is-lost", "shop", "west")
             .await
             .unwrap();
-        assert_whole(&lab, "west", &vms).await;
+        assert_no_data_loss(&lab, "west", &vms).await;
         power(true).await;
         eventually("the request gone", || async {
             Ok(requests.get_opt("db01").await?.is_none().then_some(()))

@@ -1,14 +1,15 @@
 //! The end of a protection, and what a new one makes of what was left.
 
-use farshore_api::meta::annotations;
-use farshore_api::{DRBDResource, ProtectionRequest};
-use farshore_lab::lab::Lab;
-use farshore_lab::story::{Vm, eventually};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::json;
 
-use super::{assert_whole, lab_with_group, lab_with_zone, pass, plain, user};
+use super::{assert_no_data_loss, lab_with_group, lab_with_zone, pass, plain, user};
 
 #[tokio::test(start_paused = true)]
 async fn an_unprotected_vm_runs_on_its_own_disks_again() {
@@ -46,7 +47,7 @@ async fn an_unprotected_vm_runs_on_its_own_disks_again() {
         .await
         .unwrap();
     }
-    assert_whole(&lab, "east", std::slice::from_ref(&vm)).await;
+    assert_no_data_loss(&lab, "east", std::slice::from_ref(&vm)).await;
     // Nothing is left on the other side, and everything is there again: all of it was copied.
     let west = lab.cluster("west").admin.clone();
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(west.clone(), "shop");
@@ -61,7 +62,7 @@ async fn an_unprotected_vm_runs_on_its_own_disks_again() {
     let resources: Api<DRBDResource> = Api::namespaced(west, "shop");
     let made = resources.list(&ListParams::default()).await.unwrap().items;
     assert!((7000..=8000).contains(&made[0].spec.volumes[0].port));
-    assert_whole(&lab, "west", std::slice::from_ref(&vm)).await;
+    assert_no_data_loss(&lab, "west", std::slice::from_ref(&vm)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,7 +109,7 @@ async fn the_last_copy_of_a_vm_does_not_go_with_its_protection() {
     user(&lab).vm_runs("west", vm).await.unwrap();
 }
 
-async fn note(lab: &Lab, request: &str, annotation: &str) {
+async fn note(lab: &SiteRecoveryLab, request: &str, annotation: &str) {
     let requests: Api<ProtectionRequest> = user(lab).api();
     let note = Patch::Merge(json!({ "metadata": { "annotations": { annotation: "true" } } }));
     let params = PatchParams::default();
@@ -161,7 +162,7 @@ async fn an_old_copy_becomes_the_standby_again_when_a_person_says_so() {
     user(&lab).fail_over("away", "shop", "west").await.unwrap();
     user(&lab).vm_runs("west", &vm).await.unwrap();
     pass(5).await;
-    assert_whole(&lab, "west", vms).await;
+    assert_no_data_loss(&lab, "west", vms).await;
 }
 
 /// A site that returns has this request on each RerunOnFailure VM that died with it.
@@ -183,7 +184,7 @@ async fn a_pending_start_of_the_standby_is_cancelled() {
     .await
     .unwrap();
 
-    let groups: Api<farshore_api::ProtectionGroup> = user(&lab).api();
+    let groups: Api<farshore_site_recovery_api::ProtectionGroup> = user(&lab).api();
     groups
         .delete("shop", &DeleteParams::default())
         .await

@@ -1,11 +1,11 @@
 //! Faults on the wire where there is one: the API servers listen on ports, clients speak TLS, time is
 //! the machine's.
 
-use farshore_lab::bench::quiet_options;
 use farshore_lab::fence::Fence;
-use farshore_lab::lab::{Lab, LabOptions};
-use farshore_lab::story::eventually;
+use farshore_lab::lab::LabOptions;
+use farshore_lab::wait::eventually;
 use farshore_runtime::Clock;
+use farshore_site_recovery_lab::SiteRecoveryLab;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -24,12 +24,12 @@ fn listening() -> (LabOptions, Option<TempDir>) {
         engine: engine(),
         dir: place.as_ref().map(|place| place.path().join("lab")),
         clock: Clock::system(),
-        ..quiet_options(1)
+        ..LabOptions::virtual_time(1)
     };
     (options, place)
 }
 
-async fn say(lab: &Lab, words: &str) -> String {
+async fn say(lab: &SiteRecoveryLab, words: &str) -> String {
     let fault = format!("wire {words}").parse().unwrap();
     lab.inject(&fault).await.unwrap()
 }
@@ -93,7 +93,9 @@ async fn outrun<T: std::fmt::Debug, U>(
 #[tokio::test]
 async fn each_fault_on_the_wire_hits_whom_it_names_and_ends() {
     let (options, _place) = listening();
-    let lab = Lab::bare(options, CancellationToken::new()).await.unwrap();
+    let lab = SiteRecoveryLab::bare(options, CancellationToken::new())
+        .await
+        .unwrap();
     let east = lab.cluster("east");
     // The manager knows east from a kubeconfig, the workload manager is at home there.
     let manager = Fence::of("farshore/tsr-manager", "hub");
@@ -172,13 +174,15 @@ async fn each_fault_on_the_wire_hits_whom_it_names_and_ends() {
     })
     .await
     .unwrap();
-    assert_eq!(say(&lab, "").await, "nothing is wrong on the wire");
+    assert_eq!(say(&lab, "").await, "no network faults are active");
 }
 
 #[tokio::test]
 async fn the_lab_s_own_processes_suffer_on_the_wire() {
     let (options, _place) = listening();
-    let lab = Lab::start(options, CancellationToken::new()).await.unwrap();
+    let lab = SiteRecoveryLab::start(options, CancellationToken::new())
+        .await
+        .unwrap();
     user(&lab).create_zone().await.unwrap();
     let (tell, mut traffic) = tokio::sync::mpsc::unbounded_channel();
     lab.faults().listen(move |request| {

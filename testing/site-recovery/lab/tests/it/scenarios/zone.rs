@@ -1,14 +1,15 @@
 //! Provisioning of a zone.
 
-use farshore_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, meta};
-use farshore_lab::story::{User, Vm, eventually, has_condition};
+use farshore_lab::wait::eventually;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, meta};
+use farshore_site_recovery_lab::user::{User, Vm, has_condition};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::admission::hears_no;
-use super::{ZONE, assert_whole, lab, lab_with_group, lab_with_zone, pass, refusal, user};
+use super::{ZONE, assert_no_data_loss, lab, lab_with_group, lab_with_zone, pass, refusal, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_zone_of_one_or_three_clusters_is_refused() {
@@ -112,7 +113,7 @@ async fn a_claimed_cluster_is_never_stolen() {
 }
 
 async fn annotations(
-    lab: &farshore_lab::lab::Lab,
+    lab: &farshore_site_recovery_lab::SiteRecoveryLab,
 ) -> Vec<Option<std::collections::BTreeMap<String, String>>> {
     let mut all = Vec::new();
     for cluster in ["east", "west"] {
@@ -279,5 +280,5 @@ async fn swapped_kubeconfigs_are_refused_and_nothing_moves() {
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    assert_whole(&lab, "west", &vms).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
 }

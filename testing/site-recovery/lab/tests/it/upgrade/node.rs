@@ -13,7 +13,7 @@ use farshore_lab::recording::Recording;
 use farshore_site_recovery_core::drbd::model::ResourceConfig;
 use serde_json::Value;
 
-use super::recorded;
+use farshore_lab::upgrade::recorded;
 
 const VERSIONS: [&str; 2] = ["8.4.11", "9.2.12"];
 const FOLDERS: [&str; 2] = ["var/lib/drbd/farshore", "stamps"];

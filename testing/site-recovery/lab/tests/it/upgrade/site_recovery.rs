@@ -6,18 +6,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release};
-use farshore_lab::bench::quiet_options;
-use farshore_lab::lab::{CLUSTERS, Lab, SYSTEM_NAMESPACE};
+use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{is_deleting, label, name_of, namespace_of};
 use farshore_lab::recording::Recording;
-use farshore_lab::story::{User, Vm};
+use farshore_lab::topology::CLUSTERS;
+use farshore_site_recovery_lab::SYSTEM_NAMESPACE;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::{User, Vm};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    OBSERVATION, Recorder, created, ensure_survived, metrics, node, recorded, resume, rolled_out,
-    states,
+use super::node;
+use farshore_lab::upgrade::{
+    OBSERVATION, Recorder, created, ensure_survived, metrics, recorded, rolled_out, states,
 };
 
 const ENGINE: &str = "site-recovery";
@@ -32,10 +34,10 @@ fn shop() -> [Vm; 2] {
 }
 
 async fn record(release: &Path) -> Result<()> {
-    let mut options = quiet_options(1);
+    let mut options = LabOptions::virtual_time(1);
     // Keeps the recorded disks small.
     options.timings.guest_write = Duration::from_secs(3);
-    let lab = Lab::start(options, CancellationToken::new()).await?;
+    let lab = SiteRecoveryLab::start(options, CancellationToken::new()).await?;
     let (user, vms) = (User::new(&lab, "metro"), shop());
     user.create_zone().await?;
     user.protect("east", &vms, "Online").await?;
@@ -72,7 +74,10 @@ async fn no_vm_restarts_no_disk_resyncs_and_failovers_end_and_work() -> Result<(
     let (mut served, mut nodes) = (BTreeSet::new(), Vec::new());
     for release in recorded::releases() {
         for (number, (file, state)) in states(&release, ENGINE)?.into_iter().enumerate() {
-            let lab = resume(&state).await.context(file.clone())?;
+            let lab =
+                SiteRecoveryLab::bare(LabOptions::resuming(&state)?, CancellationToken::new())
+                    .await
+                    .context(file.clone())?;
             let user = User::new(&lab, "metro");
             let upgraded = Box::pin(upgrade(&user, &state))
                 .await
@@ -101,7 +106,7 @@ fn sites(state: &Recording) -> [&'static str; 2] {
     }
 }
 
-/// Upgrades the zone controller's chart as docs/install.md describes, and returns the state that this leads to.
+/// Upgrades the zone controller's chart as docs/install/upgrade.md describes, and returns the state that this leads to.
 async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
     let release = Release {
         name: "site-recovery".into(),
@@ -126,7 +131,7 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
     }
     ensure_data(user, primary).await?;
 
-    let after = Recording::of(user.lab)?;
+    let after = user.lab.record()?;
     let instances = format!("{primary}/api/virtualmachineinstances.kubevirt.io");
     ensure_survived(&instances, before, &after)?;
     let starts = [primary, standby].map(|site| created(user.lab, site, "virtualmachineinstances"));
@@ -140,7 +145,8 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
     for site in SITES {
         let resources = after.objects(site, "DRBDResource");
         let annotated = resources.into_iter().filter(|r| {
-            r["metadata"]["annotations"][farshore_api::meta::annotations::NODE_CONSTRAINTS]
+            r["metadata"]["annotations"]
+                [farshore_site_recovery_api::meta::annotations::NODE_CONSTRAINTS]
                 .is_string()
         });
         ensure!(
@@ -162,7 +168,7 @@ async fn goes_on(user: &User<'_>, before: &Recording) -> Result<()> {
     let [_, target] = sites(before);
     user.fail_over("next", "shop", target).await?;
     ensure_data(user, target).await?;
-    user.api::<farshore_api::ProtectionGroup>()
+    user.api::<farshore_site_recovery_api::ProtectionGroup>()
         .delete("shop", &Default::default())
         .await?;
     for vm in shop() {
@@ -176,7 +182,7 @@ async fn ensure_data(user: &User<'_>, site: &str) -> Result<()> {
     for vm in shop() {
         user.vm_runs(site, &vm).await?;
         for (disk, verdict) in user.verify(site, &vm).await? {
-            let intact = verdict.is_whole() && verdict.present > 0;
+            let intact = verdict.is_complete() && verdict.present > 0;
             ensure!(intact, "{disk} on {site}: {verdict:?}");
         }
     }

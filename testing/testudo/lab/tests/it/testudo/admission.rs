@@ -1,6 +1,6 @@
 //! What the API server says, and kubectl prints, about objects that it accepts.
 
-use farshore_api::testudo::API_VERSION;
+use farshore_testudo_api::API_VERSION;
 
 use super::*;
 

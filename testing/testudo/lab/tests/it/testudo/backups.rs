@@ -1,7 +1,7 @@
 //! AppBackups on their own.
 
 use farshore_lab::objects::{items, text};
-use farshore_lab::testudo::BUCKET;
+use farshore_testudo_lab::BUCKET;
 use serde_json::Value;
 
 use super::*;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use farshore_lab::objects::{items, text};
-use farshore_lab::testudo::SITES;
+use farshore_testudo_lab::SITES;
 use farshore_velero_sim::Version;
 use futures::StreamExt;
 use serde_json::Value;
@@ -182,7 +182,7 @@ fn each_field_of_a_template_is_one_of_velero() {
     };
     for kind in ["Backup", "Restore"] {
         let ours = spec(
-            json!(farshore_api::testudo::crds::all()),
+            json!(farshore_testudo_api::crds::all()),
             &format!("App{kind}"),
         );
         fits(

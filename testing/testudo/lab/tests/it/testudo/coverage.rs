@@ -1,6 +1,8 @@
-//! docs/testudo/coverage.md, held against the tests that it names.
+//! coverage.md, checked against the tests that it names.
 
 use std::path::Path;
+
+use farshore_lab::scenario::repository;
 
 /// All Rust source below a folder.
 fn sources(path: &Path) -> String {
@@ -17,16 +19,15 @@ fn sources(path: &Path) -> String {
 
 #[test]
 fn each_vector_pitfall_and_behavior_of_velero_names_tests_that_exist() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let folders = [
-        "api/src/testudo",
-        "core/src/testudo",
-        "testudo/tests",
-        "velero-sim/tests",
-        "lab/tests/it/testudo",
-        "cli/tests",
+        "crates/testudo",
+        "crates/cli/tests",
+        "testing/testudo/lab/tests",
+        "testing/velero/tests",
     ];
-    let code = folders.map(|folder| sources(&crates.join(folder))).concat();
+    let code = folders
+        .map(|folder| sources(&repository().join(folder)))
+        .concat();
     let lines = Vec::from_iter(code.lines().map(str::trim));
     let marked = lines
         .windows(2)
@@ -34,7 +35,7 @@ fn each_vector_pitfall_and_behavior_of_velero_names_tests_that_exist() {
     let tests =
         Vec::from_iter(marked.filter_map(|pair| pair[1].split_once("fn ")?.1.split('(').next()));
 
-    let page = std::fs::read_to_string(crates.join("../docs/testudo/coverage.md")).unwrap();
+    let page = include_str!("coverage.md");
     let mut counts = Vec::new();
     for section in page.split("\n## ").skip(1) {
         let mut numbers = Vec::new();

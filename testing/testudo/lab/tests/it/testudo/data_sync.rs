@@ -1,7 +1,7 @@
 //! What DataSync and ResourceSync do beyond (S3).
 
 use farshore_lab::objects::{items, name_of, text};
-use farshore_lab::testudo::{App, User};
+use farshore_testudo_lab::{App, User};
 use serde_json::{Value, json};
 
 use super::{lab, protected_shop};

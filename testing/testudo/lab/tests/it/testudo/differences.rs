@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use farshore_lab::objects::{condition, text};
-use farshore_lab::testudo::App;
+use farshore_testudo_lab::App;
 use serde_json::{Value, json};
 
 use super::{lab, lab_of};

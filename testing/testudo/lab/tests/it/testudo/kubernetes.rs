@@ -2,13 +2,13 @@
 
 use farshore_chart::merged;
 use farshore_lab::objects::{condition, text};
-use farshore_lab::sim::apps::WRITER;
-use farshore_lab::testudo::{App, Options, User};
+use farshore_lab::simulators::apps::WRITER;
+use farshore_testudo_lab::{App, Options, User};
 use serde_json::{Value, json};
 
-use super::{Scene, lab_of, pass};
+use super::{CheckedUser, lab_of, pass};
 
-async fn running(app: &App) -> Scene {
+async fn running(app: &App) -> CheckedUser {
     let user = lab_of(Options {
         operator: false,
         ..Options::default()

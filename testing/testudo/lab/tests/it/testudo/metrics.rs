@@ -76,13 +76,13 @@ fn an_instance_counts_as_unprotected_from_its_failover_to_its_reprotect() {
 }
 
 #[test]
-fn the_runbook_names_the_metrics_that_an_instance_has() {
+fn the_reference_names_the_metrics_that_an_instance_has() {
     let named = |text: &'static str| {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         BTreeSet::from_iter(words.filter(|word| word.starts_with("testudo_instance_")))
     };
     assert_eq!(
         named(&Policy.record().metrics),
-        named(include_str!("../../../../../docs/testudo/runbook.md"))
+        named(include_str!("../../../../../../docs/reference/metrics.md"))
     );
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use farshore_lab::objects::{items, name_of, text};
-use farshore_lab::testudo::{App, User};
+use farshore_testudo_lab::{App, User};
 use futures::StreamExt;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Two instances in one namespace.
 
 use anyhow::Result;
-use farshore_lab::testudo::{App, User};
+use farshore_testudo_lab::{App, User};
 use serde_json::{Value, json};
 
 use super::data_sync::{arrives, says};

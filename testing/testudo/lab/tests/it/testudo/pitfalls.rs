@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use farshore_lab::objects::text;
-use farshore_lab::sim::apps::{POD_SECURITY, database};
-use farshore_lab::story::eventually;
-use farshore_lab::testudo::{App, User};
+use farshore_lab::simulators::apps::{POD_SECURITY, database};
+use farshore_lab::wait::eventually;
+use farshore_testudo_lab::{App, User};
 use serde_json::{Value, json};
 
 use super::data_sync::{DATA, arrives, has, list, says};
-use super::{Scene, lab};
+use super::{CheckedUser, lab};
 
 #[tokio::test(start_paused = true)]
 async fn a_retained_late_binding_shared_claim_and_a_chosen_node_port_survive_sync_and_drill()
@@ -124,7 +124,7 @@ fn small() -> App {
 }
 
 /// A lab in which a restore gives up on a stall after 20 s.
-async fn impatient() -> Result<Scene> {
+async fn impatient() -> Result<CheckedUser> {
     let user = lab().await?;
     user.create(
         "OperatorRuntimeConfig",

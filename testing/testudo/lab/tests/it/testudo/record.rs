@@ -2,12 +2,12 @@
 //! on the embedded engine, which puts the commits of all three clusters into one order.
 
 use std::collections::BTreeMap;
-use std::sync::{LazyLock, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
-use farshore_lab::bench::quiet_options;
+use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{name_of, namespace_of};
-use farshore_lab::testudo::{BUCKET, NAMESPACE, SITES};
+use farshore_testudo_lab::{BUCKET, NAMESPACE, SITES};
 use farshore_velero_sim::Tree;
 use jiff::Timestamp;
 use serde_json::Value;
@@ -192,13 +192,12 @@ async fn scrape(user: &User) -> Result<String> {
 }
 
 async fn play() -> Result<Vec<Record>> {
-    let lab = Lab::with_testudo(
-        quiet_options(1),
+    let user = User::start(
+        LabOptions::virtual_time(1),
         Options::default(),
         CancellationToken::new(),
     )
     .await?;
-    let user = User::new(Arc::new(lab))?;
     let changes = Arc::<Mutex<Vec<Change>>>::default();
     for cluster in ["hub", "east", "west"] {
         let changes = changes.clone();
@@ -242,7 +241,7 @@ async fn play() -> Result<Vec<Record>> {
             end: user.lab.clock.now(),
         });
     }
-    user.promises_kept()?;
+    user.check_invariants()?;
     Ok(story)
 }
 

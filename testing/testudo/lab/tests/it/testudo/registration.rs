@@ -1,7 +1,7 @@
 //! Clusters, repositories, configs and policies: what is said when they are wrong, and that they mend by themselves.
 
 use farshore_lab::objects::{condition, text};
-use farshore_lab::testudo::{BUCKET, SITES};
+use farshore_testudo_lab::{BUCKET, SITES};
 use serde_json::Value;
 
 use super::*;

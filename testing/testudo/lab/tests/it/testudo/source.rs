@@ -2,7 +2,7 @@
 //! docs/testudo/coverage.md names them.
 
 use farshore_lab::objects::{items, name_of, namespace_of, text};
-use farshore_lab::sim::apps::Contents;
+use farshore_lab::simulators::apps::Contents;
 use serde_json::{Value, json};
 
 use super::data_sync::{DATA, has, says};

@@ -2,18 +2,18 @@
 
 use std::path::Path;
 
-use farshore_lab::testudo::{App, Options, demo};
+use farshore_testudo_lab::{App, Options, demo};
 use serde_json::json;
 use tokio::time::Instant;
 
 use super::{lab, lab_of, pass, protected_shop};
-use crate::setting::engine;
+use farshore_lab::scenario::engine;
 
 #[tokio::test(start_paused = true)]
-async fn the_demo_keeps_its_promises() {
+async fn the_demo_passes_its_checks() {
     let user = lab_of(Options::default()).await.unwrap();
     assert!(
-        demo::run(user.lab.clone(), Path::new(""), Instant::now())
+        demo::run(&user, Path::new(""), Instant::now())
             .await
             .unwrap()
     );
@@ -77,9 +77,9 @@ async fn an_operator_that_dies_at_every_write_syncs_fails_over_reprotects_and_dr
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_oracle_sees_each_promise_broken() {
+async fn the_oracle_reports_each_violation() {
     let user = protected_shop().await.unwrap();
-    user.promises_kept().unwrap();
+    user.check_invariants().unwrap();
     let seen = async |what: &str| {
         pass(2).await;
         let violations = user.testudo.oracle.take_violations();
@@ -136,14 +136,14 @@ async fn a_failover_completes_while_api_servers_are_slow() -> anyhow::Result<()>
     let user = lab().await?;
     let app = App::new("shop").stateful_set("db", 1);
     user.protect(&app, json!({})).await?;
-    crate::slow::slow_down(&user.lab).await?;
+    farshore_lab::scenario::slow_down(&user.lab).await?;
     let name = user.begin("shop", "failover", json!({})).await?;
-    crate::slow::until("the end of the failover", async || {
+    farshore_lab::scenario::until("the end of the failover", async || {
         let status = user.status("DisasterOperation", &name).await?;
         assert_ne!(status["state"], "Failed", "{status}");
         Ok(status["state"] == "Completed")
     })
     .await?;
     assert_eq!(user.places("shop"), ["west"]);
-    crate::slow::assert_no_restarts(&user.lab, &["hub"]).await
+    farshore_lab::scenario::assert_no_restarts(&user.lab, &["hub"]).await
 }

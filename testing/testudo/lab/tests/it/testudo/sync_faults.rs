@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use anyhow::Result;
 use farshore_lab::objects::{items, name_of, text};
-use farshore_lab::testudo::{App, User};
+use farshore_testudo_lab::{App, User};
 use farshore_velero_sim::Switches;
 use serde_json::{Value, json};
 
 use super::data_sync::{DATA, arrives, has, list, says};
-use super::{Scene, lab};
+use super::{CheckedUser, lab};
 
 /// A protected application whose syncs run only when asked, and give up on a stall after 40 s.
-async fn paused(app: &App) -> Result<Scene> {
+async fn paused(app: &App) -> Result<CheckedUser> {
     let user = lab().await?;
     user.protect(app, json!({})).await?;
     user.operate("shop", "pause", json!({})).await?;

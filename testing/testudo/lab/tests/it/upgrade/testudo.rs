@@ -2,34 +2,41 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use farshore_lab::bench::quiet_options;
-use farshore_lab::lab::Lab;
+use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::items;
 use farshore_lab::recording::Recording;
-use farshore_lab::testudo::{App, Options, SITES, User};
+use farshore_testudo_lab::{App, Options, SITES, User};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{
+use farshore_lab::upgrade::{
     OBSERVATION, Recorder, created, ending, ensure_survived, metrics, recorded, restart_operators,
-    resume, states,
+    states,
 };
 
 const ENGINE: &str = "testudo";
 const FAILOVER: &str = "hub/api/disasteroperations.testudo.softcdata.com/disaster-system/to-west";
 
+async fn resume(state: &Recording) -> Result<User> {
+    User::start(
+        LabOptions::resuming(state)?,
+        Options::default(),
+        CancellationToken::new(),
+    )
+    .await
+}
+
 async fn record(release: &Path) -> Result<()> {
-    let lab = Lab::with_testudo(
-        quiet_options(1),
+    let user = User::start(
+        LabOptions::virtual_time(1),
         Options::default(),
         CancellationToken::new(),
     );
-    let user = User::new(Arc::new(lab.await?))?;
+    let user = user.await?;
     user.register().await?;
     // No run is due while the upgrade is observed.
     let (policy, schedule) = ("data-every-minute", json!({ "schedule": "*/5 * * * *" }));
@@ -70,7 +77,7 @@ async fn no_pod_restarts_no_sync_repeats_and_failovers_end_and_work() -> Result<
     for release in recorded::releases() {
         let states = states(&release, ENGINE)?;
         for (file, state) in &states {
-            let user = User::new(Arc::new(resume(state).await.context(file.clone())?))?;
+            let user = resume(state).await.context(file.clone())?;
             let upgraded = Box::pin(upgrade(&user, state, ending(&states)?));
             let upgraded = upgraded.await.context(file.clone())?;
             served.extend(metrics::scrape(&user.lab, &upgraded).await?);
@@ -97,7 +104,7 @@ async fn upgrade(user: &User, before: &Recording, ending: &Recording) -> Result<
     user.in_state("DisasterInstance", "shop", state).await?;
     ensure!(user.places("shop") == [primary], "it is not on {primary}");
 
-    let after = Recording::of(&user.lab)?;
+    let after = user.lab.record()?;
     ensure_survived(&format!("{primary}/api/pods/shop"), before, &after)?;
     for site in SITES {
         ensure_survived(
@@ -129,7 +136,7 @@ async fn upgrade(user: &User, before: &Recording, ending: &Recording) -> Result<
     {
         ensure!(stored.contains_key(key), "{key} is gone from S3");
     }
-    user.promises_kept()?;
+    user.check_invariants()?;
     Ok(after)
 }
 
@@ -156,5 +163,5 @@ async fn goes_on(user: &User, before: &Recording) -> Result<()> {
         files.len() == 2 && found == files,
         "{files:?}, now {found:?}"
     );
-    user.promises_kept()
+    user.check_invariants()
 }

@@ -1,4 +1,4 @@
-//! The stored state of a whole lab at one instant, as JSON. [`Lab::resume`] starts a lab from it.
+//! The stored state of a whole lab at one instant, as JSON. A lab can be resumed from it.
 //!
 //! The recordings in `testing/releases` are never rewritten, so every later lab must be able to read this format.
 //!
@@ -11,57 +11,22 @@
 //! | `<cluster>/apps/…`, `array/…` | files, containers and the storage array |
 //! | `stores/<store>/<key>` | an object in S3 |
 
-mod clusters;
-mod stores;
-mod vms;
-
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use farshore_runtime::Clock;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_velero_sim::S3;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::bench::quiet_options;
-use crate::lab::{Lab, LabOptions};
-use crate::ramen::Array;
-
-/// Differs from the seed of every recorded lab, so that no uid is issued twice.
-const SEED: u64 = 1000;
-
-/// The engine that a lab was started for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum System {
-    SiteRecovery,
-    Testudo,
-    Ramen,
-}
+use crate::objects::text;
+use crate::topology::CLUSTERS;
 
 /// The state of a lab with embedded API servers, default options and no fault in force.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Recording(BTreeMap<String, Value>);
 
 impl Recording {
-    /// The state of a lab now. On one thread nothing runs meanwhile, so it is what a crash of every process would leave.
-    pub fn of(lab: &Lab) -> Result<Self> {
-        let mut recording = Self::default();
-        let system = match (lab.testudo(), lab.ramen()) {
-            (Ok(_), _) => System::Testudo,
-            (_, Ok(ramen)) => {
-                recording.add("array", ramen.array.dump());
-                System::Ramen
-            }
-            _ => System::SiteRecovery,
-        };
-        recording.0.insert("system".into(), json!(system));
-        recording.0.insert("time".into(), json!(lab.clock.now()));
-        recording.record_clusters(lab)?;
-        recording.record_vms(lab);
-        recording.record_stores(lab);
-        Ok(recording)
-    }
-
     /// What has changed since an earlier recording: a JSON object with one entry a line, `null` for what is gone.
     pub fn changes_since(&self, earlier: &Self) -> String {
         let changed = |(key, value): &(&String, &Value)| earlier.0.get(*key) != Some(value);
@@ -93,29 +58,64 @@ impl Recording {
         self.0.get(key).unwrap_or(&Value::Null)
     }
 
-    fn add(&mut self, folder: &str, entries: impl IntoIterator<Item = (String, Value)>) {
+    /// The objects of a kind on a cluster.
+    pub fn objects(&self, cluster: &str, kind: &str) -> Vec<&Value> {
+        let all = self.below(&format!("{cluster}/api")).into_values();
+        all.filter(|object| object["kind"] == kind).collect()
+    }
+
+    /// Cluster, kind and object of everything of these kinds, in the order of the kinds.
+    pub fn objects_of(&self, kinds: &[&'static str]) -> Vec<(&'static str, &'static str, &Value)> {
+        let places = kinds
+            .iter()
+            .flat_map(|kind| CLUSTERS.map(|cluster| (cluster, *kind)));
+        let each = |(cluster, kind)| {
+            self.objects(cluster, kind)
+                .into_iter()
+                .map(move |object| (cluster, kind, object))
+        };
+        places.flat_map(each).collect()
+    }
+
+    /// Sets one entry.
+    pub fn insert(&mut self, key: &str, value: Value) {
+        self.0.insert(key.into(), value);
+    }
+
+    /// Adds entries below a folder.
+    pub fn add(&mut self, folder: &str, entries: impl IntoIterator<Item = (String, Value)>) {
         let entries = entries.into_iter();
         self.0
             .extend(entries.map(|(key, value)| (format!("{folder}/{key}"), value)));
     }
 
-    pub(crate) fn system(&self) -> Result<System> {
-        parse(self.get("system"))
+    pub(crate) fn record_bucket(&mut self, name: &str, store: &S3, bucket: &str) {
+        let objects = store.keys(bucket, "").into_iter().map(|key| {
+            let bytes = store.object(bucket, &key).unwrap_or_default();
+            let content = match str::from_utf8(&bytes) {
+                Ok(text) => json!(text),
+                Err(_) => json!({ "base64": BASE64_STANDARD.encode(&bytes) }),
+            };
+            (key, content)
+        });
+        self.add(&format!("stores/{name}/{bucket}"), objects);
     }
 
-    pub(crate) fn options(&self) -> Result<LabOptions> {
-        Ok(LabOptions {
-            clock: Clock::virtual_from(parse(self.get("time"))?),
-            ..quiet_options(SEED)
-        })
-    }
-
-    pub(crate) fn array(&self) -> Result<Array> {
-        Array::load(&self.below("array"))
+    /// Writes the recorded objects of the store with this name into a store.
+    pub fn fill_store(&self, name: &str, store: &S3) -> Result<()> {
+        for (path, content) in self.below(&format!("stores/{name}")) {
+            let (bucket, key) = path.split_once('/').context("an S3 key without a bucket")?;
+            let bytes = match content {
+                Value::String(text) => text.clone().into_bytes(),
+                binary => BASE64_STANDARD.decode(text(&binary["base64"]))?,
+            };
+            store.put(bucket, key, bytes);
+        }
+        Ok(())
     }
 }
 
 /// Reads a part of an entry.
-pub(crate) fn parse<T: DeserializeOwned>(value: &Value) -> Result<T> {
+pub fn parse<T: DeserializeOwned>(value: &Value) -> Result<T> {
     T::deserialize(value).with_context(|| format!("reading {value} from a recording"))
 }

@@ -4,47 +4,50 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Result;
-use farshore_chart::{Chart, Release};
+use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, apply, namespace, secret};
+use farshore_lab::objects::{Objects, items};
+use farshore_lab::processes::account_token;
+use farshore_lab::simulators::apps::Apps;
+use farshore_lab::topology::CLUSTERS;
+use farshore_lab::wait::eventually;
 use farshore_velero_sim::S3;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::knobs::Setting;
-use super::sim::Site;
-use super::{Array, BUCKET, NAMESPACE, Options, Oracle, Ramen, SITES, Transport, classes, crds};
-use crate::installing::{all_have, expose};
-use crate::lab::{CLUSTERS, Lab, apply};
-use crate::objects::{Objects, items};
-use crate::processes::account_token;
-use crate::story::eventually;
+use super::{Options, Ramen, programs};
+use crate::knobs::Setting;
+use crate::simulators::Site;
+use crate::{Array, BUCKET, NAMESPACE, Oracle, SITES, Transport, classes, crds};
 
-const ACCESS_KEY: &str = "lab-access-key";
 const AGENTS: &str = "open-cluster-management-agent";
 const WORKER: &str = "klusterlet-work-sa";
 const RBAC: &str = "rbac.authorization.k8s.io";
 
 impl Ramen {
-    pub(crate) async fn install(
-        lab: &Lab,
+    /// Starts a lab with Ramen in it.
+    pub(crate) async fn start(
+        lab: LabOptions,
         options: Options,
-        array: Array,
-        shutdown: &CancellationToken,
-    ) -> Result<Arc<Self>> {
-        tokio::spawn(
-            shutdown
-                .clone()
-                .run_until_cancelled_owned(array.clone().run()),
-        );
-        kinds(lab, &options).await?;
+        shutdown: CancellationToken,
+    ) -> Result<(Arc<Lab>, Arc<Self>)> {
+        let array = match &lab.recording {
+            Some(recording) => Array::load(&recording.below("array"))?,
+            None => Array::default(),
+        };
+        let apps = |site| Some(Apps::with(array.driver(site)));
+        let mut lab = Lab::start(lab, &apps, shutdown.clone()).await?;
+        lab.processes.add(programs());
+        tokio::spawn(shutdown.run_until_cancelled_owned(array.clone().run()));
+        kinds(&lab, &options).await?;
         let setting = Arc::<Setting>::default();
-        let site = |name| Site {
+        let site = |lab: &Lab, name| Site {
             name,
             client: lab.cluster(name).sim.client.clone(),
             hub: lab.cluster("hub").sim.client.clone(),
             array: array.clone(),
             setting: setting.clone(),
             clock: lab.clock.clone(),
-            shutdown: shutdown.clone(),
+            shutdown: lab.shutdown.clone(),
         };
         let (mut stores, mut profiles) = (BTreeMap::new(), Vec::new());
         for name in SITES {
@@ -53,54 +56,39 @@ impl Ramen {
             } else {
                 &classes::REGIONAL
             };
-            apply_each(
-                lab,
-                name,
+            let manifests = Vec::from_iter(
                 names
                     .iter()
-                    .flat_map(|class| classes::manifests(name, class))
-                    .collect(),
-            )
-            .await?;
-            site(name).start_storage_and_gitops();
-            let (store, profile) = store(lab, name, shutdown).await?;
+                    .flat_map(|class| classes::manifests(name, class)),
+            );
+            lab.apply_each(name, &manifests).await?;
+            site(&lab, name).start_storage_and_gitops();
+            let (store, profile) = store(&mut lab, name).await?;
             stores.insert(name, store);
             profiles.push(profile);
         }
         if options.transport == Transport::Ocm {
             for name in SITES {
-                site(name).start_agents(join(lab, name).await?);
+                site(&lab, name).start_agents(join(&lab, name).await?);
             }
-            site("hub").start_registration();
-            all_have(lab, "hub", "ManagedCluster", "ManagedClusterJoined").await?;
+            site(&lab, "hub").start_registration();
+            lab.until_all("hub", "ManagedCluster", "ManagedClusterJoined")
+                .await?;
         }
-        let oracle = Oracle::start(lab, array.clone());
+        let oracle = Oracle::start(&lab, array.clone());
         if options.operators {
-            operators(lab, &options, profiles).await?;
+            operators(&lab, &options, profiles).await?;
         }
-        Ok(Arc::new(Self {
+        oracle.catch_up(&lab)?;
+        let ramen = Arc::new(Self {
             options,
             array,
             oracle,
             stores,
             setting,
-        }))
+        });
+        Ok((lab.with_plugin(ramen.clone()), ramen))
     }
-}
-
-async fn apply_each(lab: &Lab, cluster: &str, manifests: Vec<Value>) -> Result<()> {
-    for manifest in &manifests {
-        apply(&lab.cluster(cluster).admin, manifest).await?;
-    }
-    Ok(())
-}
-
-fn namespace(name: &str) -> Value {
-    json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } })
-}
-
-fn secret(name: &str, data: Value) -> Value {
-    json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name, "namespace": NAMESPACE }, "stringData": data })
 }
 
 async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
@@ -109,39 +97,36 @@ async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
         let (peers, own) = match name {
             "hub" => (
                 crds::hub(admin, options.transport),
-                json!(farshore_api::ramen::crds::hub()),
+                json!(farshore_ramen_api::crds::hub()),
             ),
             _ => (
                 crds::site(admin),
-                json!(farshore_api::ramen::crds::cluster()),
+                json!(farshore_ramen_api::crds::cluster()),
             ),
         };
-        let peers = peers.into_iter().map(crate::upstream::or_own);
+        let peers = peers.into_iter().map(farshore_lab::upstream::or_own);
         let mut all = peers.collect::<Result<Vec<_>>>()?;
         all.extend(items(&own).cloned().chain([namespace(NAMESPACE)]));
-        apply_each(lab, name, all).await?;
+        lab.apply_each(name, &all).await?;
     }
     for name in CLUSTERS {
-        all_have(lab, name, "CustomResourceDefinition", "Established").await?;
+        lab.until_all(name, "CustomResourceDefinition", "Established")
+            .await?;
     }
     Ok(())
 }
 
 /// Starts the object store of a site and gives every cluster its Secret. Returns it with its profile.
-async fn store(lab: &Lab, site: &str, shutdown: &CancellationToken) -> Result<(S3, Value)> {
-    let (name, clock) = (format!("s3-{site}"), lab.clock.clone());
-    let store = S3::new(Arc::new(move || clock.now()));
+async fn store(lab: &mut Lab, site: &str) -> Result<(S3, Value)> {
+    let name = format!("s3-{site}");
     let secret_key = farshore_runtime::secret::generate(&lab.clock, &name)?;
-    store.add_user(ACCESS_KEY, &secret_key);
-    store.create_bucket(BUCKET);
-    let keys = secret(
-        &name,
-        json!({ "AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key }),
-    );
+    let keys =
+        json!({ "AWS_ACCESS_KEY_ID": STORE_ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key });
     for cluster in CLUSTERS {
-        apply(&lab.cluster(cluster).admin, &keys).await?;
+        lab.apply(cluster, &secret(NAMESPACE, &name, keys.clone()))
+            .await?;
     }
-    let endpoint = expose(lab, &name, &store, shutdown).await?;
+    let (store, endpoint) = lab.add_store(&name, BUCKET, &secret_key).await?;
     let profile = json!({
         "s3ProfileName": name, "s3Bucket": BUCKET, "s3Region": "us-east-1", "s3CompatibleEndpoint": endpoint,
         "s3SecretRef": { "name": name, "namespace": NAMESPACE },
@@ -174,7 +159,7 @@ async fn join(lab: &Lab, site: &str) -> Result<kube::Client> {
             "subjects": [{ "kind": "ServiceAccount", "name": WORKER, "namespace": AGENTS }],
         }),
     ];
-    apply_each(lab, site, manifests).await?;
+    lab.apply_each(site, &manifests).await?;
     apply(hub, &namespace(site)).await?;
     let clusters = Objects::new(hub, "ManagedCluster", "");
     let cluster = json!({ "metadata": { "name": site }, "spec": { "hubAcceptsClient": true } });
@@ -196,27 +181,18 @@ async fn join(lab: &Lab, site: &str) -> Result<kube::Client> {
 async fn operators(lab: &Lab, options: &Options, profiles: Vec<Value>) -> Result<()> {
     let config = json!({ "s3StoreProfiles": profiles, "volumeUnprotectionEnabled": options.volume_unprotection });
     let direct = options.transport == Transport::Direct;
-    let render = |chart: &str, values: Value| -> Result<Vec<Value>> {
-        let release = Release {
-            name: chart.into(),
-            namespace: NAMESPACE.into(),
-        };
-        Ok(Chart::embedded(chart)?.render(&release, &values)?)
-    };
     for site in SITES {
-        apply_each(
-            lab,
-            site,
-            render(
-                "ramen-dr-cluster",
-                json!({ "config": config, "directAccess": direct }),
-            )?,
-        )
-        .await?;
+        let (chart, values) = (
+            "ramen-dr-cluster",
+            json!({ "config": config, "directAccess": direct }),
+        );
+        lab.install_chart(site, chart, (chart, NAMESPACE), &values)
+            .await?;
         if direct {
             let token =
                 account_token(&lab.cluster(site).admin, NAMESPACE, "ramen-hub-access").await?;
             let mut access = secret(
+                NAMESPACE,
                 site,
                 json!({ "kubeconfig": lab.wire.kubeconfig(&[(site, &token)])? }),
             );
@@ -227,26 +203,23 @@ async fn operators(lab: &Lab, options: &Options, profiles: Vec<Value>) -> Result
         }
     }
     let transport = if direct { "direct" } else { "ocm" };
-    apply_each(
-        lab,
-        "hub",
-        render(
-            "ramen-hub",
-            json!({ "config": config, "transport": transport }),
-        )?,
-    )
-    .await?;
+    let (chart, values) = (
+        "ramen-hub",
+        json!({ "config": config, "transport": transport }),
+    );
+    lab.install_chart("hub", chart, (chart, NAMESPACE), &values)
+        .await?;
     for name in CLUSTERS {
-        all_have(lab, name, "Deployment", "Available").await?;
+        lab.until_all(name, "Deployment", "Available").await?;
     }
     Ok(())
 }
 
-/// Waits until the work agent has got rights from the chart.
+/// Waits until the work agent has got permissions from the chart.
 async fn aggregated(lab: &Lab, site: &str) -> Result<()> {
     let roles = Objects::new(&lab.cluster(site).admin, "ClusterRole", "");
     eventually(
-        &format!("the rights of the work agent on {site}"),
+        &format!("the permissions of the work agent on {site}"),
         || async {
             Ok((items(&roles.get("klusterlet-work").await?["rules"]).len() > 1).then_some(()))
         },

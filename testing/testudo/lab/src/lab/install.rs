@@ -4,34 +4,33 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use farshore_chart::Release;
-use farshore_velero_sim::{self as velero, Now, S3, Velero};
+use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, documents, secret};
+use farshore_lab::objects::{Objects, name_of, namespace_of, text};
+use farshore_lab::processes::account_token;
+use farshore_lab::simulators::apps::Apps;
+use farshore_velero_sim::{self as velero, Now, Velero};
 use futures::StreamExt;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{BUCKET, NAMESPACE, Options, Oracle, SITES, Site, Testudo};
-use crate::installing::{all_have, expose};
-use crate::lab::{Lab, apply};
-use crate::objects::{Objects, name_of, namespace_of, text};
-use crate::processes::account_token;
+use super::{Options, Site, Testudo, programs};
+use crate::{BUCKET, NAMESPACE, Oracle, REGISTRATION, SITES};
 
-const ACCESS: &str = include_str!("../../../../charts/testudo-access.yaml");
-const ACCESS_KEY: &str = "lab-access-key";
+const ACCESS: &str = include_str!("../../../../../charts/testudo-access.yaml");
 
 impl Testudo {
-    pub(crate) async fn install(
-        lab: &Lab,
+    /// Starts a lab with Testudo in it.
+    pub(crate) async fn start(
+        lab: LabOptions,
         options: Options,
-        shutdown: &CancellationToken,
-    ) -> Result<Arc<Self>> {
+        shutdown: CancellationToken,
+    ) -> Result<(Arc<Lab>, Arc<Self>)> {
+        let mut lab = Lab::start(lab, &|_| Some(Apps::default()), shutdown).await?;
+        lab.processes.add(programs());
         let clock = lab.clock.clone();
         let now: Now = Arc::new(move || clock.now());
-        let store = S3::new(now.clone());
         let secret_key = farshore_runtime::secret::generate(&lab.clock, "store")?;
-        store.add_user(ACCESS_KEY, &secret_key);
-        store.create_bucket(BUCKET);
-        let endpoint = expose(lab, "s3", &store, shutdown).await?;
+        let (store, endpoint) = lab.add_store("s3", BUCKET, &secret_key).await?;
         let mut registration = repository(&endpoint, &secret_key);
         let mut sites = BTreeMap::new();
         for name in SITES {
@@ -41,7 +40,9 @@ impl Testudo {
             let definitions = Objects::new(&sim.client, "CustomResourceDefinition", "");
             for own in velero::crds() {
                 if definitions.get(name_of(&own)).await?.is_null() {
-                    definitions.create(crate::upstream::or_own(own)?).await?;
+                    definitions
+                        .create(farshore_lab::upstream::or_own(own)?)
+                        .await?;
                 }
             }
             velero::install(&sim.client, options.velero.version).await?;
@@ -54,7 +55,7 @@ impl Testudo {
                     (url.trim_end_matches('/') == own).then(|| client.clone())
                 }),
                 switches: options.velero.clone(),
-                shutdown: shutdown.clone(),
+                shutdown: lab.shutdown.clone(),
             });
             velero.start();
             sites.insert(
@@ -65,7 +66,7 @@ impl Testudo {
                     powered: true.into(),
                 },
             );
-            registration.extend(cluster(lab, name).await?);
+            registration.extend(cluster(&lab, name).await?);
         }
         let nodes = sites
             .iter()
@@ -79,7 +80,7 @@ impl Testudo {
                 .map(|(name, c)| (name.clone(), c.server.clone()))
                 .collect(),
             processes: lab.processes.clone(),
-            killing: Default::default(),
+            kills: Default::default(),
             store,
             endpoint,
             registration,
@@ -88,34 +89,34 @@ impl Testudo {
         let listener = Arc::downgrade(&testudo);
         lab.faults().listen(move |traffic| {
             if let Some(testudo) = listener.upgrade() {
-                testudo.hear(traffic);
+                testudo.on_response(traffic);
             }
         });
+        let lab = lab.with_plugin(testudo.clone());
         if options.operator {
-            operator(lab).await?;
+            operator(&lab).await?;
         }
-        show(
-            lab,
+        observe(
+            &lab,
             &testudo.oracle,
             "hub",
             ["DataSync", "DisasterInstance"],
         );
         for name in SITES {
-            show(
-                lab,
+            observe(
+                &lab,
                 &testudo.oracle,
                 name,
                 ["PodVolumeBackup", "PodVolumeRestore"],
             );
-            all_have(lab, name, "Deployment", "Available").await?;
-            all_have(lab, name, "Pod", "Ready").await?;
+            lab.until_all(name, "Deployment", "Available").await?;
+            lab.until_all(name, "Pod", "Ready").await?;
         }
-        Ok(testudo)
+        let list = json!({ "apiVersion": "v1", "kind": "List", "items": testudo.registration });
+        lab.write_file(REGISTRATION, &serde_saphyr::to_string(&list)?)?;
+        testudo.oracle.catch_up(&lab)?;
+        Ok((lab, testudo))
     }
-}
-
-fn secret(name: &str, data: Value) -> Value {
-    json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name, "namespace": NAMESPACE }, "stringData": data })
 }
 
 fn repository(endpoint: &str, secret_key: &str) -> Vec<Value> {
@@ -129,20 +130,19 @@ fn repository(endpoint: &str, secret_key: &str) -> Vec<Value> {
     });
     vec![
         secret(
+            NAMESPACE,
             "lab-s3",
-            json!({ "accessKey": ACCESS_KEY, "secretKey": secret_key }),
+            json!({ "accessKey": STORE_ACCESS_KEY, "secretKey": secret_key }),
         ),
         repository,
     ]
 }
 
-/// Gives the operator its rights on a site, and returns the Cluster and the Secret by which it gets there.
+/// Gives the operator its permissions on a site, and returns the Cluster and the Secret by which it gets there.
 async fn cluster(lab: &Lab, name: &str) -> Result<[Value; 2]> {
     let admin = &lab.cluster(name).admin;
-    let access = serde_saphyr::from_multiple::<Value>(ACCESS)?;
-    for manifest in &access {
-        apply(admin, manifest).await?;
-    }
+    let access = documents(ACCESS)?;
+    lab.apply_each(name, &access).await?;
     let account = access.iter().find(|m| m["kind"] == "ServiceAccount");
     let account = account.context("charts/testudo-access.yaml has no ServiceAccount")?;
     let token = account_token(admin, namespace_of(account), name_of(account)).await?;
@@ -155,36 +155,29 @@ async fn cluster(lab: &Lab, name: &str) -> Result<[Value; 2]> {
         "spec": { "kubeConfigSecretRef": { "name": reference } },
     });
     Ok([
-        secret(&reference, json!({ "kubeconfig": kubeconfig })),
+        secret(NAMESPACE, &reference, json!({ "kubeconfig": kubeconfig })),
         cluster,
     ])
 }
 
 async fn operator(lab: &Lab) -> Result<()> {
-    let hub = &lab.cluster("hub").admin;
-    for definition in farshore_api::testudo::crds::all() {
-        apply(hub, &json!(definition)).await?;
+    for definition in farshore_testudo_api::crds::all() {
+        lab.apply("hub", &json!(definition)).await?;
     }
-    all_have(lab, "hub", "CustomResourceDefinition", "Established").await?;
-    apply(
-        hub,
-        &json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAMESPACE } }),
+    lab.until_all("hub", "CustomResourceDefinition", "Established")
+        .await?;
+    lab.install_chart(
+        "hub",
+        "testudo-operator",
+        ("testudo", NAMESPACE),
+        &json!({}),
     )
     .await?;
-    let release = Release {
-        name: "testudo".into(),
-        namespace: NAMESPACE.into(),
-    };
-    for manifest in
-        farshore_chart::Chart::embedded("testudo-operator")?.render(&release, &json!({}))?
-    {
-        apply(hub, &manifest).await?;
-    }
-    all_have(lab, "hub", "Deployment", "Available").await
+    lab.until_all("hub", "Deployment", "Available").await
 }
 
 /// Shows the oracle every change of these kinds: at its commit, or as a watch of a real server brings it.
-fn show(lab: &Lab, oracle: &Arc<Oracle>, name: &'static str, kinds: [&'static str; 2]) {
+fn observe(lab: &Lab, oracle: &Arc<Oracle>, name: &'static str, kinds: [&'static str; 2]) {
     let (cluster, oracle) = (lab.cluster(name), oracle.clone());
     if let Some(server) = cluster.server.embedded() {
         return server.observe(move |commit| {

@@ -1,0 +1,14 @@
+//! Site Recovery in the lab: simulators of DRBD and KubeVirt, guests that write numbered blocks, the demo and the benchmarks.
+
+pub mod bench;
+pub mod demo;
+pub mod drbd;
+pub mod guest;
+pub mod guests;
+pub mod kubevirt;
+mod lab;
+pub mod measure;
+mod recorded;
+pub mod user;
+
+pub use lab::{IMAGES, SYSTEM_NAMESPACE, SiteRecoveryLab, programs};
