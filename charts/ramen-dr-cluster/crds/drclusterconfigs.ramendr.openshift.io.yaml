@@ -19,29 +19,29 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          What the hub and a workload cluster tell each other about the cluster as a
-          whole. The hub makes it.
+          Cluster-wide settings and storage classes, exchanged between the hub and a
+          workload cluster. The hub creates it.
         properties:
           spec:
             description: >-
-              What the hub and a workload cluster tell each other about the cluster as a
-              whole. The hub makes it.
+              Cluster-wide settings and storage classes, exchanged between the hub and a
+              workload cluster. The hub creates it.
             properties:
               clusterID:
-                description: The cluster's identity.
+                description: The cluster's ID.
                 type: string
                 x-kubernetes-validations:
                 - message: ClusterID is immutable
                   rule: self == oldSelf
               leavingVRGs:
                 description: >-
-                  VRGs, as namespace/name, whose DRPC leaves its global group. A ManifestWork
-                  that is being deleted carries no more annotations to its VRG.
+                  VRGs, as namespace/name, whose DRPC is leaving its global group. They are
+                  listed here because a ManifestWork that is being deleted no longer updates its VRG.
                 items:
                   type: string
                 type: array
               replicationSchedules:
-                description: The intervals of all policies that name this cluster.
+                description: The intervals of all policies that include this cluster.
                 items:
                   type: string
                 type: array
@@ -101,27 +101,27 @@ spec:
                   type: object
                 type: array
               storageClasses:
-                description: Those with the label `storageid`.
+                description: StorageClasses with the label `storageid`.
                 items:
                   type: string
                 type: array
               volumeGroupReplicationClasses:
-                description: Those with the label `groupreplicationid`.
+                description: VolumeGroupReplicationClasses with the label `groupreplicationid`.
                 items:
                   type: string
                 type: array
               volumeGroupSnapshotClasses:
-                description: Those with the label `storageid`.
+                description: VolumeGroupSnapshotClasses with the label `storageid`.
                 items:
                   type: string
                 type: array
               volumeReplicationClasses:
-                description: Those with the label `replicationid`.
+                description: VolumeReplicationClasses with the label `replicationid`.
                 items:
                   type: string
                 type: array
               volumeSnapshotClasses:
-                description: Those with the label `storageid`.
+                description: VolumeSnapshotClasses with the label `storageid`.
                 items:
                   type: string
                 type: array

@@ -21,10 +21,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Asks the storage vendor to prepare for a failover. The hub makes it.
+        description: Asks the storage vendor to prepare for a failover. The hub creates it.
         properties:
           spec:
-            description: Asks the storage vendor to prepare for a failover. The hub makes it.
+            description: Asks the storage vendor to prepare for a failover. The hub creates it.
             properties:
               modes:
                 description: What to prepare for.
@@ -44,7 +44,7 @@ spec:
             - storageProvisioner
             type: object
           status:
-            description: The vendor's answer.
+            description: The status reported by the storage vendor.
             nullable: true
             properties:
               conditions:
@@ -96,7 +96,7 @@ spec:
                   type: object
                 type: array
               observedGeneration:
-                description: The generation that it answers.
+                description: The generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer

@@ -18,19 +18,19 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Lists the VRGs in an object store, once. To list again, make another.
+        description: Lists the VRGs in an object store, once. To list again, create another.
         properties:
           spec:
-            description: Lists the VRGs in an object store, once. To list again, make another.
+            description: Lists the VRGs in an object store, once. To list again, create another.
             properties:
               s3ProfileName:
-                description: The store.
+                description: The S3 profile to read.
                 type: string
             required:
             - s3ProfileName
             type: object
           status:
-            description: What the store held.
+            description: Contents of the store.
             nullable: true
             properties:
               items:
@@ -40,10 +40,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               message:
-                description: Why it has not been read yet.
+                description: Why the store has not been read yet.
                 type: string
               sampleTime:
-                description: When it was read.
+                description: When the store was read.
                 format: date-time
                 nullable: true
                 type: string

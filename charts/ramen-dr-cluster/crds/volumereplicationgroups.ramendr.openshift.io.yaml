@@ -28,17 +28,17 @@ spec:
       openAPIV3Schema:
         description: >-
           Keeps the PVCs of one application primary or secondary on this cluster. A DRPC
-          makes one on each of its clusters.
+          creates one on each of its clusters.
         properties:
           spec:
             description: >-
               Keeps the PVCs of one application primary or secondary on this cluster. A DRPC
-              makes one on each of its clusters.
+              creates one on each of its clusters.
             properties:
               action:
                 description: >-
-                  What brought this state about. After Failover a secondary gives up what it
-                  alone has written.
+                  The action that led to this state. After Failover, a secondary discards its
+                  unreplicated writes.
                 enum:
                 - Failover
                 - Relocate
@@ -52,10 +52,10 @@ spec:
                   peerClasses:
                     description: From the DRPolicy.
                     items:
-                      description: A StorageClass that both clusters have, and how its volumes get across.
+                      description: A StorageClass that both clusters have, and how its volumes are replicated.
                       properties:
                         clusterIDs:
-                          description: The identities of both clusters.
+                          description: The IDs of both clusters.
                           items:
                             type: string
                           type: array
@@ -129,7 +129,7 @@ spec:
                         type: object
                     type: object
                   schedulingInterval:
-                    description: It must equal the parameter of a replication class.
+                    description: Must equal the schedulingInterval parameter of a replication class.
                     pattern: ^\d+[mhd]$
                     type: string
                   volumeGroupSnapshotClassSelector:
@@ -240,7 +240,7 @@ spec:
                   type: string
                 type: array
               pvcSelector:
-                description: The PVCs to protect. Empty selects all of the namespace.
+                description: The PVCs to protect. An empty selector selects all PVCs in the namespace.
                 properties:
                   matchExpressions:
                     description: >-
@@ -286,10 +286,10 @@ spec:
                 description: primary or secondary.
                 type: string
               runFinalSync:
-                description: It is removing it.
+                description: A relocation is removing the application.
                 type: boolean
               s3Profiles:
-                description: The stores that keep its PVs and PVCs. NoS3 stands for none.
+                description: The S3 profiles that store the PVs and PVCs. NoS3 means none.
                 items:
                   type: string
                 type: array
@@ -305,10 +305,10 @@ spec:
                   peerClasses:
                     description: One for each StorageClass.
                     items:
-                      description: A StorageClass that both clusters have, and how its volumes get across.
+                      description: A StorageClass that both clusters have, and how its volumes are replicated.
                       properties:
                         clusterIDs:
-                          description: The identities of both clusters.
+                          description: The IDs of both clusters.
                           items:
                             type: string
                           type: array
@@ -349,7 +349,7 @@ spec:
             - s3Profiles
             type: object
           status:
-            description: How far the volumes are.
+            description: Status of the volumes.
             nullable: true
             properties:
               conditions:
@@ -401,18 +401,20 @@ spec:
                   type: object
                 type: array
               finalSyncComplete:
-                description: It has seen runFinalSync. The last data crosses when the volumes are demoted.
+                description: >-
+                  runFinalSync has been processed. The last data is replicated when the volumes
+                  are demoted.
                 type: boolean
               lastGroupSyncBytes:
-                description: Bytes that the last syncs carried.
+                description: Bytes transferred by the last syncs.
                 format: int64
                 nullable: true
                 type: integer
               lastGroupSyncDuration:
-                description: How long the slowest PVC's last sync took.
+                description: Duration of the slowest PVC's last sync.
                 type: string
               lastGroupSyncTime:
-                description: The moment up to which all PVCs are replicated; absent unless each has one.
+                description: The time up to which all PVCs are replicated. Absent unless every PVC has one.
                 format: date-time
                 nullable: true
                 type: string
@@ -422,26 +424,26 @@ spec:
                 nullable: true
                 type: string
               observedEpoch:
-                description: The highest epoch that it has been given. It does not follow a lower one.
+                description: The highest epoch received. A spec with a lower epoch is ignored.
                 format: int64
                 nullable: true
                 type: integer
               observedGeneration:
-                description: The generation that this status answers.
+                description: The generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               prepareForFinalSyncComplete:
-                description: It has seen prepareForFinalSync.
+                description: prepareForFinalSync has been processed.
                 type: boolean
               protectedPVCs:
                 default: []
-                description: The PVCs that it protects, or is about to.
+                description: The PVCs that are protected or about to be.
                 items:
                   description: One PVC.
                   properties:
                     accessModes:
-                      description: As in its spec.
+                      description: Copied from the PVC's spec.
                       items:
                         type: string
                       type: array
@@ -494,26 +496,26 @@ spec:
                         type: object
                       type: array
                     csiProvisioner:
-                      description: That class's CSI driver.
+                      description: CSI driver of the StorageClass.
                       type: string
                     lastSyncBytes:
-                      description: Bytes that this carried, for a group those of all its PVCs.
+                      description: Bytes transferred by the last sync. For a group, the total of all its PVCs.
                       format: int64
                       nullable: true
                       type: integer
                     lastSyncDuration:
-                      description: How long its last sync took.
+                      description: Duration of the last sync.
                       type: string
                     lastSyncTime:
-                      description: The moment up to which it is replicated.
+                      description: The time up to which the PVC is replicated.
                       format: date-time
                       nullable: true
                       type: string
                     name:
-                      description: Its name.
+                      description: Name of the PVC.
                       type: string
                     namespace:
-                      description: Its namespace.
+                      description: Namespace of the PVC.
                       type: string
                     replicationID:
                       description: The replication class's ID.
@@ -523,44 +525,44 @@ spec:
                           description: The label's value.
                           type: string
                         modes:
-                          description: The maintenance modes that the class asks for.
+                          description: The maintenance modes that the class requires.
                           items:
                             type: string
                           type: array
                       type: object
                     resources:
-                      description: As in its spec.
+                      description: Copied from the PVC's spec.
                       nullable: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     storageClassName:
-                      description: Its StorageClass.
+                      description: StorageClass of the PVC.
                       type: string
                     storageID:
-                      description: That class's storage system.
+                      description: Storage system of the StorageClass.
                       nullable: true
                       properties:
                         id:
                           description: The label's value.
                           type: string
                         modes:
-                          description: The maintenance modes that the class asks for.
+                          description: The maintenance modes that the class requires.
                           items:
                             type: string
                           type: array
                       type: object
                     volumeMode:
-                      description: As in its spec.
+                      description: Copied from the PVC's spec.
                       type: string
                   type: object
                 type: array
               pvcgroups:
-                description: Those that are replicated together.
+                description: Groups of PVCs that are replicated together.
                 items:
                   description: PVCs that are replicated together.
                   properties:
                     grouped:
-                      description: Their names.
+                      description: Names of the PVCs.
                       items:
                         type: string
                       type: array

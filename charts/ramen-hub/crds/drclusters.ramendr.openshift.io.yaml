@@ -34,14 +34,15 @@ spec:
               the Secret with its kubeconfig.
             properties:
               cidrs:
-                description: The networks of its nodes. Only their form is checked.
+                description: The networks of the cluster's nodes. Only their syntax is checked.
                 items:
                   type: string
                 type: array
               clusterFence:
                 description: >-
-                  ManuallyFenced says that a person has cut the cluster off from the shared
-                  storage, ManuallyUnfenced that this is undone. Fenced and Unfenced are not supported.
+                  Set ManuallyFenced after you have disconnected the cluster from the shared
+                  storage, and ManuallyUnfenced after you have reconnected it. Fenced and Unfenced are
+                  not supported.
                 enum:
                 - Unfenced
                 - Fenced
@@ -51,7 +52,7 @@ spec:
                 nullable: true
                 type: string
               region:
-                description: For people.
+                description: The region. Informational only.
                 type: string
                 x-kubernetes-validations:
                 - message: region is immutable
@@ -71,8 +72,8 @@ spec:
             properties:
               clusterID:
                 description: >-
-                  The identity that the cluster showed first. Nothing is sent to one that shows
-                  another.
+                  The ID that the cluster first reported. The hub sends nothing to a cluster that
+                  reports a different ID.
                 type: string
               conditions:
                 description: "`Validated`, `Fenced`, `Clean` and `CIDRsValidated`."
@@ -176,7 +177,7 @@ spec:
                         type: object
                       type: array
                     state:
-                      description: As the vendor reports it.
+                      description: The state reported by the storage vendor.
                       type: string
                     storageProvisioner:
                       description: The CSI driver.

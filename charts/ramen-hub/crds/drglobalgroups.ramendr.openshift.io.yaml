@@ -33,28 +33,28 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Shows the DRPCs that share a global VolumeGroupReplication, and what each waits
-          for. The hub makes and removes it.
+          Lists the DRPCs that share a global VolumeGroupReplication, and what each waits
+          for. The hub creates and deletes it.
         properties:
           spec:
             description: >-
-              Shows the DRPCs that share a global VolumeGroupReplication, and what each waits
-              for. The hub makes and removes it.
+              Lists the DRPCs that share a global VolumeGroupReplication, and what each waits
+              for. The hub creates and deletes it.
             type: object
           status:
             description: The members.
             nullable: true
             properties:
               cluster:
-                description: Their primary cluster; both while they differ.
+                description: The members' primary cluster, or both clusters while they differ.
                 type: string
               members:
-                description: Those that wait come first.
+                description: The members, waiting ones first.
                 items:
                   description: One DRPC.
                   properties:
                     action:
-                      description: Its spec.action.
+                      description: The DRPC's spec.action.
                       enum:
                       - Failover
                       - Relocate
@@ -62,13 +62,13 @@ spec:
                       nullable: true
                       type: string
                     name:
-                      description: Its name.
+                      description: Name of the DRPC.
                       type: string
                     namespace:
-                      description: Its namespace.
+                      description: Namespace of the DRPC.
                       type: string
                     phase:
-                      description: Its phase.
+                      description: The DRPC's phase.
                       enum:
                       - WaitForUser
                       - Initiating
@@ -83,7 +83,7 @@ spec:
                       nullable: true
                       type: string
                     progression:
-                      description: Its progression.
+                      description: The DRPC's progression.
                       enum:
                       - Completed
                       - CreatingMW
@@ -107,26 +107,26 @@ spec:
                       nullable: true
                       type: string
                     target:
-                      description: The cluster that it asks for.
+                      description: The requested cluster.
                       type: string
                     waitsFor:
                       description: >-
-                        What it waits for. Only the first 100 members have it, so that the object stays
+                        What the DRPC waits for. Set only for the first 100 members, to keep the object
                         small.
                       type: string
                   type: object
                 type: array
               size:
                 default: 0
-                description: How many there are.
+                description: Number of members.
                 format: int64
                 type: integer
               summary:
-                description: What they ask for.
+                description: The actions that the members request.
                 type: string
               waiting:
                 default: 0
-                description: How many of them wait for something.
+                description: Number of members that are waiting.
                 format: int64
                 type: integer
             type: object

@@ -64,7 +64,8 @@ spec:
               action:
                 description: >-
                   Failover starts the application on failoverCluster without waiting for the
-                  other; what was not replicated is lost. Relocate stops it first, and loses nothing.
+                  other cluster; unreplicated data is lost. Relocate stops the application first and
+                  loses no data.
                 enum:
                 - Failover
                 - Relocate
@@ -100,7 +101,7 @@ spec:
                 - message: drPolicyRef is immutable
                   rule: self == oldSelf
               dryRun:
-                description: "Not supported: no action is carried out while it is set."
+                description: Not supported. No action runs while it is set.
                 type: boolean
               failoverCluster:
                 description: The target of Failover.
@@ -111,7 +112,10 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               placementRef:
-                description: "The Placement or PlacementRule of the application, in this namespace. With direct access to the clusters the kind may be empty: a person then deploys the application where status.preferredDecision points."
+                description: >-
+                  The application's Placement or PlacementRule, in this namespace. With the
+                  direct transport the kind may be empty; you then deploy the application yourself on
+                  the cluster in status.preferredDecision.
                 properties:
                   apiVersion:
                     description: API version of the referent.
@@ -149,7 +153,9 @@ spec:
                   type: string
                 type: array
               pvcSelector:
-                description: The PVCs to protect. Empty selects all of the application's namespace.
+                description: >-
+                  The PVCs to protect. An empty selector selects all PVCs in the application's
+                  namespace.
                 properties:
                   matchExpressions:
                     description: >-
@@ -212,10 +218,10 @@ spec:
             nullable: true
             properties:
               actionDuration:
-                description: How long it took, such as 42s.
+                description: Duration of the action, such as 42s.
                 type: string
               actionStartTime:
-                description: When that was asked for.
+                description: When the action was requested.
                 format: date-time
                 nullable: true
                 type: string
@@ -268,20 +274,20 @@ spec:
                   type: object
                 type: array
               failovers:
-                description: Failovers that have placed the application.
+                description: Number of failovers that placed the application.
                 format: int64
                 nullable: true
                 type: integer
               lastGroupSyncBytes:
-                description: Bytes that the last syncs of all PVCs carried.
+                description: Bytes transferred by the last syncs of all PVCs.
                 format: int64
                 nullable: true
                 type: integer
               lastGroupSyncDuration:
-                description: How long the slowest PVC's last sync took.
+                description: Duration of the slowest PVC's last sync.
                 type: string
               lastGroupSyncTime:
-                description: The moment up to which all PVCs are replicated.
+                description: The time up to which all PVCs are replicated.
                 format: date-time
                 nullable: true
                 type: string
@@ -291,15 +297,15 @@ spec:
                 nullable: true
                 type: string
               observedAction:
-                description: The action and its target that actionStartTime belongs to.
+                description: The action and target to which actionStartTime refers.
                 type: string
               observedGeneration:
-                description: The generation that this status answers.
+                description: The generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               phase:
-                description: Where the application stands.
+                description: Phase of the application.
                 enum:
                 - WaitForUser
                 - Initiating
@@ -314,22 +320,24 @@ spec:
                 nullable: true
                 type: string
               preferredDecision:
-                description: "The cluster that the application was last placed on: the one with its newest data."
+                description: The cluster on which the application was last placed. It has the newest data.
                 nullable: true
                 properties:
                   clusterName:
-                    description: Its name.
+                    description: Name of the cluster.
                     type: string
                   clusterNamespace:
-                    description: "Its namespace on the hub: the same."
+                    description: The cluster's namespace on the hub, equal to its name.
                     type: string
                 type: object
               primary:
-                description: The cluster that was promoted last. The VRGs and the placement follow from it.
+                description: >-
+                  The cluster that was promoted last. The VRGs and the placement are derived from
+                  it.
                 nullable: true
                 properties:
                   action:
-                    description: What promoted it; absent for the first deployment.
+                    description: The action that promoted the cluster. Absent for the first deployment.
                     enum:
                     - Failover
                     - Relocate
@@ -340,11 +348,11 @@ spec:
                     description: The cluster.
                     type: string
                   epoch:
-                    description: Rises with each promotion. Both VRGs carry it.
+                    description: Increases with each promotion. Both VRGs carry it.
                     format: int64
                     type: integer
                   stage:
-                    description: How far it is.
+                    description: Stage of the promotion.
                     enum:
                     - Promoting
                     - Placed
@@ -356,7 +364,9 @@ spec:
                 - stage
                 type: object
               progression:
-                description: The step of the action. Completed once the other cluster is a secondary again.
+                description: >-
+                  The current step of the action. Completed once the other cluster is a secondary
+                  again.
                 enum:
                 - Completed
                 - CreatingMW
@@ -381,18 +391,16 @@ spec:
                 type: string
               refusedByGroup:
                 description: >-
-                  A global group that this application could not join, because that runs on the
-                  other cluster.
+                  A global group that this application could not join, because the group runs on
+                  the other cluster.
                 type: string
               relocations:
-                description: Relocations that have.
+                description: Number of relocations that placed the application.
                 format: int64
                 nullable: true
                 type: integer
               requiredMaintenanceModes:
-                description: >-
-                  The maintenance modes that the storage of the target must be in during a
-                  failover.
+                description: The maintenance modes that the target's storage must be in during a failover.
                 items:
                   description: Storage that must be prepared for a failover.
                   properties:
@@ -412,7 +420,7 @@ spec:
                 nullable: true
                 properties:
                   conditions:
-                    description: Absent while its cluster does not answer.
+                    description: The VRG's conditions. Absent while its cluster is unreachable.
                     items:
                       description: >-
                         Condition contains details for one aspect of the current state of this API
@@ -464,7 +472,7 @@ spec:
                     description: The VRG.
                     properties:
                       generation:
-                        description: Its generation.
+                        description: Generation of the VRG.
                         format: int64
                         nullable: true
                         type: integer
@@ -472,23 +480,25 @@ spec:
                         description: VolumeReplicationGroup.
                         type: string
                       name:
-                        description: Its name.
+                        description: Name of the VRG.
                         type: string
                       namespace:
-                        description: Its namespace.
+                        description: Namespace of the VRG.
                         type: string
                       protectedpvcs:
-                        description: Names of its PVCs. The application is not started where one of them is missing.
+                        description: >-
+                          Names of the protected PVCs. The application is not started on a cluster where
+                          one is missing.
                         items:
                           type: string
                         type: array
                       pvcgroups:
-                        description: Those that are replicated together.
+                        description: Groups of PVCs that are replicated together.
                         items:
                           description: PVCs that are replicated together.
                           properties:
                             grouped:
-                              description: Their names.
+                              description: Names of the PVCs.
                               items:
                                 type: string
                               type: array

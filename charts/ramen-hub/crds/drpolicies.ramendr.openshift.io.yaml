@@ -27,10 +27,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Pairs two DRClusters and says how often volumes are replicated between them.
+        description: Pairs two DRClusters and sets how often volumes are replicated between them.
         properties:
           spec:
-            description: Pairs two DRClusters and says how often volumes are replicated between them.
+            description: Pairs two DRClusters and sets how often volumes are replicated between them.
             properties:
               drClusters:
                 description: Names of the two DRClusters.
@@ -102,9 +102,9 @@ spec:
                   rule: self == oldSelf
               schedulingInterval:
                 description: >-
-                  Time between two syncs, such as 5m. It must equal the parameter of a
-                  replication class. `0m` leaves the timing to the storage system; empty is for storage that
-                  both clusters share.
+                  Time between syncs, such as 5m. It must equal the schedulingInterval parameter
+                  of a replication class. `0m` leaves the timing to the storage system. Leave it
+                  empty for storage that both clusters share.
                 pattern: ^(|\d+[mhd])$
                 type: string
                 x-kubernetes-validations:
@@ -216,10 +216,10 @@ spec:
                   peerClasses:
                     description: One for each StorageClass.
                     items:
-                      description: A StorageClass that both clusters have, and how its volumes get across.
+                      description: A StorageClass that both clusters have, and how its volumes are replicated.
                       properties:
                         clusterIDs:
-                          description: The identities of both clusters.
+                          description: The IDs of both clusters.
                           items:
                             type: string
                           type: array
@@ -298,7 +298,7 @@ spec:
                   type: object
                 type: array
               drType:
-                description: "What the peer classes show. Absent while there are none: it is never guessed."
+                description: Derived from the peer classes. Absent while there are none.
                 enum:
                 - Metro
                 - Regional
@@ -306,12 +306,12 @@ spec:
                 nullable: true
                 type: string
               peerClasses:
-                description: The same as async.peerClasses (S4 2).
+                description: The same as async.peerClasses.
                 items:
-                  description: A StorageClass that both clusters have, and how its volumes get across.
+                  description: A StorageClass that both clusters have, and how its volumes are replicated.
                   properties:
                     clusterIDs:
-                      description: The identities of both clusters.
+                      description: The IDs of both clusters.
                       items:
                         type: string
                       type: array
@@ -347,10 +347,10 @@ spec:
                   peerClasses:
                     description: One for each StorageClass.
                     items:
-                      description: A StorageClass that both clusters have, and how its volumes get across.
+                      description: A StorageClass that both clusters have, and how its volumes are replicated.
                       properties:
                         clusterIDs:
-                          description: The identities of both clusters.
+                          description: The IDs of both clusters.
                           items:
                             type: string
                           type: array

@@ -37,7 +37,7 @@ spec:
             properties:
               isDefault:
                 default: false
-                description: Whether this is the policy that governs its namespace.
+                description: Whether this is the default policy of its namespace.
                 type: boolean
               metadata:
                 default:
@@ -70,7 +70,7 @@ spec:
                     type: integer
                   csumsAlgorithm:
                     default: sha256
-                    description: "Checksum of checksum-based resynchronisation. A block whose checksum is the same on both sides is not copied, so it has to be a strong one: with crc32c, one of sixteen copies of 1 TiB would miss a block."
+                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block."
                     type: string
                   pingIntervalSeconds:
                     default: 10
@@ -81,7 +81,7 @@ spec:
                     type: integer
                   pingTimeoutTenths:
                     default: 5
-                    description: Tenths of a second to wait for an answer to one.
+                    description: Timeout of a keep-alive packet, in tenths of a second.
                     format: int32
                     maximum: 300.0
                     minimum: 1.0
@@ -101,7 +101,7 @@ spec:
                     type: object
                   timeoutTenths:
                     default: 60
-                    description: Tenths of a second without an answer after which the peer counts as dead.
+                    description: Tenths of a second without a response after which the peer counts as dead.
                     format: int32
                     maximum: 600.0
                     minimum: 1.0
@@ -126,7 +126,7 @@ spec:
                 type: object
               protocol:
                 default: C
-                description: Replication protocol; A is admitted here and refused at the ProtectionRequest.
+                description: Replication protocol. A is accepted here but refused in a ProtectionRequest.
                 enum:
                 - A
                 - C
@@ -139,13 +139,13 @@ spec:
                 properties:
                   maxKiBps:
                     default: 0
-                    description: Greatest rate; 0 is unlimited.
+                    description: Maximum rate; 0 is unlimited.
                     format: int64
                     minimum: 0.0
                     type: integer
                   minKiBps:
                     default: 4096
-                    description: Least rate under load.
+                    description: Minimum rate under load.
                     format: int64
                     minimum: 0.0
                     type: integer
@@ -153,11 +153,11 @@ spec:
               splitBrain:
                 default:
                   policy: Manual
-                description: What to do when both sides wrote while apart.
+                description: "How a split brain is resolved: both sides wrote while they were disconnected."
                 properties:
                   policy:
                     default: Manual
-                    description: Who decides.
+                    description: The resolution policy. Only manual resolution is supported.
                     enum:
                     - Manual
                     - DiscardOldPrimary
@@ -241,14 +241,14 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               inUseBy:
-                description: ProtectionRequests that it governs.
+                description: Number of ProtectionRequests that use it.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that was last observed.
                 format: int64
                 nullable: true
                 type: integer

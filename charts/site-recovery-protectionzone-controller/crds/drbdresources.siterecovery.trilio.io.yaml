@@ -40,35 +40,37 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Replication of one VM's disks on this cluster. Created by the manager on both
-          workload clusters, bound to a node by the workload control plane, carried out by
-          that node's agent.
+          Replication of one VM's disks on this cluster. The zone manager creates one on
+          each workload cluster, the workload control plane binds it to a node, and that
+          node's agent configures DRBD. Do not edit it.
         properties:
           spec:
             description: >-
-              Replication of one VM's disks on this cluster. Created by the manager on both
-              workload clusters, bound to a node by the workload control plane, carried out by
-              that node's agent.
+              Replication of one VM's disks on this cluster. The zone manager creates one on
+              each workload cluster, the workload control plane binds it to a node, and that
+              node's agent configures DRBD. Do not edit it.
             properties:
               cluster:
                 description: Name of this cluster in the zone.
                 type: string
               heldUntil:
-                description: "Replication to this side, the standby, is held until then at the latest: all volumes stop at one moment, so that snapshots of them fit together. It goes on earlier when the field is removed."
+                description: >-
+                  Holds replication to this side, the standby, until this time, so that snapshots
+                  of its volumes are consistent. Replication resumes earlier if the field is
+                  removed.
                 format: date-time
                 nullable: true
                 type: string
               initialSource:
                 default: false
                 description: >-
-                  Whether the data of this side is the source of the first full sync. Set once at
-                  protection on the cluster that ran the VM; irrelevant as soon as metadata exists.
+                  Whether this side is the source of the initial sync. It is set on the cluster
+                  that ran the VM, and unused once DRBD metadata exists.
                 type: boolean
               joining:
                 description: >-
-                  A disk that was added to a VM whose others replicate already, until its first
-                  copy has ended. It does not fail over, and nothing that is said of the volumes
-                  speaks of it.
+                  A disk that was added to the protected VM, until its initial sync is complete.
+                  It does not fail over, and the conditions do not cover it.
                 nullable: true
                 properties:
                   index:
@@ -145,7 +147,7 @@ spec:
                     type: integer
                   csumsAlgorithm:
                     default: sha256
-                    description: "Checksum of checksum-based resynchronisation. A block whose checksum is the same on both sides is not copied, so it has to be a strong one: with crc32c, one of sixteen copies of 1 TiB would miss a block."
+                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block."
                     type: string
                   pingIntervalSeconds:
                     default: 10
@@ -156,7 +158,7 @@ spec:
                     type: integer
                   pingTimeoutTenths:
                     default: 5
-                    description: Tenths of a second to wait for an answer to one.
+                    description: Timeout of a keep-alive packet, in tenths of a second.
                     format: int32
                     maximum: 300.0
                     minimum: 1.0
@@ -176,7 +178,7 @@ spec:
                     type: object
                   timeoutTenths:
                     default: 60
-                    description: Tenths of a second without an answer after which the peer counts as dead.
+                    description: Tenths of a second without a response after which the peer counts as dead.
                     format: int32
                     maximum: 600.0
                     minimum: 1.0
@@ -191,7 +193,9 @@ spec:
                 nullable: true
                 type: string
               nodeName:
-                description: Node that holds the disks; empty until bound, then fixed for life (S1).
+                description: >-
+                  The node that holds the disks. Empty until the resource is bound, then
+                  immutable.
                 nullable: true
                 type: string
                 x-kubernetes-validations:
@@ -199,7 +203,7 @@ spec:
                   rule: self == oldSelf
               paused:
                 default: false
-                description: Suspends replication and keeps its metadata.
+                description: Pauses replication. When it resumes, only changed blocks are synced.
                 type: boolean
               peer:
                 description: The other side, filled by the manager once that side is bound.
@@ -233,33 +237,33 @@ spec:
                 properties:
                   maxKiBps:
                     default: 0
-                    description: Greatest rate; 0 is unlimited.
+                    description: Maximum rate; 0 is unlimited.
                     format: int64
                     minimum: 0.0
                     type: integer
                   minKiBps:
                     default: 4096
-                    description: Least rate under load.
+                    description: Minimum rate under load.
                     format: int64
                     minimum: 0.0
                     type: integer
                 type: object
               role:
-                description: Role that this side shall have.
+                description: The desired role of this side.
                 enum:
                 - Primary
                 - Secondary
                 - Unknown
                 type: string
               roleConfirmedFor:
-                description: "The `status.roleAskedAt` that the manager has answered: the role still holds."
+                description: The `status.roleAskedAt` for which the zone manager has confirmed the role.
                 format: date-time
                 nullable: true
                 type: string
               roleEpoch:
                 description: >-
-                  Raised with each change of roles; the agent refuses a role older than the one
-                  it has seen.
+                  A counter that increases with each role change. The agent ignores a role of an
+                  older epoch.
                 format: int64
                 minimum: 1.0
                 type: integer
@@ -342,9 +346,8 @@ spec:
               rule: "!has(oldSelf.nodeName) || has(self.nodeName)"
           status:
             description: >-
-              What placement and the node agent observed. Placement owns `anchorPod`,
-              `volumes[].backingReady` is told by its conditions NodeBound, BackingReady and
-              MetadataReady; the agent owns the rest.
+              Observed state. Placement writes `anchorPod`, `backingUIDs` and the conditions
+              NodeBound, BackingReady and MetadataReady. The node agent writes the rest.
             nullable: true
             properties:
               anchorPod:
@@ -354,7 +357,9 @@ spec:
               backingUIDs:
                 additionalProperties:
                   type: string
-                description: "UIDs of the PVCs that hold the data, by name, since they were first bound: another volume of that name holds none of it (placement)."
+                description: >-
+                  UIDs of the PVCs that hold the data, by name. A PVC with the same name and
+                  another UID does not hold it.
                 type: object
               conditions:
                 description: "Conditions: NodeBound, BackingReady, MetadataReady (placement); ConfigWritten, Up, Connected, UpToDate, FrontendReady, and while they are true CommandTimedOut and LegacyModule (agent)."
@@ -440,12 +445,12 @@ spec:
                 nullable: true
                 type: string
               heldUntil:
-                description: "The `spec.heldUntil` that is carried out: since it stands here, nothing is written to any volume (agent)."
+                description: The `spec.heldUntil` that is in effect. While it is set, no volume is written.
                 format: date-time
                 nullable: true
                 type: string
               joining:
-                description: State of the volume that joins.
+                description: State of the added disk.
                 nullable: true
                 properties:
                   backingPVC:
@@ -546,8 +551,8 @@ spec:
                     type: string
                   sizeBytes:
                     description: >-
-                      Size of the DRBD device in bytes; less than in spec until a grown disk has been
-                      taken over.
+                      Size of the DRBD device in bytes. It is less than in the spec until a resize is
+                      complete.
                     format: int64
                     nullable: true
                     type: integer
@@ -574,11 +579,11 @@ spec:
                 nullable: true
                 type: string
               message:
-                description: What it waits for, in words.
+                description: What the resource is waiting for, or why it failed.
                 nullable: true
                 type: string
               observedGeneration:
-                description: Generation of the spec that this status speaks of (agent).
+                description: The generation of the spec that the node agent last observed.
                 format: int64
                 nullable: true
                 type: integer
@@ -612,12 +617,14 @@ spec:
                 nullable: true
                 type: string
               roleAskedAt:
-                description: "Set while the agent, after a start of its node, would be Primary without its peer and asks the manager whether the role still holds: when this agent began (agent)."
+                description: >-
+                  The agent's start time. Set while a restarted node cannot reach its peer and
+                  waits for the zone manager to confirm its Primary role.
                 format: date-time
                 nullable: true
                 type: string
               roleEpoch:
-                description: Epoch of the role that the agent last carried out.
+                description: The role epoch that the agent last applied.
                 format: int64
                 nullable: true
                 type: integer
@@ -728,8 +735,8 @@ spec:
                       type: string
                     sizeBytes:
                       description: >-
-                        Size of the DRBD device in bytes; less than in spec until a grown disk has been
-                        taken over.
+                        Size of the DRBD device in bytes. It is less than in the spec until a resize is
+                        complete.
                       format: int64
                       nullable: true
                       type: integer
@@ -756,6 +763,8 @@ spec:
         - spec
         title: DRBDResource
         type: object
+    selectableFields:
+    - jsonPath: .spec.nodeName
     served: true
     storage: true
     subresources:

@@ -32,10 +32,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "One replicated PVC. `status.phase: Synced` reports the first full sync and gates the swap of the VM onto the replicated disk."
+        description: "One replicated PVC. `status.phase: Synced` reports that its initial sync is complete, after which the VM can switch to the replicated disk."
         properties:
           spec:
-            description: "One replicated PVC. `status.phase: Synced` reports the first full sync and gates the swap of the VM onto the replicated disk."
+            description: "One replicated PVC. `status.phase: Synced` reports that its initial sync is complete, after which the VM can switch to the replicated disk."
             properties:
               drbdResourceRef:
                 description: The per-VM object on the workload clusters.

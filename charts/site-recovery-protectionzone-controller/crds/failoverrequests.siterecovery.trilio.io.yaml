@@ -41,20 +41,22 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Moves a ProtectionGroup to the target cluster. No failover is automatic: each starts with one of these. Its spec is immutable but for `abort`, which can be set once."
+        description: "Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest. The spec is immutable, except that `abort` can be set once."
         properties:
           spec:
-            description: "Moves a ProtectionGroup to the target cluster. No failover is automatic: each starts with one of these. Its spec is immutable but for `abort`, which can be set once."
+            description: "Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest. The spec is immutable, except that `abort` can be set once."
             properties:
               abort:
                 default: false
-                description: Asks a running planned failover to roll back; only before the role flip.
+                description: >-
+                  Aborts the failover and rolls it back. After the role change it is ignored,
+                  unless the target's disks cannot be promoted.
                 type: boolean
                 x-kubernetes-validations:
                 - message: spec.abort cannot be taken back
                   rule: self || !oldSelf
               drainTimeoutSeconds:
-                description: Accepted and without effect (S1). Seconds.
+                description: Seconds. Accepted for compatibility; it has no effect.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -64,7 +66,7 @@ spec:
                 - message: spec.drainTimeoutSeconds must be between 0 and 3600
                   rule: self >= 0 && self <= 3600
               failoverType:
-                description: "`planned` needs both sides and equal disks; `unplanned` does not wait for a source that is lost."
+                description: "`planned` needs both clusters and disks in sync, and loses no data. `unplanned` does not wait for a source that is lost."
                 enum:
                 - planned
                 - unplanned
@@ -72,18 +74,18 @@ spec:
               force:
                 default: false
                 description: >-
-                  Overrides the safety check before taints are removed (S2). An unplanned
-                  failover then also takes disks of the target that are known to be out of date or not
-                  whole.
+                  Overrides the safety check before quorum taints are removed, which can disrupt
+                  other groups. An unplanned failover then also accepts outdated or inconsistent
+                  disks on the target.
                 type: boolean
               hooks:
-                description: Hooks of this run, in place of the group's.
+                description: Hooks that replace the group's for this failover.
                 nullable: true
                 properties:
                   postFailover:
                     description: >-
-                      Run after the VMs run on the target; a failure is reported and passed over
-                      unless told otherwise.
+                      Jobs that run after the VMs have started on the target. By default a failure is
+                      only reported.
                     items:
                       description: "One hook: a Job on the target cluster."
                       properties:
@@ -104,7 +106,9 @@ spec:
                           minLength: 1
                           type: string
                         onFailure:
-                          description: What a failure does; Abort before a failover and Continue after it when absent.
+                          description: >-
+                            What happens if the hook fails. The default is Abort before a failover and
+                            Continue after it.
                           enum:
                           - Abort
                           - Continue
@@ -113,7 +117,7 @@ spec:
                           type: string
                         timeoutSeconds:
                           default: 60
-                          description: Seconds until the hook counts as failed.
+                          description: Timeout of the hook in seconds.
                           format: int32
                           maximum: 3600.0
                           minimum: 1.0
@@ -126,8 +130,8 @@ spec:
                     type: array
                   preFailover:
                     description: >-
-                      Run before the VMs are stopped on the source; a failure aborts unless told
-                      otherwise.
+                      Jobs that run before the VMs are stopped on the source. By default a failure
+                      aborts the failover.
                     items:
                       description: "One hook: a Job on the target cluster."
                       properties:
@@ -148,7 +152,9 @@ spec:
                           minLength: 1
                           type: string
                         onFailure:
-                          description: What a failure does; Abort before a failover and Continue after it when absent.
+                          description: >-
+                            What happens if the hook fails. The default is Abort before a failover and
+                            Continue after it.
                           enum:
                           - Abort
                           - Continue
@@ -157,7 +163,7 @@ spec:
                           type: string
                         timeoutSeconds:
                           default: 60
-                          description: Seconds until the hook counts as failed.
+                          description: Timeout of the hook in seconds.
                           format: int32
                           maximum: 3600.0
                           minimum: 1.0
@@ -181,20 +187,20 @@ spec:
                 type: object
               queue:
                 default: false
-                description: Wait instead of ending when another group blocks this one.
+                description: Wait instead of ending as Blocked when another group blocks this one.
                 type: boolean
               reason:
-                description: Why, for the audit trail.
+                description: The reason for this failover, for the audit trail.
                 maxLength: 1024
                 nullable: true
                 type: string
               targetCluster:
-                description: The cluster to move to.
+                description: The cluster to fail over to.
                 maxLength: 63
                 minLength: 1
                 type: string
               timeoutSeconds:
-                description: Wall-clock budget in seconds; the zone's when absent.
+                description: Timeout of this failover in seconds. The default is the zone's.
                 format: int32
                 maximum: 3600.0
                 minimum: 60.0
@@ -222,11 +228,13 @@ spec:
             nullable: true
             properties:
               accepted:
-                description: "What spec asked when the request was first seen. The failover holds to it, whatever spec says later: API servers before 1.25 let anybody change a spec that is immutable."
+                description: >-
+                  The spec as it was first seen. The failover follows it and ignores later
+                  changes, which API servers before Kubernetes 1.25 do not prevent.
                 nullable: true
                 properties:
                   failoverType:
-                    description: Kind.
+                    description: Planned or unplanned.
                     enum:
                     - planned
                     - unplanned
@@ -241,8 +249,8 @@ spec:
                     properties:
                       postFailover:
                         description: >-
-                          Run after the VMs run on the target; a failure is reported and passed over
-                          unless told otherwise.
+                          Jobs that run after the VMs have started on the target. By default a failure is
+                          only reported.
                         items:
                           description: "One hook: a Job on the target cluster."
                           properties:
@@ -263,7 +271,9 @@ spec:
                               minLength: 1
                               type: string
                             onFailure:
-                              description: What a failure does; Abort before a failover and Continue after it when absent.
+                              description: >-
+                                What happens if the hook fails. The default is Abort before a failover and
+                                Continue after it.
                               enum:
                               - Abort
                               - Continue
@@ -272,7 +282,7 @@ spec:
                               type: string
                             timeoutSeconds:
                               default: 60
-                              description: Seconds until the hook counts as failed.
+                              description: Timeout of the hook in seconds.
                               format: int32
                               maximum: 3600.0
                               minimum: 1.0
@@ -285,8 +295,8 @@ spec:
                         type: array
                       preFailover:
                         description: >-
-                          Run before the VMs are stopped on the source; a failure aborts unless told
-                          otherwise.
+                          Jobs that run before the VMs are stopped on the source. By default a failure
+                          aborts the failover.
                         items:
                           description: "One hook: a Job on the target cluster."
                           properties:
@@ -307,7 +317,9 @@ spec:
                               minLength: 1
                               type: string
                             onFailure:
-                              description: What a failure does; Abort before a failover and Continue after it when absent.
+                              description: >-
+                                What happens if the hook fails. The default is Abort before a failover and
+                                Continue after it.
                               enum:
                               - Abort
                               - Continue
@@ -316,7 +328,7 @@ spec:
                               type: string
                             timeoutSeconds:
                               default: 60
-                              description: Seconds until the hook counts as failed.
+                              description: Timeout of the hook in seconds.
                               format: int32
                               maximum: 3600.0
                               minimum: 1.0
@@ -343,15 +355,15 @@ spec:
                     description: Whether it waits when another group blocks it.
                     type: boolean
                   reason:
-                    description: Why.
+                    description: The reason for this failover.
                     maxLength: 1024
                     nullable: true
                     type: string
                   targetCluster:
-                    description: The cluster to move to.
+                    description: The cluster to fail over to.
                     type: string
                   timeoutSeconds:
-                    description: Wall-clock budget in seconds.
+                    description: Timeout in seconds.
                     format: int32
                     maximum: 3600.0
                     minimum: 60.0
@@ -368,7 +380,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete; Failed and Blocked when it ended so; Aborted as the answer to spec.abort; SpecChanged when spec was changed after the request was first seen."
+                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -419,7 +431,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               deadline:
-                description: When the budget ends.
+                description: When the failover times out.
                 format: date-time
                 nullable: true
                 type: string
@@ -429,7 +441,7 @@ spec:
                 nullable: true
                 type: integer
               lock:
-                description: The lock.
+                description: The Lease that locks the group.
                 nullable: true
                 properties:
                   acquiredAt:
@@ -440,7 +452,7 @@ spec:
                     description: "holderIdentity: the UID of this request."
                     type: string
                   leaseDurationSeconds:
-                    description: Seconds after the last renewal at which others may take it.
+                    description: Seconds after the last renewal at which the lock expires.
                     format: int32
                     maximum: 2147483647.0
                     minimum: -2147483648.0
@@ -455,20 +467,20 @@ spec:
                 - leaseName
                 type: object
               message:
-                description: One sentence about where the failover stands.
+                description: Progress of the failover, or its problem with the cause and the next command.
                 nullable: true
                 type: string
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that was last observed.
                 format: int64
                 nullable: true
                 type: integer
               resumable:
-                description: "After Failed: a new request with the same target continues."
+                description: "After Failed: whether a new request to the same target continues this one."
                 nullable: true
                 type: boolean
               rolledBack:
-                description: "After Failed: the VMs were started again on the source."
+                description: "After Failed: whether the VMs were restarted on the source."
                 nullable: true
                 type: boolean
               safetyCheck:
@@ -482,12 +494,10 @@ spec:
                     type: array
                   forced:
                     default: false
-                    description: Whether `force` passed over them.
+                    description: Whether `force` overrode the conflicts.
                     type: boolean
                   message:
-                    description: >-
-                      What came out, in words; says so when the check was skipped because no taint is
-                      there.
+                    description: Result of the check. It is skipped if no node has a quorum taint.
                     nullable: true
                     type: string
                   performedAt:
@@ -495,7 +505,7 @@ spec:
                     format: date-time
                     type: string
                   scope:
-                    description: What it looked at.
+                    description: Which groups were considered.
                     enum:
                     - Namespace
                     - Cluster
@@ -507,17 +517,17 @@ spec:
                 type: object
               sourceCluster:
                 description: >-
-                  Cluster that had the group when the request was first seen; the target itself
-                  when it was there already.
+                  The active cluster when the request was first seen. It is the target if the
+                  group was already there.
                 nullable: true
                 type: string
               startTime:
-                description: "When the lock was taken: the budget runs from here."
+                description: When the lock was acquired. The timeout runs from here.
                 format: date-time
                 nullable: true
                 type: string
               state:
-                description: State.
+                description: Current state.
                 enum:
                 - Pending
                 - Validating
@@ -545,7 +555,7 @@ spec:
                       nullable: true
                       type: string
                     message:
-                      description: What it did or waits for.
+                      description: What the step did, or is waiting for.
                       nullable: true
                       type: string
                     name:
@@ -569,7 +579,7 @@ spec:
                       format: date-time
                       type: string
                     state:
-                      description: How it went.
+                      description: Result of the step.
                       enum:
                       - Running
                       - Done
@@ -592,7 +602,7 @@ spec:
                       nullable: true
                       type: string
                     message:
-                      description: What it waits for.
+                      description: What the VM is waiting for.
                       nullable: true
                       type: string
                     phase:
@@ -608,7 +618,7 @@ spec:
                       - Failed
                       type: string
                     startTime:
-                      description: When it was asked to stop.
+                      description: When the VM was told to stop.
                       format: date-time
                       nullable: true
                       type: string

@@ -39,15 +39,15 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          The set of VMs that fail over as one unit. The hub holds the group in the zone
-          namespace; each workload cluster holds a mirror of the same name, whose
-          `desiredState` the local group controller carries out.
+          The VMs that fail over together. Create the group on the hub, in the zone's
+          namespace. Each workload cluster gets a mirror of the same name, whose
+          `desiredState` starts and stops the VMs there.
         properties:
           spec:
             description: >-
-              The set of VMs that fail over as one unit. The hub holds the group in the zone
-              namespace; each workload cluster holds a mirror of the same name, whose
-              `desiredState` the local group controller carries out.
+              The VMs that fail over together. Create the group on the hub, in the zone's
+              namespace. Each workload cluster gets a mirror of the same name, whose
+              `desiredState` starts and stops the VMs there.
             properties:
               desiredState:
                 default: running
@@ -57,12 +57,12 @@ spec:
                 - stopped
                 type: string
               failover:
-                description: Limits of this group's failovers.
+                description: Timeouts of this group's failovers.
                 nullable: true
                 properties:
                   vmStopTimeoutSeconds:
                     default: 120
-                    description: Seconds for the VMs to stop on the source.
+                    description: Timeout in seconds for the VMs to stop on the source.
                     format: int32
                     maximum: 3600.0
                     minimum: 1.0
@@ -74,8 +74,8 @@ spec:
                 properties:
                   postFailover:
                     description: >-
-                      Run after the VMs run on the target; a failure is reported and passed over
-                      unless told otherwise.
+                      Jobs that run after the VMs have started on the target. By default a failure is
+                      only reported.
                     items:
                       description: "One hook: a Job on the target cluster."
                       properties:
@@ -96,7 +96,9 @@ spec:
                           minLength: 1
                           type: string
                         onFailure:
-                          description: What a failure does; Abort before a failover and Continue after it when absent.
+                          description: >-
+                            What happens if the hook fails. The default is Abort before a failover and
+                            Continue after it.
                           enum:
                           - Abort
                           - Continue
@@ -105,7 +107,7 @@ spec:
                           type: string
                         timeoutSeconds:
                           default: 60
-                          description: Seconds until the hook counts as failed.
+                          description: Timeout of the hook in seconds.
                           format: int32
                           maximum: 3600.0
                           minimum: 1.0
@@ -118,8 +120,8 @@ spec:
                     type: array
                   preFailover:
                     description: >-
-                      Run before the VMs are stopped on the source; a failure aborts unless told
-                      otherwise.
+                      Jobs that run before the VMs are stopped on the source. By default a failure
+                      aborts the failover.
                     items:
                       description: "One hook: a Job on the target cluster."
                       properties:
@@ -140,7 +142,9 @@ spec:
                           minLength: 1
                           type: string
                         onFailure:
-                          description: What a failure does; Abort before a failover and Continue after it when absent.
+                          description: >-
+                            What happens if the hook fails. The default is Abort before a failover and
+                            Continue after it.
                           enum:
                           - Abort
                           - Continue
@@ -149,7 +153,7 @@ spec:
                           type: string
                         timeoutSeconds:
                           default: 60
-                          description: Seconds until the hook counts as failed.
+                          description: Timeout of the hook in seconds.
                           format: int32
                           maximum: 3600.0
                           minimum: 1.0
@@ -172,14 +176,16 @@ spec:
                       type: string
                     startDelaySeconds:
                       default: 0
-                      description: Seconds to wait after the wave before this one runs.
+                      description: >-
+                        Seconds to wait before this VM starts, after the VMs of the previous start
+                        order are ready.
                       format: int32
                       maximum: 120.0
                       minimum: 0.0
                       type: integer
                     startOrder:
                       default: 0
-                      description: Lower starts first; higher stops first.
+                      description: Start order. VMs with a lower value start first and stop last.
                       format: int32
                       maximum: 99.0
                       minimum: 0.0
@@ -223,9 +229,8 @@ spec:
             type: object
           status:
             description: >-
-              What was observed of the group. On a mirror only currentState,
-              observedGeneration, vms, readyVMs, totalVMs and conditions are filled, by the local group
-              controller.
+              Observed state of the group. A mirror has only currentState,
+              observedGeneration, vms, readyVMs, totalVMs and conditions.
             nullable: true
             properties:
               activeCluster:
@@ -257,12 +262,12 @@ spec:
                       nullable: true
                       type: string
                     observedGeneration:
-                      description: Generation of the mirror that its status speaks of.
+                      description: The generation of the mirror that was last observed.
                       format: int64
                       nullable: true
                       type: integer
                     unreachableSince:
-                      description: Since when the cluster does not answer; absent while it does.
+                      description: Since when the cluster has been unreachable. Absent while it is reachable.
                       format: date-time
                       nullable: true
                       type: string
@@ -323,7 +328,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               currentState:
-                description: "State of the VMs: on a mirror of this cluster, on the hub of the active cluster."
+                description: "State of the VMs: on the active cluster for the hub's group, on its own cluster for a mirror."
                 enum:
                 - running
                 - stopped
@@ -334,17 +339,17 @@ spec:
                 type: string
               lastFailover:
                 description: >-
-                  Name of the last FailoverRequest that ended after it had begun to move the
-                  group (hub only).
+                  Name of the last FailoverRequest that passed its preflight checks and ended
+                  (hub only).
                 nullable: true
                 type: string
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that was last observed.
                 format: int64
                 nullable: true
                 type: integer
               readyVMs:
-                description: VMs that run.
+                description: Number of running VMs.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -365,7 +370,7 @@ spec:
                 nullable: true
                 type: string
               totalVMs:
-                description: VMs of the group.
+                description: Number of VMs in the group.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -377,7 +382,7 @@ spec:
                   description: State of one VM of a group.
                   properties:
                     message:
-                      description: What it waits for.
+                      description: What the VM is waiting for.
                       nullable: true
                       type: string
                     name:
@@ -391,11 +396,11 @@ spec:
                       nullable: true
                       type: string
                     replication:
-                      description: Replication in words, e.g. `UpToDate` or `Connecting`.
+                      description: Replication state, such as `UpToDate` or `Connecting`.
                       nullable: true
                       type: string
                     state:
-                      description: Whether it runs.
+                      description: Whether the VM is running.
                       enum:
                       - running
                       - stopped

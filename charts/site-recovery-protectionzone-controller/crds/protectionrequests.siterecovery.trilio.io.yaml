@@ -42,21 +42,31 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Puts one KubeVirt VM under replication.
+        description: >-
+          Protects one KubeVirt VM by replicating its disks to the other cluster of the
+          zone.
         properties:
           spec:
-            description: Puts one KubeVirt VM under replication.
+            description: >-
+              Protects one KubeVirt VM by replicating its disks to the other cluster of the
+              zone.
             properties:
               copyDependencies:
                 default: false
-                description: "Copies to the standby side what the VM refers to in its namespace: Secrets, ConfigMaps, instance types and preferences. What somebody else made there is left as it is. Without it, the condition DependenciesMissing names what the standby lacks."
+                description: >-
+                  Copies the Secrets, ConfigMaps, instance types and preferences that the VM
+                  refers to in its namespace to the standby cluster. Objects that Farshore did not
+                  create there are never overwritten. Without it, the condition DependenciesMissing
+                  lists what the standby lacks.
                 type: boolean
               paused:
                 default: false
-                description: Suspends replication and keeps its metadata.
+                description: Pauses replication. When it resumes, only changed blocks are synced.
                 type: boolean
               placement:
-                description: Hints for the first binding to nodes.
+                description: >-
+                  Preferred nodes for the disks. They are used only when the disks are first
+                  placed.
                 nullable: true
                 properties:
                   sourceNode:
@@ -69,7 +79,9 @@ spec:
                     type: string
                 type: object
               replicationPolicyRef:
-                description: Policy to use; today the default policy governs whatever stands here.
+                description: >-
+                  The DRBDReplicationPolicy to use. The default policy applies instead, unless
+                  the zone's feature gate CustomReplicationPolicy is on.
                 nullable: true
                 properties:
                   name:
@@ -96,15 +108,17 @@ spec:
                 minimum: 0.0
                 type: integer
               sourceCluster:
-                description: "The cluster that runs the VM. This one field is the role flip: a failover changes it (S1)."
+                description: >-
+                  The cluster that runs the VM. A failover changes this field; do not edit it to
+                  fail over.
                 maxLength: 63
                 minLength: 1
                 type: string
               syncMode:
                 default: Offline
                 description: >-
-                  Offline stops the VM for the whole initial sync; Online only while its volumes
-                  are swapped.
+                  Offline stops the VM for the whole initial sync. Online stops it only to switch
+                  its disks.
                 enum:
                 - Offline
                 - Online
@@ -138,10 +152,10 @@ spec:
             nullable: true
             properties:
               bypassed:
-                description: "Whether the VM has written to its disks beside DRBD: nobody knows which blocks differ, until all were copied anew."
+                description: Whether the VM bypassed DRBD or was recreated. A full resync is then required.
                 type: boolean
               conditions:
-                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Connected, SplitBrain, StandbyInStep; only while they have something to say: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, NodeLost, Unprotected."
+                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Connected, SplitBrain, StandbyInStep. Present only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, NodeLost, StandbyNodeLost, Unprotected."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -192,7 +206,10 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               copyRanOn:
-                description: "Cluster where the VM was seen running although it was called an old copy: what stands there is not written over until the annotation `reuse-standby` was taken off."
+                description: >-
+                  The cluster where the VM was seen running although the annotation
+                  `reuse-standby` marked it as an old replica. Its disks are not overwritten until you remove
+                  the annotation.
                 nullable: true
                 type: string
               drbdResourceName:
@@ -200,7 +217,7 @@ spec:
                 nullable: true
                 type: string
               joining:
-                description: A disk that was added to the protected VM, until its first copy has ended.
+                description: A disk that was added to the protected VM, until its initial sync is complete.
                 nullable: true
                 properties:
                   connectionState:
@@ -291,17 +308,17 @@ spec:
                 - sizeBytes
                 type: object
               lastInSyncTime:
-                description: "Since when, or until when, all volumes were in sync: the last such moment that was seen."
+                description: While all volumes are in sync, when that began. Otherwise, when it ended.
                 format: date-time
                 nullable: true
                 type: string
               nodes:
                 additionalProperties:
                   type: string
-                description: Pinned node by cluster.
+                description: The node that holds the disks, by cluster.
                 type: object
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that was last observed.
                 format: int64
                 nullable: true
                 type: integer
@@ -321,27 +338,29 @@ spec:
                 nullable: true
                 type: string
               roleEpoch:
-                description: Raised at each role flip.
+                description: A counter that increases with each role change.
                 format: int64
                 nullable: true
                 type: integer
               sourceNode:
-                description: Pinned node on the source, for listings.
+                description: The node that holds the disks on the primary cluster.
                 nullable: true
                 type: string
               syncPercent:
-                description: Least progress over the volumes, 0 to 100; 100 only when all are in sync.
+                description: >-
+                  Sync progress of the slowest volume, 0 to 100. It is 100 only when all are in
+                  sync.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
               targetCluster:
-                description: The zone cluster that is not the source.
+                description: The standby cluster.
                 nullable: true
                 type: string
               targetNode:
-                description: Pinned node on the target, for listings.
+                description: The node that holds the disks on the standby cluster.
                 nullable: true
                 type: string
               volumes:

@@ -36,13 +36,17 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Declares one DR domain: exactly two workload clusters under this hub. Creating it provisions the control planes on all three."
+        description: >-
+          A disaster-recovery domain of exactly two workload clusters under this hub.
+          Creating it installs the control planes on all three clusters.
         properties:
           spec:
-            description: "Declares one DR domain: exactly two workload clusters under this hub. Creating it provisions the control planes on all three."
+            description: >-
+              A disaster-recovery domain of exactly two workload clusters under this hub.
+              Creating it installs the control planes on all three clusters.
             properties:
               clusters:
-                description: The two workload clusters. Exactly two, with no override.
+                description: The workload clusters. There must be exactly two.
                 items:
                   description: One workload cluster of a zone.
                   properties:
@@ -78,11 +82,11 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     replicationNetwork:
-                      description: Network that carries replication; the node's InternalIP when absent.
+                      description: "The network for replication. It has no effect yet: nodes replicate over their InternalIP."
                       nullable: true
                       properties:
                         cidr:
-                          description: CIDR; the agent takes the node's address inside it.
+                          description: "CIDR of the replication network. It has no effect yet: nodes replicate over their InternalIP."
                           type: string
                       required:
                       - cidr
@@ -100,12 +104,14 @@ spec:
                 - message: "spec.clusters: names and order of clusters are immutable"
                   rule: self.map(c, c.name) == oldSelf.map(c, c.name)
               defaultPolicy:
-                description: Seeds the default DRBDReplicationPolicy when it is first created; ignored later.
+                description: >-
+                  Initial spec of the default DRBDReplicationPolicy. Ignored once that policy
+                  exists.
                 nullable: true
                 properties:
                   isDefault:
                     default: false
-                    description: Whether this is the policy that governs its namespace.
+                    description: Whether this is the default policy of its namespace.
                     type: boolean
                   metadata:
                     default:
@@ -138,7 +144,7 @@ spec:
                         type: integer
                       csumsAlgorithm:
                         default: sha256
-                        description: "Checksum of checksum-based resynchronisation. A block whose checksum is the same on both sides is not copied, so it has to be a strong one: with crc32c, one of sixteen copies of 1 TiB would miss a block."
+                        description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block."
                         type: string
                       pingIntervalSeconds:
                         default: 10
@@ -149,7 +155,7 @@ spec:
                         type: integer
                       pingTimeoutTenths:
                         default: 5
-                        description: Tenths of a second to wait for an answer to one.
+                        description: Timeout of a keep-alive packet, in tenths of a second.
                         format: int32
                         maximum: 300.0
                         minimum: 1.0
@@ -169,7 +175,7 @@ spec:
                         type: object
                       timeoutTenths:
                         default: 60
-                        description: Tenths of a second without an answer after which the peer counts as dead.
+                        description: Tenths of a second without a response after which the peer counts as dead.
                         format: int32
                         maximum: 600.0
                         minimum: 1.0
@@ -194,7 +200,7 @@ spec:
                     type: object
                   protocol:
                     default: C
-                    description: Replication protocol; A is admitted here and refused at the ProtectionRequest.
+                    description: Replication protocol. A is accepted here but refused in a ProtectionRequest.
                     enum:
                     - A
                     - C
@@ -207,13 +213,13 @@ spec:
                     properties:
                       maxKiBps:
                         default: 0
-                        description: Greatest rate; 0 is unlimited.
+                        description: Maximum rate; 0 is unlimited.
                         format: int64
                         minimum: 0.0
                         type: integer
                       minKiBps:
                         default: 4096
-                        description: Least rate under load.
+                        description: Minimum rate under load.
                         format: int64
                         minimum: 0.0
                         type: integer
@@ -221,11 +227,11 @@ spec:
                   splitBrain:
                     default:
                       policy: Manual
-                    description: What to do when both sides wrote while apart.
+                    description: "How a split brain is resolved: both sides wrote while they were disconnected."
                     properties:
                       policy:
                         default: Manual
-                        description: Who decides.
+                        description: The resolution policy. Only manual resolution is supported.
                         enum:
                         - Manual
                         - DiscardOldPrimary
@@ -258,25 +264,25 @@ spec:
                   budgetSeconds: 300
                   lockLeaseSeconds: 300
                   safetyCheckScope: Namespace
-                description: Limits of a failover in this zone.
+                description: Timeouts and safety check of the failovers in this zone.
                 properties:
                   budgetSeconds:
                     default: 300
-                    description: Wall-clock budget of a failover in seconds, hooks included (S1).
+                    description: Timeout of a failover in seconds, including its hooks.
                     format: int32
                     maximum: 3600.0
                     minimum: 60.0
                     type: integer
                   lockLeaseSeconds:
                     default: 300
-                    description: Expiry of the failover Lease in seconds (S2).
+                    description: Seconds after its last renewal at which a group's failover lock expires.
                     format: int32
                     maximum: 3600.0
                     minimum: 60.0
                     type: integer
                   safetyCheckScope:
                     default: Namespace
-                    description: Which other groups the safety check looks at before taints are removed.
+                    description: Which other groups the safety check considers before quorum taints are removed.
                     enum:
                     - Namespace
                     - Cluster
@@ -290,7 +296,7 @@ spec:
                 type: object
               paused:
                 default: false
-                description: Stops reconciliation of this zone.
+                description: Pauses reconciliation of this zone, including its deletion.
                 type: boolean
               ports:
                 default:
@@ -300,7 +306,7 @@ spec:
                 properties:
                   end:
                     default: 8000
-                    description: Last port; 8000 is inside the documented range (S1).
+                    description: Last port, inclusive.
                     format: int32
                     maximum: 8000.0
                     minimum: 7000.0
@@ -337,34 +343,34 @@ spec:
                       nullable: true
                       type: string
                     kubevirtVersion:
-                      description: Whether KubeVirt serves its API there, as group/version.
+                      description: Group and version of its KubeVirt API.
                       nullable: true
                       type: string
                     lastProbeTime:
-                      description: When the answer of the probe last changed.
+                      description: When the result of the probe last changed.
                       format: date-time
                       nullable: true
                       type: string
                     leaseHeld:
                       default: false
-                      description: Whether the exclusivity annotations carry this zone.
+                      description: Whether this zone has claimed the cluster.
                       type: boolean
                     message:
-                      description: What is wrong, in words.
+                      description: Why the probe failed.
                       nullable: true
                       type: string
                     name:
                       description: Name of the cluster.
                       type: string
                     nodesReady:
-                      description: Ready nodes.
+                      description: Number of Ready nodes.
                       format: int32
                       maximum: 2147483647.0
                       minimum: -2147483648.0
                       nullable: true
                       type: integer
                     nodesTotal:
-                      description: All nodes.
+                      description: Number of nodes.
                       format: int32
                       maximum: 2147483647.0
                       minimum: -2147483648.0
@@ -372,7 +378,7 @@ spec:
                       type: integer
                     reachable:
                       default: false
-                      description: Whether its API server answered the last probe.
+                      description: Whether its API server responded to the last probe.
                       type: boolean
                     serverVersion:
                       description: Version of its API server.
@@ -439,7 +445,7 @@ spec:
                   description: One kubeconfig Secret in use.
                   properties:
                     cluster:
-                      description: Cluster that it opens.
+                      description: The cluster that it gives access to.
                       type: string
                     notAfter:
                       description: When the credential expires, where known.
@@ -455,12 +461,12 @@ spec:
                   type: object
                 type: array
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that was last observed.
                 format: int64
                 nullable: true
                 type: integer
               phase:
-                description: Summary.
+                description: Overall state of the zone.
                 enum:
                 - Pending
                 - Validating
@@ -474,14 +480,14 @@ spec:
                 nullable: true
                 type: string
               portsInUse:
-                description: DRBD ports taken.
+                description: Number of DRBD ports in use.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
               protectedVMs:
-                description: ProtectionRequests of this zone.
+                description: Number of protected VMs in this zone.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -490,14 +496,14 @@ spec:
               webhookCertificates:
                 description: "Webhook certificates in use: one for each control plane."
                 items:
-                  description: The certificate that the webhooks of one control plane are served with.
+                  description: The serving certificate of one control plane's webhooks.
                   properties:
                     cluster:
                       description: Workload cluster of the control plane; absent for the one on the hub.
                       nullable: true
                       type: string
                     notAfter:
-                      description: When it ends. It is renewed 30 days before.
+                      description: When it expires. It is renewed 30 days before.
                       format: date-time
                       nullable: true
                       type: string

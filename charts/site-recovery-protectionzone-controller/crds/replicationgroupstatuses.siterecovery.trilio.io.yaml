@@ -89,7 +89,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: "Conditions: Reachable, Healthy."
+                description: "Conditions: Reachable, Healthy, and `Reachable.CLUSTER` while that cluster cannot be read."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -140,31 +140,33 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               connectedVMs:
-                description: VMs whose volumes are all connected.
+                description: Number of VMs whose volumes are all connected.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
               currentRPOSeconds:
-                description: Greatest current RPO of the VMs in seconds.
+                description: The highest current RPO of the VMs, in seconds.
                 format: int64
                 nullable: true
                 type: integer
               lastPollTime:
-                description: "When a poll last saw something else than the poll before it: the moment of the last change, not of the last look. Polls go on every `pollingIntervalSeconds` and write nothing while they see the same, so an old moment beside `Reachable=True` means a quiet world."
+                description: >-
+                  When a poll last saw a change. Polls that see no change write nothing, so an
+                  old time with `Reachable=True` is normal.
                 format: date-time
                 nullable: true
                 type: string
               missedPolls:
-                description: Polls in a row that neither cluster answered.
+                description: Number of consecutive polls in which both clusters were unreachable.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that was last observed.
                 format: int64
                 nullable: true
                 type: integer
@@ -184,7 +186,7 @@ spec:
                 nullable: true
                 type: string
               totalVMs:
-                description: VMs of the group.
+                description: Number of VMs in the group.
                 format: int32
                 maximum: 2147483647.0
                 minimum: -2147483648.0
@@ -233,7 +235,7 @@ spec:
                       nullable: true
                       type: string
                     lastInSyncTime:
-                      description: Last moment at which the sides were seen equal.
+                      description: When the disks were last seen in sync.
                       format: date-time
                       nullable: true
                       type: string

@@ -61,7 +61,7 @@ spec:
                 - ReplicationRestored
                 type: string
               message:
-                description: One sentence.
+                description: A summary of the transition.
                 type: string
               newStatus:
                 description: Status after.

@@ -33,28 +33,30 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Starts isolated copies of a group's VMs from snapshots on the standby side
-          without touching production. It ends, and everything that it made goes, with
-          spec.cleanup, with its time, or when it is deleted.
+          Starts isolated test VMs from snapshots on the standby cluster, without
+          affecting production. The test and everything that it created are removed when you set
+          spec.cleanup, when its TTL expires, or when you delete it.
         properties:
           spec:
             description: >-
-              Starts isolated copies of a group's VMs from snapshots on the standby side
-              without touching production. It ends, and everything that it made goes, with
-              spec.cleanup, with its time, or when it is deleted.
+              Starts isolated test VMs from snapshots on the standby cluster, without
+              affecting production. The test and everything that it created are removed when you set
+              spec.cleanup, when its TTL expires, or when you delete it.
             properties:
               cleanup:
                 default: false
-                description: Ends the test.
+                description: Ends the test and removes what it created.
                 type: boolean
               hooks:
-                description: Jobs that verify the copies.
+                description: Jobs that verify the test VMs.
                 nullable: true
                 properties:
                   verify:
-                    description: Run inside the test namespace, one after the other, when all copies run.
+                    description: >-
+                      Jobs that run in the test namespace, one after the other, once all test VMs are
+                      running.
                     items:
-                      description: One Job that verifies the copies.
+                      description: A Job that verifies the test VMs.
                       properties:
                         jobTemplate:
                           description: A batch/v1 JobTemplateSpec.
@@ -81,7 +83,7 @@ spec:
                           type: string
                         timeoutSeconds:
                           default: 60
-                          description: Seconds until the hook counts as failed.
+                          description: Timeout of the hook in seconds.
                           format: int32
                           maximum: 3600.0
                           minimum: 1.0
@@ -94,7 +96,9 @@ spec:
                 type: object
               networkIsolation:
                 default: Isolated
-                description: "Whether the copies must be cut off from the network: they are not started where that cannot be shown."
+                description: >-
+                  With Isolated, the test VMs are cut off from the network. They are not started
+                  on a cluster that is not known to enforce that.
                 enum:
                 - Isolated
                 - None
@@ -112,8 +116,8 @@ spec:
               startVMs:
                 default: true
                 description: >-
-                  Whether the copies are started; else their disks and VirtualMachines are made,
-                  and that is all.
+                  Whether to start the test VMs. If false, only their disks and VirtualMachines
+                  are created.
                 type: boolean
               targetCluster:
                 description: The cluster to test on; the standby when absent.
@@ -121,7 +125,7 @@ spec:
                 type: string
               ttlSeconds:
                 default: 3600
-                description: Seconds until the test is cleaned up by itself.
+                description: Seconds until the test is cleaned up automatically.
                 format: int32
                 maximum: 604800.0
                 minimum: 60.0
@@ -190,7 +194,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               expiryTime:
-                description: When it is cleaned up by itself.
+                description: When the test is cleaned up automatically.
                 format: date-time
                 nullable: true
                 type: string
@@ -203,12 +207,12 @@ spec:
                 nullable: true
                 type: string
               leftovers:
-                description: What is still to be removed, while the test is cleaned up.
+                description: Objects that the cleanup has not removed yet.
                 items:
                   type: string
                 type: array
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that was last observed.
                 format: int64
                 nullable: true
                 type: integer
@@ -228,7 +232,9 @@ spec:
                 nullable: true
                 type: string
               snapshots:
-                description: "VolumeSnapshots that the copies are made of, as namespace/name: those of one VM show one moment."
+                description: >-
+                  The VolumeSnapshots behind the test VMs, as namespace/name. Those of one VM are
+                  consistent with each other.
                 items:
                   type: string
                 type: array
@@ -242,7 +248,7 @@ spec:
                 nullable: true
                 type: string
               testNamespace:
-                description: Generated namespace of the copies; never user-provided (S1).
+                description: The generated namespace of the test VMs. You cannot set it.
                 nullable: true
                 type: string
               vmStatuses:
@@ -256,7 +262,7 @@ spec:
                       nullable: true
                       type: string
                     message:
-                      description: What it waits for.
+                      description: What the VM is waiting for.
                       nullable: true
                       type: string
                     phase:
@@ -272,7 +278,7 @@ spec:
                       - Failed
                       type: string
                     startTime:
-                      description: When it was asked to stop.
+                      description: When the VM was told to stop.
                       format: date-time
                       nullable: true
                       type: string

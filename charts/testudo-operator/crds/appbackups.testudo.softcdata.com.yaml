@@ -31,30 +31,32 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Takes Velero Backups on a cluster, on request or on a schedule. Deleting it
-          deletes them.
+          Takes Velero Backups on a cluster, on request or on a schedule. Deleting the
+          AppBackup deletes its backups.
         properties:
           spec:
             description: >-
-              Takes Velero Backups on a cluster, on request or on a schedule. Deleting it
-              deletes them.
+              Takes Velero Backups on a cluster, on request or on a schedule. Deleting the
+              AppBackup deletes its backups.
             properties:
               action:
-                description: Carried out once, when it differs from status.lastAction and is not older.
+                description: A request. It runs once, if it differs from status.lastAction and is not older.
                 nullable: true
                 properties:
                   requestAt:
-                    description: When it was asked for. The name of the backup is made from it.
+                    description: Time of the request. The backup's name is derived from it.
                     format: date-time
                     type: string
                   targetBackup:
-                    description: The Velero Backup to cancel or delete. Cancel without it means all that run.
+                    description: >-
+                      The Velero Backup to cancel or delete. Without it, Cancel stops all running
+                      backups.
                     nullable: true
                     type: string
                   type:
                     description: >-
-                      Backup and Retry take a new backup. Cancel gives up a running one. Delete
-                      removes one with its data.
+                      Backup and Retry take a new backup. Cancel stops a running backup. Delete
+                      removes a backup and its data.
                     enum:
                     - Backup
                     - Retry
@@ -71,20 +73,18 @@ spec:
                 minLength: 1
                 type: string
               disasterPolicy:
-                description: >-
-                  DisasterPolicy of type AutoBackup whose schedule and ttl take the place of
-                  those given here.
+                description: DisasterPolicy of type AutoBackup. Its schedule and ttl override those set here.
                 nullable: true
                 type: string
               paused:
-                description: Pauses the schedule. Actions are still carried out.
+                description: Pauses the schedule. Actions still run.
                 nullable: true
                 type: boolean
               schedule:
                 default: ""
                 description: >-
-                  Five-field cron expression of a Velero Schedule, in UTC. With none or
-                  `@manual`, and no action, one backup is taken at once.
+                  Cron expression of a Velero Schedule, in UTC. If it is empty or `@manual` and
+                  no action is set, one backup is taken immediately.
                 type: string
               skipImmediately:
                 description: Passed to the Velero Schedule.
@@ -96,7 +96,7 @@ spec:
                   includedNamespaces is required; ["*"] means all.
                 properties:
                   csiSnapshotTimeout:
-                    description: How long a CSI snapshot may take, such as `10m`.
+                    description: Timeout of a CSI snapshot, such as `10m`.
                     nullable: true
                     type: string
                   datamover:
@@ -108,22 +108,22 @@ spec:
                     nullable: true
                     type: boolean
                   excludedClusterScopedResources:
-                    description: Cluster-scoped resources to leave out.
+                    description: Cluster-scoped resources to exclude.
                     items:
                       type: string
                     type: array
                   excludedNamespaceScopedResources:
-                    description: Namespaced resources to leave out.
+                    description: Namespaced resources to exclude.
                     items:
                       type: string
                     type: array
                   excludedNamespaces:
-                    description: Namespaces to leave out.
+                    description: Namespaces to exclude.
                     items:
                       type: string
                     type: array
                   excludedResources:
-                    description: Resources to leave out.
+                    description: Resources to exclude.
                     items:
                       type: string
                     type: array
@@ -133,14 +133,14 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   includeClusterResources:
                     description: >-
-                      Whether cluster-scoped objects are backed up; when absent, those that the
-                      others need.
+                      Whether cluster-scoped objects are backed up. By default, only those that other
+                      objects need.
                     nullable: true
                     type: boolean
                   includedClusterScopedResources:
                     description: >-
-                      Cluster-scoped resources to back up. The scoped filters exclude the unscoped
-                      ones.
+                      Cluster-scoped resources to back up. Scoped and unscoped filters cannot be
+                      combined.
                     items:
                       type: string
                     type: array
@@ -160,7 +160,7 @@ spec:
                       type: string
                     type: array
                   itemOperationTimeout:
-                    description: How long operations of plugins may take, such as `4h`.
+                    description: Timeout of plugin operations, such as `4h`.
                     nullable: true
                     type: string
                   labelSelector:
@@ -212,7 +212,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   orLabelSelectors:
-                    description: Selects objects that match any of these; excludes labelSelector.
+                    description: Selects objects that match any of these. Cannot be combined with labelSelector.
                     items:
                       description: >-
                         A label selector is a label query over a set of resources. The result of
@@ -300,9 +300,7 @@ spec:
                     type: array
                 type: object
               timeout:
-                description: >-
-                  Longest time of a backup, not counting its wait in Velero's queue; 2h when
-                  absent.
+                description: Timeout of a backup, excluding its time in Velero's queue. Default 2h.
                 nullable: true
                 pattern: ^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?$
                 type: string
@@ -328,7 +326,7 @@ spec:
                 nullable: true
                 properties:
                   completionTimestamp:
-                    description: When Velero ended.
+                    description: When Velero finished.
                     format: date-time
                     nullable: true
                     type: string
@@ -356,13 +354,13 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
                     type: object
                   phase:
-                    description: Velero's phase; absent until Velero has taken the object up.
+                    description: Velero's phase. Absent until Velero has processed the object.
                     nullable: true
                     type: string
                   progress:
@@ -380,13 +378,13 @@ spec:
                         nullable: true
                         type: integer
                       totalItems:
-                        description: Objects in all.
+                        description: Total number of objects.
                         format: int64
                         nullable: true
                         type: integer
                     type: object
                   startTimestamp:
-                    description: When Velero began, by its cluster's clock.
+                    description: When Velero started, by its cluster's clock.
                     format: date-time
                     nullable: true
                     type: string
@@ -402,40 +400,42 @@ spec:
                     type: integer
                 type: object
               clusters:
-                description: Clusters on which something was made, to be removed with this object.
+                description: Clusters with Velero objects that are deleted together with this AppBackup.
                 items:
                   type: string
                 type: array
               hasRunInitialBackup:
                 default: false
-                description: Whether a backup was ever asked for.
+                description: Whether a backup was ever requested.
                 type: boolean
               history:
-                description: The 20 newest backups, newest first. Completed ones leave when they are deleted.
+                description: >-
+                  The 20 newest backups, newest first. A completed backup is removed from the
+                  list when it is deleted.
                 items:
                   description: One Velero Backup.
                   properties:
                     cluster:
                       default: ""
-                      description: The Cluster that it is taken of.
+                      description: The Cluster that is backed up.
                       type: string
                     completionTimestamp:
-                      description: When it ended.
+                      description: When the backup ended.
                       format: date-time
                       nullable: true
                       type: string
                     errors:
-                      description: Errors that Velero counted.
+                      description: Number of errors reported by Velero.
                       format: int64
                       nullable: true
                       type: integer
                     expiration:
-                      description: When Velero deletes it.
+                      description: When Velero deletes the backup.
                       format: date-time
                       nullable: true
                       type: string
                     managedStatus:
-                      description: Its outcome. PartiallyFailed counts as Failed.
+                      description: The outcome. PartiallyFailed counts as Failed.
                       enum:
                       - InProgress
                       - Completed
@@ -443,33 +443,33 @@ spec:
                       - Canceled
                       type: string
                     message:
-                      description: Why it failed.
+                      description: Why the backup failed.
                       nullable: true
                       type: string
                     name:
-                      description: Its name.
+                      description: Name of the Velero Backup.
                       type: string
                     phase:
                       description: >-
-                        Velero's phase; Requested until Velero's object was seen, TimeoutFailed or
-                        Canceled when it was given up.
+                        Velero's phase. Requested until the Velero Backup exists; TimeoutFailed or
+                        Canceled if the operator stopped it.
                       type: string
                     requestTimestamp:
-                      description: When the operator took it on.
+                      description: When the operator accepted the request.
                       format: date-time
                       nullable: true
                       type: string
                     startTimestamp:
-                      description: When Velero began, by that cluster's clock.
+                      description: When Velero started, by that cluster's clock.
                       format: date-time
                       nullable: true
                       type: string
                     veleroStatus:
-                      description: Velero's progress and hookStatus, once it has ended.
+                      description: Velero's progress and hookStatus, once the backup has ended.
                       nullable: true
                       properties:
                         completionTimestamp:
-                          description: When Velero ended.
+                          description: When Velero finished.
                           format: date-time
                           nullable: true
                           type: string
@@ -497,13 +497,13 @@ spec:
                               nullable: true
                               type: integer
                             hooksFailed:
-                              description: Those of them that failed.
+                              description: Hooks that failed.
                               format: int64
                               nullable: true
                               type: integer
                           type: object
                         phase:
-                          description: Velero's phase; absent until Velero has taken the object up.
+                          description: Velero's phase. Absent until Velero has processed the object.
                           nullable: true
                           type: string
                         progress:
@@ -521,13 +521,13 @@ spec:
                               nullable: true
                               type: integer
                             totalItems:
-                              description: Objects in all.
+                              description: Total number of objects.
                               format: int64
                               nullable: true
                               type: integer
                           type: object
                         startTimestamp:
-                          description: When Velero began, by its cluster's clock.
+                          description: When Velero started, by its cluster's clock.
                           format: date-time
                           nullable: true
                           type: string
@@ -543,7 +543,7 @@ spec:
                           type: integer
                       type: object
                     warnings:
-                      description: Warnings that Velero counted.
+                      description: Number of warnings reported by Velero.
                       format: int64
                       nullable: true
                       type: integer
@@ -554,21 +554,23 @@ spec:
                   type: object
                 type: array
               lastAction:
-                description: The last action that was taken on.
+                description: The last action that was accepted.
                 nullable: true
                 properties:
                   requestAt:
-                    description: When it was asked for. The name of the backup is made from it.
+                    description: Time of the request. The backup's name is derived from it.
                     format: date-time
                     type: string
                   targetBackup:
-                    description: The Velero Backup to cancel or delete. Cancel without it means all that run.
+                    description: >-
+                      The Velero Backup to cancel or delete. Without it, Cancel stops all running
+                      backups.
                     nullable: true
                     type: string
                   type:
                     description: >-
-                      Backup and Retry take a new backup. Cancel gives up a running one. Delete
-                      removes one with its data.
+                      Backup and Retry take a new backup. Cancel stops a running backup. Delete
+                      removes a backup and its data.
                     enum:
                     - Backup
                     - Retry
@@ -590,7 +592,7 @@ spec:
                 nullable: true
                 type: string
               message:
-                description: What waits or failed, and what to do.
+                description: The current problem, and how to fix it.
                 nullable: true
                 type: string
               reason:
@@ -604,12 +606,12 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               stalledSince:
-                description: Since when Velero cannot be reached or cannot work.
+                description: Time since which Velero has been unreachable or unusable.
                 format: date-time
                 nullable: true
                 type: string
               status:
-                description: Whether backups can be asked of Velero. It says nothing of their outcome.
+                description: Whether Velero can accept backups. It does not reflect their outcome.
                 enum:
                 - Pending
                 - Ready

@@ -31,26 +31,26 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Restores one Velero Backup on a registered cluster. It succeeds only when every
-          volume of the backup is shown to have arrived, and refuses to write volumes that
-          are in use.
+          Restores one Velero Backup on a registered cluster. The restore succeeds only
+          when every volume is verified. It never writes to volumes that are in use.
         properties:
           spec:
             description: >-
-              Restores one Velero Backup on a registered cluster. It succeeds only when every
-              volume of the backup is shown to have arrived, and refuses to write volumes that
-              are in use.
+              Restores one Velero Backup on a registered cluster. The restore succeeds only
+              when every volume is verified. It never writes to volumes that are in use.
             properties:
               action:
-                description: Cancels the restore, or repeats one that did not succeed.
+                description: Cancels the restore, or retries a failed one.
                 nullable: true
                 properties:
                   requestAt:
-                    description: When it was asked for.
+                    description: Time of the request.
                     format: date-time
                     type: string
                   type:
-                    description: Cancel; Withdraw, which cancels only if Velero has not begun; Retry or Restore.
+                    description: >-
+                      Cancel, Retry, Restore, or Withdraw, which cancels only if Velero has not
+                      started.
                     pattern: ^([Cc]ancel|[Ww]ithdraw|[Rr]etry|[Rr]estore)$
                     type: string
                 required:
@@ -69,20 +69,20 @@ spec:
                 type: string
               imageRewrites:
                 description: >-
-                  Changes to the images of workloads, from the backup's prefix to the target's.
-                  The rules above win over them.
+                  Rewrites of workload images, from the backup's prefix to the target's.
+                  resourceModifierRules take precedence.
                 items:
-                  description: The beginning of image names on both clusters.
+                  description: Image name prefixes on both clusters.
                   properties:
                     digestPolicy:
                       description: Only `Preserve`.
                       nullable: true
                       type: string
                     sourcePrefix:
-                      description: On the source cluster.
+                      description: The prefix on the source cluster.
                       type: string
                     targetPrefix:
-                      description: On the target cluster.
+                      description: The prefix on the target cluster.
                       type: string
                     unmatchedPolicy:
                       description: What happens to other images.
@@ -98,12 +98,12 @@ spec:
                   type: object
                 type: array
               resourceModifierRules:
-                description: Changes to the objects on their way.
+                description: Changes to apply to the restored objects.
                 items:
-                  description: A Velero resource modifier rule, as an AppRestore shows it (S3).
+                  description: A Velero resource modifier rule, as an AppRestore shows it.
                   properties:
                     conditions:
-                      description: The objects that it applies to.
+                      description: The objects to which the rule applies.
                       properties:
                         groupResource:
                           description: "`services`, `deployments.apps`, or a glob."
@@ -161,7 +161,7 @@ spec:
                                 description: JSON pointer.
                                 type: string
                               value:
-                                description: Read like the value of a patch.
+                                description: Parsed like the value of a patch.
                                 type: string
                             required:
                             - path
@@ -212,12 +212,12 @@ spec:
                 type: array
               sourceCluster:
                 description: >-
-                  The Cluster on which the backup was taken; `cluster` when absent. It need not
-                  answer.
+                  The Cluster on which the backup was taken. Defaults to `cluster`. It may be
+                  unreachable.
                 nullable: true
                 type: string
               standby:
-                description: "Set by syncs and drills. Data: files that the backup lacks are removed from the volumes, and the trafficless pods are deleted afterwards. Resources: refused while a workload of the backup runs on the target."
+                description: "Set by syncs and drills. Data: files that are not in the backup are removed from the volumes, and the trafficless pods are deleted afterwards. Resources: the restore is refused while a workload of the backup runs on the target."
                 enum:
                 - Data
                 - Resources
@@ -226,29 +226,29 @@ spec:
                 type: string
               storageRepository:
                 description: >-
-                  The StorageRepository that holds the backup; when absent, the one that the
-                  Backup on `cluster` names.
+                  The StorageRepository that holds the backup. Defaults to the one named by the
+                  Backup on `cluster`.
                 nullable: true
                 type: string
               template:
-                description: The Velero Restore.
+                description: The spec of the Velero Restore.
                 properties:
                   backupName:
-                    description: The Velero Backup. An AppRestore puts its backupSource here.
+                    description: The Velero Backup. An AppRestore sets it to its backupSource.
                     nullable: true
                     type: string
                   excludedNamespaces:
-                    description: Namespaces to leave out.
+                    description: Namespaces to exclude.
                     items:
                       type: string
                     type: array
                   excludedResources:
-                    description: Resources to leave out.
+                    description: Resources to exclude.
                     items:
                       type: string
                     type: array
                   existingResourcePolicy:
-                    description: "What is done to an object that exists: `none` or `update`, in either case of letters."
+                    description: "What happens to an object that already exists: `none` or `update`, case-insensitive."
                     nullable: true
                     type: string
                   hooks:
@@ -257,8 +257,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   includeClusterResources:
                     description: >-
-                      Whether cluster-scoped objects are restored; when absent, those that the others
-                      need.
+                      Whether cluster-scoped objects are restored. By default, only those that other
+                      objects need.
                     nullable: true
                     type: boolean
                   includedNamespaces:
@@ -272,7 +272,7 @@ spec:
                       type: string
                     type: array
                   itemOperationTimeout:
-                    description: How long operations of plugins may take, such as `4h`.
+                    description: Timeout of plugin operations, such as `4h`.
                     nullable: true
                     type: string
                   labelSelector:
@@ -322,10 +322,10 @@ spec:
                   namespaceMapping:
                     additionalProperties:
                       type: string
-                    description: For a namespace of the backup, the one to restore it into.
+                    description: Maps namespaces of the backup to the namespaces to restore into.
                     type: object
                   orLabelSelectors:
-                    description: Selects objects that match any of these; excludes labelSelector.
+                    description: Selects objects that match any of these. Cannot be combined with labelSelector.
                     items:
                       description: >-
                         A label selector is a label query over a set of resources. The result of
@@ -391,9 +391,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
               timeout:
-                description: >-
-                  How long Velero may work on it, such as `1h`. The time in Velero's queue does
-                  not count.
+                description: Timeout of the restore, such as `1h`, excluding its time in Velero's queue.
                 nullable: true
                 pattern: ^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$
                 type: string
@@ -403,26 +401,28 @@ spec:
             - template
             type: object
           status:
-            description: How far a restore is.
+            description: Progress of a restore.
             nullable: true
             properties:
               differences:
                 additionalProperties:
                   type: string
                 description: >-
-                  How the target differs from the backup in ways that a restore does not mend, by
-                  the type of a sync's condition.
+                  Differences between the target and the backup that a restore does not fix,
+                  keyed by the condition type of the sync.
                 type: object
               lastAction:
-                description: The last action that was followed.
+                description: The last action that was processed.
                 nullable: true
                 properties:
                   requestAt:
-                    description: When it was asked for.
+                    description: Time of the request.
                     format: date-time
                     type: string
                   type:
-                    description: Cancel; Withdraw, which cancels only if Velero has not begun; Retry or Restore.
+                    description: >-
+                      Cancel, Retry, Restore, or Withdraw, which cancels only if Velero has not
+                      started.
                     pattern: ^([Cc]ancel|[Ww]ithdraw|[Rr]etry|[Rr]estore)$
                     type: string
                 required:
@@ -430,18 +430,18 @@ spec:
                 - type
                 type: object
               lastProgressTime:
-                description: When something was last seen to move.
+                description: When progress was last observed.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: What it waits for, or how it ended.
+                description: Current progress, problem or result.
                 nullable: true
                 type: string
               outcome:
                 description: >-
-                  The phase that follows when Velero has stopped and the trafficless pods are
-                  gone.
+                  The phase that is set once Velero has stopped and the trafficless pods are
+                  deleted.
                 enum:
                 - Pending
                 - Initiating
@@ -454,7 +454,7 @@ spec:
                 nullable: true
                 type: string
               reason:
-                description: Why it did not succeed.
+                description: Why the restore did not succeed.
                 nullable: true
                 type: string
               replicas:
@@ -472,7 +472,7 @@ spec:
                 nullable: true
                 properties:
                   completionTimestamp:
-                    description: When Velero ended.
+                    description: When Velero finished.
                     format: date-time
                     nullable: true
                     type: string
@@ -500,13 +500,13 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
                     type: object
                   phase:
-                    description: Velero's phase; absent until Velero has taken the object up.
+                    description: Velero's phase. Absent until Velero has processed the object.
                     nullable: true
                     type: string
                   progress:
@@ -524,13 +524,13 @@ spec:
                         nullable: true
                         type: integer
                       totalItems:
-                        description: Objects in all.
+                        description: Total number of objects.
                         format: int64
                         nullable: true
                         type: integer
                     type: object
                   startTimestamp:
-                    description: When Velero began, by its cluster's clock.
+                    description: When Velero started, by its cluster's clock.
                     format: date-time
                     nullable: true
                     type: string
@@ -546,7 +546,7 @@ spec:
                     type: integer
                 type: object
               since:
-                description: When the phase, or the clean-up, began.
+                description: When the current phase or the cleanup started.
                 format: date-time
                 nullable: true
                 type: string
@@ -571,10 +571,10 @@ spec:
               volumes:
                 description: Every PVC of the backup.
                 items:
-                  description: A PVC on its way to the target.
+                  description: A PVC of the backup, and its restore.
                   properties:
                     backupTime:
-                      description: "In the status of a DataSync: when the backup was requested whose data the standby's PVC holds."
+                      description: "In a DataSync's status: request time of the backup that the standby's PVC holds."
                       format: date-time
                       nullable: true
                       type: string
@@ -594,23 +594,21 @@ spec:
                       nullable: true
                       type: integer
                     message:
-                      description: >-
-                        Why it failed; of a verified volume, why it may hold files that the backup does
-                        not have.
+                      description: "Why the volume failed. For a verified volume: why it may hold files that are not in the backup."
                       nullable: true
                       type: string
                     namespace:
-                      description: Its namespace on the target.
+                      description: Namespace of the PVC on the target.
                       type: string
                     pod:
-                      description: The pod through which it is copied.
+                      description: The pod through which the data is restored.
                       nullable: true
                       type: string
                     pvc:
                       description: Name of the PVC.
                       type: string
                     removedFiles:
-                      description: Files removed from the target because the backup does not have them.
+                      description: Files removed from the target because they are not in the backup.
                       format: int64
                       nullable: true
                       type: integer
@@ -619,7 +617,7 @@ spec:
                       nullable: true
                       type: string
                     state:
-                      description: What became of it.
+                      description: Result for the PVC.
                       enum:
                       - Pending
                       - Verified
@@ -631,7 +629,7 @@ spec:
                       - Gone
                       type: string
                     volume:
-                      description: That pod's name for the volume.
+                      description: Name of the volume in that pod.
                       nullable: true
                       type: string
                   required:

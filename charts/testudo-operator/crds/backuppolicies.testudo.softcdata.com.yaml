@@ -22,10 +22,10 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: "Deprecated, without effect: use a DisasterPolicy of type AutoBackup."
+        description: Deprecated and has no effect. Use a DisasterPolicy of type AutoBackup.
         properties:
           spec:
-            description: "Deprecated, without effect: use a DisasterPolicy of type AutoBackup."
+            description: Deprecated and has no effect. Use a DisasterPolicy of type AutoBackup.
             properties:
               schedule:
                 description: Cron expression.
@@ -43,11 +43,11 @@ spec:
             - schedule
             type: object
           status:
-            description: What an earlier operator wrote.
+            description: Status written by an earlier operator.
             nullable: true
             properties:
               phase:
-                description: Its last phase.
+                description: The last phase.
                 nullable: true
                 type: string
             type: object

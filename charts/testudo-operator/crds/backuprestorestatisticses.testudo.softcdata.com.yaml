@@ -43,28 +43,28 @@ spec:
               ResourceSync.
             properties:
               scopeRef:
-                description: Whose runs are counted.
+                description: The object whose runs are counted.
                 properties:
                   apiVersion:
-                    description: Its API version.
+                    description: API version of the object.
                     nullable: true
                     type: string
                   kind:
-                    description: Its kind.
+                    description: Kind of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
                   name:
-                    description: Its name.
+                    description: Name of the object.
                     maxLength: 253
                     minLength: 1
                     type: string
                   namespace:
-                    description: Its namespace.
+                    description: Namespace of the object.
                     nullable: true
                     type: string
                   uid:
-                    description: Its UID.
+                    description: UID of the object.
                     nullable: true
                     type: string
                 required:
@@ -72,7 +72,7 @@ spec:
                 - name
                 type: object
               scopeType:
-                description: Breadth of the scope.
+                description: Type of the scope.
                 enum:
                 - app
                 - namespace
@@ -85,8 +85,8 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: >-
-                runs are counted for a DataSync, a ResourceSync or an AppBackup; add these up
-                for a wider scope
+                scopeRef.kind must be DataSync, ResourceSync or AppBackup; for a wider scope,
+                add up their counts
               rule: self.scopeRef.kind in ['DataSync', 'ResourceSync', 'AppBackup']
             - message: "scopeRef cannot be changed: create another object"
               rule: >-
@@ -114,7 +114,7 @@ spec:
                   inProgress: 0
                   total: 0
                   unknown: 0
-                description: Runs by outcome, also those that have left the history.
+                description: Runs by outcome, including those no longer in the history.
                 properties:
                   canceled:
                     default: 0
@@ -138,12 +138,12 @@ spec:
                     type: integer
                   total:
                     default: 0
-                    description: All of them.
+                    description: All runs.
                     format: int64
                     type: integer
                   unknown:
                     default: 0
-                    description: Ended in another way.
+                    description: Ended with another outcome.
                     format: int64
                     type: integer
                 type: object

@@ -38,19 +38,19 @@ spec:
             description: Registers a workload cluster on which Velero is installed.
             properties:
               endpoint:
-                description: URL of the API server. The operator's system must trust its certificate.
+                description: URL of the API server. The operator's system trust store must include its CA.
                 nullable: true
                 type: string
               imageSources:
-                description: "Without effect: images are rewritten by an instance's restorePolicy."
+                description: Has no effect. To rewrite images, use the instance's restorePolicy.
                 items:
                   description: A named registry.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the registry.
                       type: string
                     registry:
-                      description: Its host and path.
+                      description: Host and path of the registry.
                       type: string
                   required:
                   - name
@@ -59,7 +59,7 @@ spec:
                 type: array
               kubeConfig:
                 description: >-
-                  The kubeconfig in base64, readable by whoever may read Clusters. Prefer
+                  The kubeconfig in base64. Anyone who can read Clusters can read it. Prefer
                   kubeConfigSecretRef.
                 nullable: true
                 type: string
@@ -68,7 +68,7 @@ spec:
                 nullable: true
                 properties:
                   key:
-                    description: Its key; `kubeconfig` when absent.
+                    description: Key in the Secret. Default `kubeconfig`.
                     nullable: true
                     type: string
                   name:
@@ -93,16 +93,16 @@ spec:
                 properties:
                   bslEndpoint:
                     description: >-
-                      URL of the object store as this cluster reaches it, in place of the
+                      URL of the object store as seen from this cluster. Overrides the
                       StorageRepository's endpoint.
                     nullable: true
                     type: string
                   imageRegistry:
-                    description: "Without effect: the image of trafficless pods is set in the DataSync."
+                    description: Has no effect. Set the image of trafficless pods in the DataSync.
                     nullable: true
                     type: string
                   registryCredentialSecretRef:
-                    description: "Without effect: trafficless pods keep the pull secrets of the application."
+                    description: Has no effect. Trafficless pods use the application's pull secrets.
                     nullable: true
                     properties:
                       name:
@@ -122,11 +122,13 @@ spec:
                 has(self.kubeConfigSecretRef) || has(self.kubeConfig) || (has(self.token) &&
                 has(self.endpoint))
           status:
-            description: What the last probe found. What it could not ask stays as it was.
+            description: >-
+              Result of the last probe. Fields that it could not read keep their previous
+              values.
             nullable: true
             properties:
               clusterUID:
-                description: UID of the namespace kube-system, which tells clusters apart.
+                description: UID of the namespace kube-system, which identifies the cluster.
                 nullable: true
                 type: string
               conditions:
@@ -186,12 +188,12 @@ spec:
                 nullable: true
                 type: string
               lastCheckTime:
-                description: When a probe last found something new.
+                description: When a probe last changed this status.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: Why not, and what to do.
+                description: Why the cluster is not Ready, and how to fix it.
                 nullable: true
                 type: string
               namespaceCount:
@@ -210,21 +212,21 @@ spec:
                 nullable: true
                 type: integer
               readyTimestamp:
-                description: Since when it is Ready.
+                description: When the cluster last became Ready.
                 format: date-time
                 nullable: true
                 type: string
               reason:
-                description: Why not, in CamelCase.
+                description: Why the cluster is not Ready, in CamelCase.
                 nullable: true
                 type: string
               replacedTime:
-                description: When the kubeconfig was last found to open another cluster than before.
+                description: When the kubeconfig was last found to point to a different cluster.
                 format: date-time
                 nullable: true
                 type: string
               status:
-                description: Whether backups and restores can run there.
+                description: Whether backups and restores can run on the cluster.
                 enum:
                 - Pending
                 - Ready
@@ -234,12 +236,12 @@ spec:
                 nullable: true
                 type: string
               tokenExpiration:
-                description: When the credential expires, if it is a JSON Web Token that says so.
+                description: When the credential expires, if it is a JSON Web Token with an expiry.
                 format: date-time
                 nullable: true
                 type: string
               veleroImage:
-                description: The image whose version that is.
+                description: The Velero image that reported this version.
                 nullable: true
                 type: string
               veleroVersion:

@@ -36,13 +36,13 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Copies the volumes of a DisasterInstance from its primary to its secondary
-          cluster, by Velero's file-system backup.
+          Syncs the volumes of a DisasterInstance from its primary to its secondary
+          cluster, using Velero's file-system backup.
         properties:
           spec:
             description: >-
-              Copies the volumes of a DisasterInstance from its primary to its secondary
-              cluster, by Velero's file-system backup.
+              Syncs the volumes of a DisasterInstance from its primary to its secondary
+              cluster, using Velero's file-system backup.
             properties:
               instance:
                 description: The DisasterInstance, in the same namespace.
@@ -50,8 +50,8 @@ spec:
                 type: string
               keepBackups:
                 description: >-
-                  How many of the latest runs keep their backup and AppRestore; 7 when absent. So
-                  does the last success, and one backup an hour stays for a day.
+                  Number of latest runs whose backup and AppRestore are kept. Default 7. The last
+                  successful run is always kept, and one backup per hour is kept for a day.
                 format: int32
                 maximum: 100.0
                 minimum: 1.0
@@ -60,26 +60,26 @@ spec:
               paused:
                 default: false
                 description: >-
-                  Stops scheduled runs and retries. A run that has begun goes on, and a manual
-                  trigger is still followed.
+                  Stops scheduled runs and retries. A running sync continues, and manual triggers
+                  still work.
                 type: boolean
               trafficlessConfig:
                 description: The pods through which the volumes are written on the standby.
                 nullable: true
                 properties:
                   command:
-                    description: What the pod runs; `sleep 3600` when empty.
+                    description: The pod's command. Default `sleep 3600`.
                     items:
                       type: string
                     type: array
                   image:
                     description: >-
-                      An image with BusyBox's tools that the target can pull; `busybox:1.36` when
-                      absent.
+                      An image with the BusyBox tools that the target can pull. Default
+                      `busybox:1.36`.
                     nullable: true
                     type: string
                   removeLabels:
-                    description: "Not needed: all labels of the application are removed."
+                    description: "Has no effect: all labels of the application are removed."
                     items:
                       type: string
                     type: array
@@ -115,7 +115,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: What a person should know.
+                description: Failures and warnings. Each is present only while it applies.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -184,7 +184,7 @@ spec:
                           nullable: true
                           type: integer
                         hooksFailed:
-                          description: Those of them that failed.
+                          description: Hooks that failed.
                           format: int64
                           nullable: true
                           type: integer
@@ -199,7 +199,7 @@ spec:
                       nullable: true
                       type: integer
                     backupTime:
-                      description: "When its backup was requested: what was written before is in it."
+                      description: When the backup was requested. It contains all data written before this time.
                       format: date-time
                       type: string
                     bytes:
@@ -208,20 +208,20 @@ spec:
                       nullable: true
                       type: integer
                     completionTime:
-                      description: When it ended.
+                      description: When the run ended.
                       format: date-time
                       nullable: true
                       type: string
                     duration:
-                      description: How long it took, such as `95s`.
+                      description: Duration of the run, such as `95s`.
                       nullable: true
                       type: string
                     manual:
-                      description: The value of trigger.manual when it began.
+                      description: The value of trigger.manual when the run started.
                       nullable: true
                       type: string
                     reason:
-                      description: Why it failed.
+                      description: Why the run failed.
                       nullable: true
                       type: string
                     restoreHookStatus:
@@ -234,7 +234,7 @@ spec:
                           nullable: true
                           type: integer
                         hooksFailed:
-                          description: Those of them that failed.
+                          description: Hooks that failed.
                           format: int64
                           nullable: true
                           type: integer
@@ -252,11 +252,11 @@ spec:
                       description: The Cluster that is backed up.
                       type: string
                     startTime:
-                      description: When it began.
+                      description: When the run started.
                       format: date-time
                       type: string
                     status:
-                      description: How it ended.
+                      description: Result of the run.
                       enum:
                       - Completed
                       - Failed
@@ -265,13 +265,13 @@ spec:
                       nullable: true
                       type: string
                     storageRepository:
-                      description: The StorageRepository between them.
+                      description: The StorageRepository that holds the backup.
                       type: string
                     targetCluster:
-                      description: The Cluster that is restored on.
+                      description: The Cluster that is restored to.
                       type: string
                     trigger:
-                      description: What started it.
+                      description: What started the run.
                       enum:
                       - Initial
                       - Schedule
@@ -289,15 +289,15 @@ spec:
                   type: object
                 type: array
               lastBackupName:
-                description: The latest Velero Backup, whatever became of it.
+                description: The latest Velero Backup, regardless of its outcome.
                 nullable: true
                 type: string
               lastRestoreName:
-                description: The latest AppRestore, whatever became of it.
+                description: The latest AppRestore, regardless of its outcome.
                 nullable: true
                 type: string
               lastSuccess:
-                description: "The last run that is shown to have arrived: the restore point."
+                description: "The last verified run: the recovery point."
                 nullable: true
                 properties:
                   backupHookStatus:
@@ -310,7 +310,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -325,7 +325,7 @@ spec:
                     nullable: true
                     type: integer
                   backupTime:
-                    description: "When its backup was requested: what was written before is in it."
+                    description: When the backup was requested. It contains all data written before this time.
                     format: date-time
                     type: string
                   bytes:
@@ -334,20 +334,20 @@ spec:
                     nullable: true
                     type: integer
                   completionTime:
-                    description: When it ended.
+                    description: When the run ended.
                     format: date-time
                     nullable: true
                     type: string
                   duration:
-                    description: How long it took, such as `95s`.
+                    description: Duration of the run, such as `95s`.
                     nullable: true
                     type: string
                   manual:
-                    description: The value of trigger.manual when it began.
+                    description: The value of trigger.manual when the run started.
                     nullable: true
                     type: string
                   reason:
-                    description: Why it failed.
+                    description: Why the run failed.
                     nullable: true
                     type: string
                   restoreHookStatus:
@@ -360,7 +360,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -378,11 +378,11 @@ spec:
                     description: The Cluster that is backed up.
                     type: string
                   startTime:
-                    description: When it began.
+                    description: When the run started.
                     format: date-time
                     type: string
                   status:
-                    description: How it ended.
+                    description: Result of the run.
                     enum:
                     - Completed
                     - Failed
@@ -391,13 +391,13 @@ spec:
                     nullable: true
                     type: string
                   storageRepository:
-                    description: The StorageRepository between them.
+                    description: The StorageRepository that holds the backup.
                     type: string
                   targetCluster:
-                    description: The Cluster that is restored on.
+                    description: The Cluster that is restored to.
                     type: string
                   trigger:
-                    description: What started it.
+                    description: What started the run.
                     enum:
                     - Initial
                     - Schedule
@@ -414,16 +414,16 @@ spec:
                 - trigger
                 type: object
               lastSyncTime:
-                description: When the last successful run ended. A failure does not move it.
+                description: When the last successful run ended.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: What the run waits for, or why it failed.
+                description: Current progress, or why the run failed.
                 nullable: true
                 type: string
               nextRetryTime:
-                description: When a failed run is repeated, unless the sync is paused.
+                description: When a failed run is retried, unless the sync is paused.
                 format: date-time
                 nullable: true
                 type: string
@@ -432,12 +432,12 @@ spec:
                 nullable: true
                 type: string
               observedRepair:
-                description: The last value of trigger.repair that was followed.
+                description: The last processed value of trigger.repair.
                 nullable: true
                 type: string
               overruns:
                 default: 0
-                description: How many runs outlasted a tick of the schedule, which was then skipped.
+                description: Number of runs that lasted past the next scheduled time, which was then skipped.
                 format: int64
                 type: integer
               reason:
@@ -458,7 +458,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -473,7 +473,7 @@ spec:
                     nullable: true
                     type: integer
                   backupTime:
-                    description: "When its backup was requested: what was written before is in it."
+                    description: When the backup was requested. It contains all data written before this time.
                     format: date-time
                     type: string
                   bytes:
@@ -482,20 +482,20 @@ spec:
                     nullable: true
                     type: integer
                   completionTime:
-                    description: When it ended.
+                    description: When the run ended.
                     format: date-time
                     nullable: true
                     type: string
                   duration:
-                    description: How long it took, such as `95s`.
+                    description: Duration of the run, such as `95s`.
                     nullable: true
                     type: string
                   manual:
-                    description: The value of trigger.manual when it began.
+                    description: The value of trigger.manual when the run started.
                     nullable: true
                     type: string
                   reason:
-                    description: Why it failed.
+                    description: Why the run failed.
                     nullable: true
                     type: string
                   restoreHookStatus:
@@ -508,7 +508,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -526,11 +526,11 @@ spec:
                     description: The Cluster that is backed up.
                     type: string
                   startTime:
-                    description: When it began.
+                    description: When the run started.
                     format: date-time
                     type: string
                   status:
-                    description: How it ended.
+                    description: Result of the run.
                     enum:
                     - Completed
                     - Failed
@@ -539,13 +539,13 @@ spec:
                     nullable: true
                     type: string
                   storageRepository:
-                    description: The StorageRepository between them.
+                    description: The StorageRepository that holds the backup.
                     type: string
                   targetCluster:
-                    description: The Cluster that is restored on.
+                    description: The Cluster that is restored to.
                     type: string
                   trigger:
-                    description: What started it.
+                    description: What started the run.
                     enum:
                     - Initial
                     - Schedule
@@ -572,7 +572,7 @@ spec:
                 type: string
               torn:
                 description: >-
-                  The run that left the volumes on its target half written. Absent again when a
+                  The run that left the volumes on its target partly written. Cleared when a
                   restore there succeeds.
                 nullable: true
                 properties:
@@ -586,7 +586,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -601,7 +601,7 @@ spec:
                     nullable: true
                     type: integer
                   backupTime:
-                    description: "When its backup was requested: what was written before is in it."
+                    description: When the backup was requested. It contains all data written before this time.
                     format: date-time
                     type: string
                   bytes:
@@ -610,20 +610,20 @@ spec:
                     nullable: true
                     type: integer
                   completionTime:
-                    description: When it ended.
+                    description: When the run ended.
                     format: date-time
                     nullable: true
                     type: string
                   duration:
-                    description: How long it took, such as `95s`.
+                    description: Duration of the run, such as `95s`.
                     nullable: true
                     type: string
                   manual:
-                    description: The value of trigger.manual when it began.
+                    description: The value of trigger.manual when the run started.
                     nullable: true
                     type: string
                   reason:
-                    description: Why it failed.
+                    description: Why the run failed.
                     nullable: true
                     type: string
                   restoreHookStatus:
@@ -636,7 +636,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -654,11 +654,11 @@ spec:
                     description: The Cluster that is backed up.
                     type: string
                   startTime:
-                    description: When it began.
+                    description: When the run started.
                     format: date-time
                     type: string
                   status:
-                    description: How it ended.
+                    description: Result of the run.
                     enum:
                     - Completed
                     - Failed
@@ -667,13 +667,13 @@ spec:
                     nullable: true
                     type: string
                   storageRepository:
-                    description: The StorageRepository between them.
+                    description: The StorageRepository that holds the backup.
                     type: string
                   targetCluster:
-                    description: The Cluster that is restored on.
+                    description: The Cluster that is restored to.
                     type: string
                   trigger:
-                    description: What started it.
+                    description: What started the run.
                     enum:
                     - Initial
                     - Schedule
@@ -690,12 +690,12 @@ spec:
                 - trigger
                 type: object
               volumes:
-                description: Every PVC, as the last restore left it.
+                description: State of every PVC after the last restore.
                 items:
-                  description: A PVC on its way to the target.
+                  description: A PVC of the backup, and its restore.
                   properties:
                     backupTime:
-                      description: "In the status of a DataSync: when the backup was requested whose data the standby's PVC holds."
+                      description: "In a DataSync's status: request time of the backup that the standby's PVC holds."
                       format: date-time
                       nullable: true
                       type: string
@@ -715,23 +715,21 @@ spec:
                       nullable: true
                       type: integer
                     message:
-                      description: >-
-                        Why it failed; of a verified volume, why it may hold files that the backup does
-                        not have.
+                      description: "Why the volume failed. For a verified volume: why it may hold files that are not in the backup."
                       nullable: true
                       type: string
                     namespace:
-                      description: Its namespace on the target.
+                      description: Namespace of the PVC on the target.
                       type: string
                     pod:
-                      description: The pod through which it is copied.
+                      description: The pod through which the data is restored.
                       nullable: true
                       type: string
                     pvc:
                       description: Name of the PVC.
                       type: string
                     removedFiles:
-                      description: Files removed from the target because the backup does not have them.
+                      description: Files removed from the target because they are not in the backup.
                       format: int64
                       nullable: true
                       type: integer
@@ -740,7 +738,7 @@ spec:
                       nullable: true
                       type: string
                     state:
-                      description: What became of it.
+                      description: Result for the PVC.
                       enum:
                       - Pending
                       - Verified
@@ -752,7 +750,7 @@ spec:
                       - Gone
                       type: string
                     volume:
-                      description: That pod's name for the volume.
+                      description: Name of the volume in that pod.
                       nullable: true
                       type: string
                   required:

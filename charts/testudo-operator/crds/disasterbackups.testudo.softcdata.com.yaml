@@ -23,16 +23,16 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: "Deprecated, without effect: use a DisasterInstance."
+        description: Deprecated and has no effect. Use a DisasterInstance.
         properties:
           spec:
-            description: "Deprecated, without effect: use a DisasterInstance."
+            description: Deprecated and has no effect. Use a DisasterInstance.
             properties:
               disasterConfig:
                 description: The DisasterConfig.
                 type: string
               labelSelector:
-                description: Objects in it.
+                description: Selects objects in that namespace.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               namespace:
@@ -51,11 +51,11 @@ spec:
             - disasterConfig
             type: object
           status:
-            description: What an earlier operator wrote.
+            description: Status written by an earlier operator.
             nullable: true
             properties:
               phase:
-                description: Its last phase.
+                description: The last phase.
                 nullable: true
                 type: string
             type: object

@@ -30,21 +30,21 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Pairs two Clusters through a StorageRepository. Which of them is primary at a
-          time is said by each instance.
+          Pairs two Clusters through a StorageRepository. Each DisasterInstance records
+          which of them is its primary.
         properties:
           spec:
             description: >-
-              Pairs two Clusters through a StorageRepository. Which of them is primary at a
-              time is said by each instance.
+              Pairs two Clusters through a StorageRepository. Each DisasterInstance records
+              which of them is its primary.
             properties:
               dataSyncInterval:
-                description: "Deprecated, without effect: use dataSyncPolicy."
+                description: Deprecated and has no effect. Use dataSyncPolicy.
                 format: int64
                 nullable: true
                 type: integer
               dataSyncPolicy:
-                description: DisasterPolicy of type DataSync, for instances that name none.
+                description: Default DisasterPolicy of type DataSync for the instances.
                 nullable: true
                 type: string
               dataSyncType:
@@ -52,7 +52,7 @@ spec:
                 nullable: true
                 type: string
               imageRewrite:
-                description: "Cannot be enabled: images are rewritten by an instance's restorePolicy."
+                description: Cannot be enabled. To rewrite images, use the instance's restorePolicy.
                 nullable: true
                 properties:
                   enabled:
@@ -62,30 +62,30 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               resourceSyncPolicy:
-                description: DisasterPolicy of type ResourceSync, for instances that name none.
+                description: Default DisasterPolicy of type ResourceSync for the instances.
                 nullable: true
                 type: string
               resourcesSyncInterval:
-                description: "Deprecated, without effect: use resourceSyncPolicy."
+                description: Deprecated and has no effect. Use resourceSyncPolicy.
                 format: int64
                 nullable: true
                 type: integer
               resourcesSyncPolicy:
-                description: "Deprecated, without effect: use resourceSyncPolicy."
+                description: Deprecated and has no effect. Use resourceSyncPolicy.
                 format: int64
                 nullable: true
                 type: integer
               sourceCluster:
-                description: The Cluster on which applications run at first.
+                description: The initial primary Cluster.
                 maxLength: 253
                 minLength: 1
                 type: string
               storageRepository:
                 default: ""
-                description: The StorageRepository; `default` when empty.
+                description: The StorageRepository. Default `default`.
                 type: string
               targetCluster:
-                description: The Cluster that is their standby at first.
+                description: The initial standby Cluster.
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -94,7 +94,7 @@ spec:
             - targetCluster
             type: object
             x-kubernetes-validations:
-            - message: sourceCluster and targetCluster must be two clusters
+            - message: sourceCluster and targetCluster must differ
               rule: self.sourceCluster != self.targetCluster
             - message: "the clusters cannot be changed: a failover swaps their roles, and another pair needs another DisasterConfig"
               rule: >-
@@ -105,11 +105,11 @@ spec:
             - message: "imageRewrite is not implemented: use the action rewriteImage in the instance's restorePolicy.bulkModifierActions"
               rule: "!has(self.imageRewrite) || !self.imageRewrite.enabled"
           status:
-            description: Whether syncs can run between the two.
+            description: Whether syncs can run between the two clusters.
             nullable: true
             properties:
               conditions:
-                description: Ready.
+                description: "`Ready`, and `ClusterReady.<name>` for each of the two Clusters."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -157,11 +157,11 @@ spec:
                   type: object
                 type: array
               message:
-                description: Why, and what to do.
+                description: Why the config is not Ready, and how to fix it.
                 nullable: true
                 type: string
               reason:
-                description: Why it is not Ready, in CamelCase.
+                description: Why the config is not Ready, in CamelCase.
                 nullable: true
                 type: string
               replacedClusters:
@@ -172,10 +172,14 @@ spec:
                     package offers.
                   format: date-time
                   type: string
-                description: For each of its clusters that was replaced by another of the same name, when.
+                description: >-
+                  For each cluster that was replaced by another of the same name, the time of the
+                  replacement.
                 type: object
               status:
-                description: NotReady passes when a cluster or the store is back; Error needs a change.
+                description: >-
+                  NotReady clears when the cluster or store recovers. Error requires a
+                  configuration change.
                 enum:
                 - Pending
                 - Ready

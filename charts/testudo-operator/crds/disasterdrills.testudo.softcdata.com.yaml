@@ -36,22 +36,18 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: >-
-          Restores the last backups of an instance or a group into namespaces of its own
-          and starts the copy.
+        description: "Tests a failover: restores the latest backups of an instance or group into separate namespaces and starts the application there."
         properties:
           spec:
-            description: >-
-              Restores the last backups of an instance or a group into namespaces of its own
-              and starts the copy.
+            description: "Tests a failover: restores the latest backups of an instance or group into separate namespaces and starts the application there."
             properties:
               cleanup:
                 default: false
-                description: Removes the drill's namespaces. Deleting the drill does so too.
+                description: Deletes the drill's namespaces. Deleting the drill does the same.
                 type: boolean
               confirmed:
                 default: false
-                description: Lets a drill that is Ready begin.
+                description: Starts the drill once it is Ready.
                 type: boolean
               groupName:
                 description: The group, in the same namespace.
@@ -69,13 +65,11 @@ spec:
                 additionalProperties:
                   type: string
                 description: >-
-                  Protected namespace to the drill's namespace, which must not exist. On the
-                  secondary cluster each needs an entry.
+                  Maps each protected namespace to a namespace for the drill, which must not
+                  exist yet. On the secondary cluster, every protected namespace needs an entry.
                 type: object
               restorePolicy:
-                description: >-
-                  In place of the instance's policy, except for its rules that name `drill` in
-                  `applyTo`.
+                description: Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
                 nullable: true
                 properties:
                   bulkModifierActions:
@@ -86,14 +80,14 @@ spec:
                       description: An edit of every object that has a value, a key or an image.
                       properties:
                         action:
-                          description: What is done.
+                          description: Type of the action.
                           enum:
                           - replaceExactValue
                           - removeKey
                           - rewriteImage
                           type: string
                         applyTo:
-                          description: The restores that it applies to.
+                          description: The restores to which the action applies.
                           items:
                             description: A kind of restore.
                             enum:
@@ -103,7 +97,7 @@ spec:
                             type: string
                           type: array
                         directionPolicy:
-                          description: The directions that it applies in.
+                          description: The directions in which the action applies.
                           enum:
                           - Auto
                           - ForwardOnly
@@ -116,7 +110,7 @@ spec:
                           nullable: true
                           type: boolean
                         id:
-                          description: Its name.
+                          description: Name of the action.
                           nullable: true
                           type: string
                         imageRewrite:
@@ -128,10 +122,10 @@ spec:
                               nullable: true
                               type: string
                             sourcePrefix:
-                              description: On the source cluster.
+                              description: The prefix on the source cluster.
                               type: string
                             targetPrefix:
-                              description: On the target cluster.
+                              description: The prefix on the target cluster.
                               type: string
                             unmatchedPolicy:
                               description: What happens to other images.
@@ -184,20 +178,20 @@ spec:
                     nullable: true
                     properties:
                       mappings:
-                        description: The pairs.
+                        description: The class pairs.
                         items:
                           description: A class on both clusters.
                           properties:
                             namespaces:
-                              description: Where the pair holds; every protected namespace if empty.
+                              description: Namespaces to which the pair applies. All protected namespaces if empty.
                               items:
                                 type: string
                               type: array
                             sourceClass:
-                              description: Its name on the source cluster.
+                              description: Name of the class on the source cluster.
                               type: string
                             targetClass:
-                              description: Its name on the target cluster.
+                              description: Name of the class on the target cluster.
                               type: string
                           required:
                           - sourceClass
@@ -205,9 +199,7 @@ spec:
                           type: object
                         type: array
                       strictTargetValidation:
-                        description: >-
-                          Fail before the restore if a class that is mapped to does not exist. Default
-                          false.
+                        description: Fail before the restore if a target class does not exist. Default false.
                         nullable: true
                         type: boolean
                       unmatchedPolicy:
@@ -222,12 +214,12 @@ spec:
                   modifierRuleSnapshot:
                     description: >-
                       Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they
-                      are used instead of both, except for `rewriteImage`.
+                      replace both, except for `rewriteImage`.
                     items:
                       description: A user's patch of restored objects.
                       properties:
                         applyTo:
-                          description: The restores that it applies to; all if empty.
+                          description: The restores to which the rule applies. All if empty.
                           items:
                             description: A kind of restore.
                             enum:
@@ -237,7 +229,7 @@ spec:
                             type: string
                           type: array
                         conditions:
-                          description: The objects that it applies to.
+                          description: The objects to which the rule applies.
                           properties:
                             groupResource:
                               description: "`services`, `deployments.apps`, or a glob."
@@ -295,7 +287,7 @@ spec:
                                     description: JSON pointer.
                                     type: string
                                   value:
-                                    description: Read like the value of a patch.
+                                    description: Parsed like the value of a patch.
                                     type: string
                                 required:
                                 - path
@@ -315,7 +307,7 @@ spec:
                           - groupResource
                           type: object
                         directionPolicy:
-                          description: "The directions that it applies in. Default Auto: both."
+                          description: "The directions in which the rule applies. Default Auto: both."
                           enum:
                           - Auto
                           - ForwardOnly
@@ -339,8 +331,8 @@ spec:
                           type: string
                         onConflict:
                           description: >-
-                            What happens if a rule of equal priority sets the same field otherwise. Default
-                            Fail.
+                            What happens if a rule of equal priority sets the same field to a different
+                            value. Default Fail.
                           enum:
                           - Fail
                           - Skip
@@ -366,7 +358,7 @@ spec:
                           - targetValue
                           type: object
                         priority:
-                          description: The higher one wins. Default 0.
+                          description: The rule with the higher priority wins. Default 0.
                           format: int32
                           maximum: 2147483647.0
                           minimum: -2147483648.0
@@ -377,7 +369,7 @@ spec:
                           nullable: true
                           properties:
                             mergePatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -415,7 +407,7 @@ spec:
                                 type: object
                               type: array
                             strategicPatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -433,7 +425,7 @@ spec:
                       type: object
                     type: array
                   modifierRuleSnapshotHash:
-                    description: Identifies the snapshot for the tool that made it. It is not checked.
+                    description: Identifies the snapshot for the tool that created it. It is not checked.
                     nullable: true
                     type: string
                   modifierRules:
@@ -442,7 +434,7 @@ spec:
                       description: A user's patch of restored objects.
                       properties:
                         applyTo:
-                          description: The restores that it applies to; all if empty.
+                          description: The restores to which the rule applies. All if empty.
                           items:
                             description: A kind of restore.
                             enum:
@@ -452,7 +444,7 @@ spec:
                             type: string
                           type: array
                         conditions:
-                          description: The objects that it applies to.
+                          description: The objects to which the rule applies.
                           properties:
                             groupResource:
                               description: "`services`, `deployments.apps`, or a glob."
@@ -510,7 +502,7 @@ spec:
                                     description: JSON pointer.
                                     type: string
                                   value:
-                                    description: Read like the value of a patch.
+                                    description: Parsed like the value of a patch.
                                     type: string
                                 required:
                                 - path
@@ -530,7 +522,7 @@ spec:
                           - groupResource
                           type: object
                         directionPolicy:
-                          description: "The directions that it applies in. Default Auto: both."
+                          description: "The directions in which the rule applies. Default Auto: both."
                           enum:
                           - Auto
                           - ForwardOnly
@@ -554,8 +546,8 @@ spec:
                           type: string
                         onConflict:
                           description: >-
-                            What happens if a rule of equal priority sets the same field otherwise. Default
-                            Fail.
+                            What happens if a rule of equal priority sets the same field to a different
+                            value. Default Fail.
                           enum:
                           - Fail
                           - Skip
@@ -581,7 +573,7 @@ spec:
                           - targetValue
                           type: object
                         priority:
-                          description: The higher one wins. Default 0.
+                          description: The rule with the higher priority wins. Default 0.
                           format: int32
                           maximum: 2147483647.0
                           minimum: -2147483648.0
@@ -592,7 +584,7 @@ spec:
                           nullable: true
                           properties:
                             mergePatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -630,7 +622,7 @@ spec:
                                 type: object
                               type: array
                             strategicPatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -662,12 +654,12 @@ spec:
                           type: string
                         type: array
                       excludedNamespaces:
-                        description: Not these namespaces.
+                        description: Namespaces to exclude.
                         items:
                           type: string
                         type: array
                       excludedResources:
-                        description: Not these resources.
+                        description: Resources to exclude.
                         items:
                           type: string
                         type: array
@@ -676,7 +668,7 @@ spec:
                         nullable: true
                         type: boolean
                       includedClusterScopedResources:
-                        description: "Not supported: a policy that sets it is refused."
+                        description: Not supported. A policy that sets it is rejected.
                         items:
                           type: string
                         type: array
@@ -745,20 +737,20 @@ spec:
                     nullable: true
                     properties:
                       mappings:
-                        description: The pairs.
+                        description: The class pairs.
                         items:
                           description: A class on both clusters.
                           properties:
                             namespaces:
-                              description: Where the pair holds; every protected namespace if empty.
+                              description: Namespaces to which the pair applies. All protected namespaces if empty.
                               items:
                                 type: string
                               type: array
                             sourceClass:
-                              description: Its name on the source cluster.
+                              description: Name of the class on the source cluster.
                               type: string
                             targetClass:
-                              description: Its name on the target cluster.
+                              description: Name of the class on the target cluster.
                               type: string
                           required:
                           - sourceClass
@@ -766,9 +758,7 @@ spec:
                           type: object
                         type: array
                       strictTargetValidation:
-                        description: >-
-                          Fail before the restore if a class that is mapped to does not exist. Default
-                          false.
+                        description: Fail before the restore if a target class does not exist. Default false.
                         nullable: true
                         type: boolean
                       unmatchedPolicy:
@@ -790,11 +780,13 @@ spec:
                 description: Accepts an instance that is neither Protected nor Active.
                 type: boolean
               targetCluster:
-                description: The cluster; the instance's secondary when absent. Never its primary.
+                description: >-
+                  The cluster to run on. Defaults to the instance's secondary. It cannot be the
+                  primary.
                 nullable: true
                 type: string
               veleroHooks:
-                description: In place of the instance's hooks. Only `dataRestore` may be set.
+                description: Overrides the instance's hooks. Only `dataRestore` may be set.
                 nullable: true
                 properties:
                   dataBackup:
@@ -815,21 +807,21 @@ spec:
             - message: set exactly one of spec.instanceName and spec.groupName
               rule: has(self.instanceName) != has(self.groupName)
           status:
-            description: How far a drill has come.
+            description: Progress of a drill.
             nullable: true
             properties:
               clusters:
-                description: The clusters on which it may have made namespaces.
+                description: The clusters on which the drill may have created namespaces.
                 items:
                   type: string
                 type: array
               completionTime:
-                description: When it completed or failed.
+                description: When the drill completed or failed.
                 format: date-time
                 nullable: true
                 type: string
               currentStep:
-                description: The operation's step at work.
+                description: The operation's current step.
                 enum:
                 - PreCheck
                 - PauseSchedules
@@ -851,27 +843,27 @@ spec:
                 nullable: true
                 type: string
               executionTime:
-                description: When it began to restore.
+                description: When the restore started.
                 format: date-time
                 nullable: true
                 type: string
               groupProgress:
-                description: The levels, of a group.
+                description: Progress of each level, for a group.
                 nullable: true
                 properties:
                   currentLevelIndex:
-                    description: The level at work, from 0.
+                    description: The current level, from 0.
                     format: int32
                     maximum: 2147483647.0
                     minimum: -2147483648.0
                     type: integer
                   levelStatuses:
-                    description: The levels as the group had them when the operation began.
+                    description: The group's levels when the operation started.
                     items:
                       description: One level of a group in an operation.
                       properties:
                         completionTime:
-                          description: When it ended.
+                          description: When the level ended.
                           format: date-time
                           nullable: true
                           type: string
@@ -881,23 +873,23 @@ spec:
                             type: string
                           type: array
                         index:
-                          description: Its place, from 0.
+                          description: Index of the level, from 0.
                           format: int32
                           maximum: 2147483647.0
                           minimum: -2147483648.0
                           type: integer
                         instances:
-                          description: Its members.
+                          description: Members of the level.
                           items:
                             type: string
                           type: array
                         startTime:
-                          description: When it began.
+                          description: When the level started.
                           format: date-time
                           nullable: true
                           type: string
                         state:
-                          description: Its state.
+                          description: State of the level.
                           enum:
                           - Pending
                           - Running
@@ -928,27 +920,27 @@ spec:
                   - ResourceOnly
                   - Mixed
                   type: string
-                description: The same for each instance.
+                description: The restore mode of each instance.
                 type: object
               message:
-                description: What it waits for, or how it ended.
+                description: Current progress, problem or result.
                 nullable: true
                 type: string
               observedRestart:
-                description: The last value of the annotation `restart-timestamp` that was followed.
+                description: The last processed value of the annotation `restart-timestamp`.
                 nullable: true
                 type: string
               operationName:
-                description: The DisasterOperation that runs it or cleans it up.
+                description: The DisasterOperation that runs or cleans up the drill.
                 nullable: true
                 type: string
               readyTime:
-                description: When it became Ready.
+                description: When the drill became Ready.
                 format: date-time
                 nullable: true
                 type: string
               reason:
-                description: Why it failed, in CamelCase.
+                description: Why the drill failed, in CamelCase.
                 nullable: true
                 type: string
               restoreMode:
@@ -965,7 +957,7 @@ spec:
                 nullable: true
                 type: string
               startTime:
-                description: When this run was first looked at.
+                description: When this run started.
                 format: date-time
                 nullable: true
                 type: string
@@ -985,19 +977,19 @@ spec:
               steps:
                 description: The operation's steps.
                 items:
-                  description: One step, and how it went.
+                  description: Status of one step.
                   properties:
                     completionTime:
-                      description: When it ended.
+                      description: When the step ended.
                       format: date-time
                       nullable: true
                       type: string
                     message:
-                      description: What it waits for, or how it ended.
+                      description: Result of the step.
                       nullable: true
                       type: string
                     name:
-                      description: Which step.
+                      description: Name of the step.
                       enum:
                       - PreCheck
                       - PauseSchedules
@@ -1017,12 +1009,12 @@ spec:
                       - Cleanup
                       type: string
                     startTime:
-                      description: When its last attempt began.
+                      description: When the last attempt started.
                       format: date-time
                       nullable: true
                       type: string
                     state:
-                      description: Its state.
+                      description: State of the step.
                       enum:
                       - Pending
                       - Running
@@ -1040,7 +1032,7 @@ spec:
                 nullable: true
                 type: string
               validationResults:
-                description: What was checked.
+                description: Results of the checks before the drill.
                 nullable: true
                 properties:
                   backupAvailable:
@@ -1049,11 +1041,11 @@ spec:
                     type: boolean
                   clusterReachable:
                     default: false
-                    description: The target cluster answers.
+                    description: The target cluster is reachable.
                     type: boolean
                   instanceValid:
                     default: false
-                    description: The instance may be drilled as asked.
+                    description: The instance is valid for this drill.
                     type: boolean
                   lastDataSyncTime:
                     description: End of the last data sync that succeeded.

@@ -27,29 +27,29 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Orders instances in levels. An operation on the group is done to one level
-          after the other.
+          Orders DisasterInstances in levels. An operation on the group runs level by
+          level.
         properties:
           spec:
             description: >-
-              Orders instances in levels. An operation on the group is done to one level
-              after the other.
+              Orders DisasterInstances in levels. An operation on the group runs level by
+              level.
             properties:
               levels:
                 description: >-
-                  Names of DisasterInstances, level 0 first. The members of a level go at the
-                  same time.
+                  Names of DisasterInstances, level 0 first. The members of a level run in
+                  parallel.
                 items:
                   items:
                     type: string
                   type: array
                 type: array
               policy:
-                description: How operations go through the levels.
+                description: How operations run through the levels.
                 nullable: true
                 properties:
                   failPolicy:
-                    description: Whether further members are begun after one has failed; `Stop` when absent.
+                    description: Whether further members start after one has failed. Default `Stop`.
                     enum:
                     - Stop
                     - Continue
@@ -57,25 +57,25 @@ spec:
                     nullable: true
                     type: string
                   parallelism:
-                    description: Most members at work at a time; no limit when absent or 0.
+                    description: Maximum number of members that run in parallel. No limit if absent or 0.
                     format: int32
                     maximum: 2147483647.0
                     minimum: 0.0
                     nullable: true
                     type: integer
                   retryPolicy:
-                    description: Retries of each member, unless the operation has its own.
+                    description: Retry policy of each member, unless the operation sets one.
                     nullable: true
                     properties:
                       maxRetries:
-                        description: Retries of all steps together; none when absent.
+                        description: Maximum number of retries across all steps. Default 0.
                         format: int32
                         maximum: 100.0
                         minimum: 0.0
                         nullable: true
                         type: integer
                       retryIntervalSeconds:
-                        description: Pause before a retry, in seconds; 5 when absent.
+                        description: Delay before a retry, in seconds. Default 5.
                         format: int32
                         maximum: 86400.0
                         minimum: 0.0
@@ -83,7 +83,7 @@ spec:
                         type: integer
                     type: object
                   timeoutMin:
-                    description: Time for each step of a member, in minutes, unless the operation has its own.
+                    description: Timeout of each step of a member, in minutes, unless the operation sets one.
                     format: int32
                     maximum: 1440.0
                     minimum: 0.0
@@ -94,7 +94,7 @@ spec:
             - levels
             type: object
           status:
-            description: What is known of a group.
+            description: Status of a group.
             nullable: true
             properties:
               conditions:
@@ -146,7 +146,7 @@ spec:
                   type: object
                 type: array
               message:
-                description: The same for a person.
+                description: What is wrong, and how to fix it.
                 nullable: true
                 type: string
               readyInstances:

@@ -37,10 +37,14 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: "Protects the namespaces of one application: keeps a standby of them on the other cluster of a DisasterConfig."
+        description: >-
+          Protects the namespaces of one application by keeping a standby on the other
+          cluster of a DisasterConfig.
         properties:
           spec:
-            description: "Protects the namespaces of one application: keeps a standby of them on the other cluster of a DisasterConfig."
+            description: >-
+              Protects the namespaces of one application by keeping a standby on the other
+              cluster of a DisasterConfig.
             properties:
               config:
                 description: Name of the DisasterConfig.
@@ -48,7 +52,7 @@ spec:
                 minLength: 1
                 type: string
               dataSyncPolicy:
-                description: DisasterPolicy of the data sync, in place of the config's.
+                description: DisasterPolicy of the data sync. Overrides the config's.
                 nullable: true
                 type: string
               labelSelector:
@@ -96,32 +100,32 @@ spec:
                     type: object
                 type: object
               namespaces:
-                description: The protected namespaces, each by its name. An empty list protects nothing.
+                description: Names of the protected namespaces. An empty list protects nothing.
                 items:
                   type: string
                 type: array
               operationTimeoutMinutes:
                 description: >-
-                  Time for one step of an operation, one backup or one restore, in minutes. 60
-                  unless the OperatorRuntimeConfig says otherwise.
+                  Timeout of one operation step, backup or restore, in minutes. Default 60, or as
+                  set in the OperatorRuntimeConfig.
                 format: int32
                 maximum: 1440.0
                 minimum: 1.0
                 nullable: true
                 type: integer
               podRestoreMethod:
-                description: How the standby is kept from running. Only `replica` exists.
+                description: How the standby is kept stopped. Only `replica` is supported.
                 nullable: true
                 type: string
                 x-kubernetes-validations:
                 - message: "spec.podRestoreMethod must be replica: no other method is implemented"
                   rule: self == 'replica' || self == ''
               resourceSyncPolicy:
-                description: DisasterPolicy of the resource sync, in place of the config's.
+                description: DisasterPolicy of the resource sync. Overrides the config's.
                 nullable: true
                 type: string
               restorePolicy:
-                description: How objects are changed on their way to the standby.
+                description: How objects are changed when they are restored on the standby.
                 nullable: true
                 properties:
                   bulkModifierActions:
@@ -132,14 +136,14 @@ spec:
                       description: An edit of every object that has a value, a key or an image.
                       properties:
                         action:
-                          description: What is done.
+                          description: Type of the action.
                           enum:
                           - replaceExactValue
                           - removeKey
                           - rewriteImage
                           type: string
                         applyTo:
-                          description: The restores that it applies to.
+                          description: The restores to which the action applies.
                           items:
                             description: A kind of restore.
                             enum:
@@ -149,7 +153,7 @@ spec:
                             type: string
                           type: array
                         directionPolicy:
-                          description: The directions that it applies in.
+                          description: The directions in which the action applies.
                           enum:
                           - Auto
                           - ForwardOnly
@@ -162,7 +166,7 @@ spec:
                           nullable: true
                           type: boolean
                         id:
-                          description: Its name.
+                          description: Name of the action.
                           nullable: true
                           type: string
                         imageRewrite:
@@ -174,10 +178,10 @@ spec:
                               nullable: true
                               type: string
                             sourcePrefix:
-                              description: On the source cluster.
+                              description: The prefix on the source cluster.
                               type: string
                             targetPrefix:
-                              description: On the target cluster.
+                              description: The prefix on the target cluster.
                               type: string
                             unmatchedPolicy:
                               description: What happens to other images.
@@ -230,20 +234,20 @@ spec:
                     nullable: true
                     properties:
                       mappings:
-                        description: The pairs.
+                        description: The class pairs.
                         items:
                           description: A class on both clusters.
                           properties:
                             namespaces:
-                              description: Where the pair holds; every protected namespace if empty.
+                              description: Namespaces to which the pair applies. All protected namespaces if empty.
                               items:
                                 type: string
                               type: array
                             sourceClass:
-                              description: Its name on the source cluster.
+                              description: Name of the class on the source cluster.
                               type: string
                             targetClass:
-                              description: Its name on the target cluster.
+                              description: Name of the class on the target cluster.
                               type: string
                           required:
                           - sourceClass
@@ -251,9 +255,7 @@ spec:
                           type: object
                         type: array
                       strictTargetValidation:
-                        description: >-
-                          Fail before the restore if a class that is mapped to does not exist. Default
-                          false.
+                        description: Fail before the restore if a target class does not exist. Default false.
                         nullable: true
                         type: boolean
                       unmatchedPolicy:
@@ -268,12 +270,12 @@ spec:
                   modifierRuleSnapshot:
                     description: >-
                       Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they
-                      are used instead of both, except for `rewriteImage`.
+                      replace both, except for `rewriteImage`.
                     items:
                       description: A user's patch of restored objects.
                       properties:
                         applyTo:
-                          description: The restores that it applies to; all if empty.
+                          description: The restores to which the rule applies. All if empty.
                           items:
                             description: A kind of restore.
                             enum:
@@ -283,7 +285,7 @@ spec:
                             type: string
                           type: array
                         conditions:
-                          description: The objects that it applies to.
+                          description: The objects to which the rule applies.
                           properties:
                             groupResource:
                               description: "`services`, `deployments.apps`, or a glob."
@@ -341,7 +343,7 @@ spec:
                                     description: JSON pointer.
                                     type: string
                                   value:
-                                    description: Read like the value of a patch.
+                                    description: Parsed like the value of a patch.
                                     type: string
                                 required:
                                 - path
@@ -361,7 +363,7 @@ spec:
                           - groupResource
                           type: object
                         directionPolicy:
-                          description: "The directions that it applies in. Default Auto: both."
+                          description: "The directions in which the rule applies. Default Auto: both."
                           enum:
                           - Auto
                           - ForwardOnly
@@ -385,8 +387,8 @@ spec:
                           type: string
                         onConflict:
                           description: >-
-                            What happens if a rule of equal priority sets the same field otherwise. Default
-                            Fail.
+                            What happens if a rule of equal priority sets the same field to a different
+                            value. Default Fail.
                           enum:
                           - Fail
                           - Skip
@@ -412,7 +414,7 @@ spec:
                           - targetValue
                           type: object
                         priority:
-                          description: The higher one wins. Default 0.
+                          description: The rule with the higher priority wins. Default 0.
                           format: int32
                           maximum: 2147483647.0
                           minimum: -2147483648.0
@@ -423,7 +425,7 @@ spec:
                           nullable: true
                           properties:
                             mergePatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -461,7 +463,7 @@ spec:
                                 type: object
                               type: array
                             strategicPatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -479,7 +481,7 @@ spec:
                       type: object
                     type: array
                   modifierRuleSnapshotHash:
-                    description: Identifies the snapshot for the tool that made it. It is not checked.
+                    description: Identifies the snapshot for the tool that created it. It is not checked.
                     nullable: true
                     type: string
                   modifierRules:
@@ -488,7 +490,7 @@ spec:
                       description: A user's patch of restored objects.
                       properties:
                         applyTo:
-                          description: The restores that it applies to; all if empty.
+                          description: The restores to which the rule applies. All if empty.
                           items:
                             description: A kind of restore.
                             enum:
@@ -498,7 +500,7 @@ spec:
                             type: string
                           type: array
                         conditions:
-                          description: The objects that it applies to.
+                          description: The objects to which the rule applies.
                           properties:
                             groupResource:
                               description: "`services`, `deployments.apps`, or a glob."
@@ -556,7 +558,7 @@ spec:
                                     description: JSON pointer.
                                     type: string
                                   value:
-                                    description: Read like the value of a patch.
+                                    description: Parsed like the value of a patch.
                                     type: string
                                 required:
                                 - path
@@ -576,7 +578,7 @@ spec:
                           - groupResource
                           type: object
                         directionPolicy:
-                          description: "The directions that it applies in. Default Auto: both."
+                          description: "The directions in which the rule applies. Default Auto: both."
                           enum:
                           - Auto
                           - ForwardOnly
@@ -600,8 +602,8 @@ spec:
                           type: string
                         onConflict:
                           description: >-
-                            What happens if a rule of equal priority sets the same field otherwise. Default
-                            Fail.
+                            What happens if a rule of equal priority sets the same field to a different
+                            value. Default Fail.
                           enum:
                           - Fail
                           - Skip
@@ -627,7 +629,7 @@ spec:
                           - targetValue
                           type: object
                         priority:
-                          description: The higher one wins. Default 0.
+                          description: The rule with the higher priority wins. Default 0.
                           format: int32
                           maximum: 2147483647.0
                           minimum: -2147483648.0
@@ -638,7 +640,7 @@ spec:
                           nullable: true
                           properties:
                             mergePatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -676,7 +678,7 @@ spec:
                                 type: object
                               type: array
                             strategicPatches:
-                              description: "Reserved: a rule that sets it is refused."
+                              description: Reserved. A rule that sets it is rejected.
                               items:
                                 description: A merge patch.
                                 properties:
@@ -708,12 +710,12 @@ spec:
                           type: string
                         type: array
                       excludedNamespaces:
-                        description: Not these namespaces.
+                        description: Namespaces to exclude.
                         items:
                           type: string
                         type: array
                       excludedResources:
-                        description: Not these resources.
+                        description: Resources to exclude.
                         items:
                           type: string
                         type: array
@@ -722,7 +724,7 @@ spec:
                         nullable: true
                         type: boolean
                       includedClusterScopedResources:
-                        description: "Not supported: a policy that sets it is refused."
+                        description: Not supported. A policy that sets it is rejected.
                         items:
                           type: string
                         type: array
@@ -791,20 +793,20 @@ spec:
                     nullable: true
                     properties:
                       mappings:
-                        description: The pairs.
+                        description: The class pairs.
                         items:
                           description: A class on both clusters.
                           properties:
                             namespaces:
-                              description: Where the pair holds; every protected namespace if empty.
+                              description: Namespaces to which the pair applies. All protected namespaces if empty.
                               items:
                                 type: string
                               type: array
                             sourceClass:
-                              description: Its name on the source cluster.
+                              description: Name of the class on the source cluster.
                               type: string
                             targetClass:
-                              description: Its name on the target cluster.
+                              description: Name of the class on the target cluster.
                               type: string
                           required:
                           - sourceClass
@@ -812,9 +814,7 @@ spec:
                           type: object
                         type: array
                       strictTargetValidation:
-                        description: >-
-                          Fail before the restore if a class that is mapped to does not exist. Default
-                          false.
+                        description: Fail before the restore if a target class does not exist. Default false.
                         nullable: true
                         type: boolean
                       unmatchedPolicy:
@@ -852,13 +852,13 @@ spec:
             - config
             type: object
           status:
-            description: What is known of a DisasterInstance.
+            description: Status of a DisasterInstance.
             nullable: true
             properties:
               availableOperations:
-                description: The operations that make sense now.
+                description: The operations that apply in the current state.
                 items:
-                  description: What an operation does.
+                  description: Type of an operation.
                   enum:
                   - failover
                   - reprotect
@@ -923,14 +923,14 @@ spec:
                   type: object
                 type: array
               currentOperation:
-                description: The one operation that may act on the instance now.
+                description: The only operation that may currently act on the instance.
                 nullable: true
                 properties:
                   name:
-                    description: Its name.
+                    description: Name of the operation.
                     type: string
                   operationType:
-                    description: What it does.
+                    description: Type of the operation.
                     enum:
                     - failover
                     - reprotect
@@ -946,7 +946,7 @@ spec:
                     - drill-cleanup
                     type: string
                   uid:
-                    description: Its UID.
+                    description: UID of the operation.
                     type: string
                 required:
                 - name
@@ -983,7 +983,7 @@ spec:
                 nullable: true
                 type: string
               lastStableFsmState:
-                description: "In `ConfigError`: the state before it."
+                description: "In `ConfigError`: the previous state."
                 enum:
                 - Pending
                 - Initializing
@@ -998,7 +998,7 @@ spec:
                 nullable: true
                 type: string
               message:
-                description: The same for a person.
+                description: The current state or problem, and what to do next.
                 nullable: true
                 type: string
               primaryCluster:
@@ -1006,7 +1006,7 @@ spec:
                 nullable: true
                 type: string
               reason:
-                description: Why it is not protected, in CamelCase.
+                description: Why the instance is not protected, in CamelCase.
                 nullable: true
                 type: string
               resourceSyncName:
@@ -1015,25 +1015,23 @@ spec:
                 type: string
               rpo:
                 description: >-
-                  What a loss of the primary cluster would cost. Absent while the standby has no
-                  recovery point.
+                  How much data would be lost with the primary cluster. Absent while the standby
+                  has no recovery point.
                 nullable: true
                 properties:
                   lastSeconds:
-                    description: >-
-                      The age that the recovery point before it had reached when it was replaced, in
-                      seconds.
+                    description: Age of the previous recovery point when it was replaced, in seconds.
                     format: int64
                     nullable: true
                     type: integer
                   recoveryPoint:
-                    description: The standby holds what was written before this moment. Its age is the RPO now.
+                    description: The standby holds all data written before this time. Its age is the current RPO.
                     format: date-time
                     type: string
                   trend:
                     description: >-
-                      The newer half of these ages against the older half. Absent with fewer than
-                      four.
+                      Compares the newer half of these ages with the older half. Absent with fewer
+                      than four values.
                     enum:
                     - Improving
                     - Stable
@@ -1042,7 +1040,7 @@ spec:
                     nullable: true
                     type: string
                   worstSeconds:
-                    description: The greatest such age in the sync's history, in seconds.
+                    description: Maximum of that age in the sync history, in seconds.
                     format: int64
                     nullable: true
                     type: integer
@@ -1051,8 +1049,8 @@ spec:
                 type: object
               scopeChangeTime:
                 description: >-
-                  When they were last changed, or the secondary cluster was replaced. Only a sync
-                  that began later counts.
+                  When the namespaces or selector last changed, or the secondary cluster was
+                  replaced. Only syncs that started later count.
                 format: date-time
                 nullable: true
                 type: string
@@ -1074,9 +1072,7 @@ spec:
                 nullable: true
                 type: string
               standbyUnlockTime:
-                description: >-
-                  When the last lock ended. Only a sync that began later shows what the standby
-                  holds.
+                description: When the last lock ended. Only syncs that started later describe the standby.
                 format: date-time
                 nullable: true
                 type: string

@@ -23,31 +23,31 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: "Deprecated, without effect: use a DisasterOperation."
+        description: Deprecated and has no effect. Use a DisasterOperation.
         properties:
           spec:
-            description: "Deprecated, without effect: use a DisasterOperation."
+            description: Deprecated and has no effect. Use a DisasterOperation.
             properties:
               disasterBackup:
                 description: The DisasterBackup.
                 type: string
               scheduleType:
-                description: When it ran.
+                description: When the job ran.
                 nullable: true
                 type: string
               syncType:
-                description: What it copied.
+                description: What the job copied.
                 nullable: true
                 type: string
             required:
             - disasterBackup
             type: object
           status:
-            description: What an earlier operator wrote.
+            description: Status written by an earlier operator.
             nullable: true
             properties:
               phase:
-                description: Its last phase.
+                description: The last phase.
                 nullable: true
                 type: string
             type: object

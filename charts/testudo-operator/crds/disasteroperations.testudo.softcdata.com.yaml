@@ -36,25 +36,25 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Does one thing, once, to a DisasterInstance or to each member of a
-          DisasterGroup. Its switches may be changed while it runs.
+          Runs one operation, once, on a DisasterInstance or on each member of a
+          DisasterGroup. You can change its options while it runs.
         properties:
           spec:
             description: >-
-              Does one thing, once, to a DisasterInstance or to each member of a
-              DisasterGroup. Its switches may be changed while it runs.
+              Runs one operation, once, on a DisasterInstance or on each member of a
+              DisasterGroup. You can change its options while it runs.
             properties:
               allowIncompleteStandby:
                 default: false
-                description: "The last resort: a failover starts the application on volumes that hold no complete backup."
+                description: "Last resort: lets a failover start the application on volumes that hold no complete backup."
                 type: boolean
               directive:
-                description: Holds a drill back until it is confirmed.
+                description: Holds a drill until it is confirmed.
                 nullable: true
                 properties:
                   confirmed:
                     default: false
-                    description: While false, the drill does not begin.
+                    description: The drill does not start while this is false.
                     type: boolean
                 type: object
               drillConfig:
@@ -64,12 +64,10 @@ spec:
                   namespaceMapping:
                     additionalProperties:
                       type: string
-                    description: Protected namespace to the drill's namespace.
+                    description: Maps each protected namespace to a namespace for the drill.
                     type: object
                   restorePolicy:
-                    description: >-
-                      In place of the instance's policy, except for its rules that name `drill` in
-                      `applyTo`.
+                    description: Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
                     nullable: true
                     properties:
                       bulkModifierActions:
@@ -80,14 +78,14 @@ spec:
                           description: An edit of every object that has a value, a key or an image.
                           properties:
                             action:
-                              description: What is done.
+                              description: Type of the action.
                               enum:
                               - replaceExactValue
                               - removeKey
                               - rewriteImage
                               type: string
                             applyTo:
-                              description: The restores that it applies to.
+                              description: The restores to which the action applies.
                               items:
                                 description: A kind of restore.
                                 enum:
@@ -97,7 +95,7 @@ spec:
                                 type: string
                               type: array
                             directionPolicy:
-                              description: The directions that it applies in.
+                              description: The directions in which the action applies.
                               enum:
                               - Auto
                               - ForwardOnly
@@ -110,7 +108,7 @@ spec:
                               nullable: true
                               type: boolean
                             id:
-                              description: Its name.
+                              description: Name of the action.
                               nullable: true
                               type: string
                             imageRewrite:
@@ -122,10 +120,10 @@ spec:
                                   nullable: true
                                   type: string
                                 sourcePrefix:
-                                  description: On the source cluster.
+                                  description: The prefix on the source cluster.
                                   type: string
                                 targetPrefix:
-                                  description: On the target cluster.
+                                  description: The prefix on the target cluster.
                                   type: string
                                 unmatchedPolicy:
                                   description: What happens to other images.
@@ -178,20 +176,20 @@ spec:
                         nullable: true
                         properties:
                           mappings:
-                            description: The pairs.
+                            description: The class pairs.
                             items:
                               description: A class on both clusters.
                               properties:
                                 namespaces:
-                                  description: Where the pair holds; every protected namespace if empty.
+                                  description: Namespaces to which the pair applies. All protected namespaces if empty.
                                   items:
                                     type: string
                                   type: array
                                 sourceClass:
-                                  description: Its name on the source cluster.
+                                  description: Name of the class on the source cluster.
                                   type: string
                                 targetClass:
-                                  description: Its name on the target cluster.
+                                  description: Name of the class on the target cluster.
                                   type: string
                               required:
                               - sourceClass
@@ -199,9 +197,7 @@ spec:
                               type: object
                             type: array
                           strictTargetValidation:
-                            description: >-
-                              Fail before the restore if a class that is mapped to does not exist. Default
-                              false.
+                            description: Fail before the restore if a target class does not exist. Default false.
                             nullable: true
                             type: boolean
                           unmatchedPolicy:
@@ -216,12 +212,12 @@ spec:
                       modifierRuleSnapshot:
                         description: >-
                           Rules expanded from `bulkModifierActions` and `modifierRules`. If present, they
-                          are used instead of both, except for `rewriteImage`.
+                          replace both, except for `rewriteImage`.
                         items:
                           description: A user's patch of restored objects.
                           properties:
                             applyTo:
-                              description: The restores that it applies to; all if empty.
+                              description: The restores to which the rule applies. All if empty.
                               items:
                                 description: A kind of restore.
                                 enum:
@@ -231,7 +227,7 @@ spec:
                                 type: string
                               type: array
                             conditions:
-                              description: The objects that it applies to.
+                              description: The objects to which the rule applies.
                               properties:
                                 groupResource:
                                   description: "`services`, `deployments.apps`, or a glob."
@@ -289,7 +285,7 @@ spec:
                                         description: JSON pointer.
                                         type: string
                                       value:
-                                        description: Read like the value of a patch.
+                                        description: Parsed like the value of a patch.
                                         type: string
                                     required:
                                     - path
@@ -309,7 +305,7 @@ spec:
                               - groupResource
                               type: object
                             directionPolicy:
-                              description: "The directions that it applies in. Default Auto: both."
+                              description: "The directions in which the rule applies. Default Auto: both."
                               enum:
                               - Auto
                               - ForwardOnly
@@ -333,8 +329,8 @@ spec:
                               type: string
                             onConflict:
                               description: >-
-                                What happens if a rule of equal priority sets the same field otherwise. Default
-                                Fail.
+                                What happens if a rule of equal priority sets the same field to a different
+                                value. Default Fail.
                               enum:
                               - Fail
                               - Skip
@@ -360,7 +356,7 @@ spec:
                               - targetValue
                               type: object
                             priority:
-                              description: The higher one wins. Default 0.
+                              description: The rule with the higher priority wins. Default 0.
                               format: int32
                               maximum: 2147483647.0
                               minimum: -2147483648.0
@@ -371,7 +367,7 @@ spec:
                               nullable: true
                               properties:
                                 mergePatches:
-                                  description: "Reserved: a rule that sets it is refused."
+                                  description: Reserved. A rule that sets it is rejected.
                                   items:
                                     description: A merge patch.
                                     properties:
@@ -409,7 +405,7 @@ spec:
                                     type: object
                                   type: array
                                 strategicPatches:
-                                  description: "Reserved: a rule that sets it is refused."
+                                  description: Reserved. A rule that sets it is rejected.
                                   items:
                                     description: A merge patch.
                                     properties:
@@ -427,7 +423,7 @@ spec:
                           type: object
                         type: array
                       modifierRuleSnapshotHash:
-                        description: Identifies the snapshot for the tool that made it. It is not checked.
+                        description: Identifies the snapshot for the tool that created it. It is not checked.
                         nullable: true
                         type: string
                       modifierRules:
@@ -436,7 +432,7 @@ spec:
                           description: A user's patch of restored objects.
                           properties:
                             applyTo:
-                              description: The restores that it applies to; all if empty.
+                              description: The restores to which the rule applies. All if empty.
                               items:
                                 description: A kind of restore.
                                 enum:
@@ -446,7 +442,7 @@ spec:
                                 type: string
                               type: array
                             conditions:
-                              description: The objects that it applies to.
+                              description: The objects to which the rule applies.
                               properties:
                                 groupResource:
                                   description: "`services`, `deployments.apps`, or a glob."
@@ -504,7 +500,7 @@ spec:
                                         description: JSON pointer.
                                         type: string
                                       value:
-                                        description: Read like the value of a patch.
+                                        description: Parsed like the value of a patch.
                                         type: string
                                     required:
                                     - path
@@ -524,7 +520,7 @@ spec:
                               - groupResource
                               type: object
                             directionPolicy:
-                              description: "The directions that it applies in. Default Auto: both."
+                              description: "The directions in which the rule applies. Default Auto: both."
                               enum:
                               - Auto
                               - ForwardOnly
@@ -548,8 +544,8 @@ spec:
                               type: string
                             onConflict:
                               description: >-
-                                What happens if a rule of equal priority sets the same field otherwise. Default
-                                Fail.
+                                What happens if a rule of equal priority sets the same field to a different
+                                value. Default Fail.
                               enum:
                               - Fail
                               - Skip
@@ -575,7 +571,7 @@ spec:
                               - targetValue
                               type: object
                             priority:
-                              description: The higher one wins. Default 0.
+                              description: The rule with the higher priority wins. Default 0.
                               format: int32
                               maximum: 2147483647.0
                               minimum: -2147483648.0
@@ -586,7 +582,7 @@ spec:
                               nullable: true
                               properties:
                                 mergePatches:
-                                  description: "Reserved: a rule that sets it is refused."
+                                  description: Reserved. A rule that sets it is rejected.
                                   items:
                                     description: A merge patch.
                                     properties:
@@ -624,7 +620,7 @@ spec:
                                     type: object
                                   type: array
                                 strategicPatches:
-                                  description: "Reserved: a rule that sets it is refused."
+                                  description: Reserved. A rule that sets it is rejected.
                                   items:
                                     description: A merge patch.
                                     properties:
@@ -656,12 +652,12 @@ spec:
                               type: string
                             type: array
                           excludedNamespaces:
-                            description: Not these namespaces.
+                            description: Namespaces to exclude.
                             items:
                               type: string
                             type: array
                           excludedResources:
-                            description: Not these resources.
+                            description: Resources to exclude.
                             items:
                               type: string
                             type: array
@@ -670,7 +666,7 @@ spec:
                             nullable: true
                             type: boolean
                           includedClusterScopedResources:
-                            description: "Not supported: a policy that sets it is refused."
+                            description: Not supported. A policy that sets it is rejected.
                             items:
                               type: string
                             type: array
@@ -739,20 +735,20 @@ spec:
                         nullable: true
                         properties:
                           mappings:
-                            description: The pairs.
+                            description: The class pairs.
                             items:
                               description: A class on both clusters.
                               properties:
                                 namespaces:
-                                  description: Where the pair holds; every protected namespace if empty.
+                                  description: Namespaces to which the pair applies. All protected namespaces if empty.
                                   items:
                                     type: string
                                   type: array
                                 sourceClass:
-                                  description: Its name on the source cluster.
+                                  description: Name of the class on the source cluster.
                                   type: string
                                 targetClass:
-                                  description: Its name on the target cluster.
+                                  description: Name of the class on the target cluster.
                                   type: string
                               required:
                               - sourceClass
@@ -760,9 +756,7 @@ spec:
                               type: object
                             type: array
                           strictTargetValidation:
-                            description: >-
-                              Fail before the restore if a class that is mapped to does not exist. Default
-                              false.
+                            description: Fail before the restore if a target class does not exist. Default false.
                             nullable: true
                             type: boolean
                           unmatchedPolicy:
@@ -784,11 +778,11 @@ spec:
                     description: Accepts an instance that is neither Protected nor Active.
                     type: boolean
                   targetCluster:
-                    description: The cluster; the instance's secondary when absent.
+                    description: The cluster to run on. Defaults to the instance's secondary.
                     nullable: true
                     type: string
                   veleroHooks:
-                    description: In place of the instance's hooks. Only `dataRestore` may be set.
+                    description: Overrides the instance's hooks. Only `dataRestore` may be set.
                     nullable: true
                     properties:
                       dataBackup:
@@ -804,8 +798,8 @@ spec:
               force:
                 default: false
                 description: >-
-                  Goes on when the cluster that the application leaves cannot be synced or
-                  stopped. Both are still tried.
+                  Continues if the cluster that the application leaves cannot be synced or
+                  stopped. Both are still attempted.
                 type: boolean
               groupName:
                 description: The group, in the same namespace.
@@ -820,7 +814,7 @@ spec:
                 nullable: true
                 type: string
               operationType:
-                description: What is done.
+                description: The operation to run.
                 enum:
                 - failover
                 - reprotect
@@ -836,18 +830,18 @@ spec:
                 - drill-cleanup
                 type: string
               retryPolicy:
-                description: Whether a step that failed is tried again.
+                description: Retries of failed steps.
                 nullable: true
                 properties:
                   maxRetries:
-                    description: Retries of all steps together; none when absent.
+                    description: Maximum number of retries across all steps. Default 0.
                     format: int32
                     maximum: 100.0
                     minimum: 0.0
                     nullable: true
                     type: integer
                   retryIntervalSeconds:
-                    description: Pause before a retry, in seconds; 5 when absent.
+                    description: Delay before a retry, in seconds. Default 5.
                     format: int32
                     maximum: 86400.0
                     minimum: 0.0
@@ -856,18 +850,18 @@ spec:
                 type: object
               skipFinalSync:
                 default: false
-                description: Leaves out the step `FinalSync`.
+                description: Skips the step `FinalSync`.
                 type: boolean
               skipPodReadyCheck:
-                description: Does not wait for ready pods; in place of the instance's setting.
+                description: Skips waiting for ready pods. Overrides the instance's setting.
                 nullable: true
                 type: boolean
               skipScaleDownSource:
                 default: false
-                description: A failover leaves the application running on the source.
+                description: Makes a failover leave the application running on the source.
                 type: boolean
               timeoutMinutes:
-                description: Time for each step, in minutes; the instance's when absent or 0.
+                description: Timeout of each step, in minutes. Defaults to the instance's if absent or 0.
                 format: int32
                 maximum: 1440.0
                 minimum: 0.0
@@ -875,7 +869,7 @@ spec:
                 type: integer
               waitUntilReady:
                 default: false
-                description: "The older spelling of `skipPodReadyCheck: false`."
+                description: "Legacy form of `skipPodReadyCheck: false`."
                 type: boolean
             required:
             - operationType
@@ -886,7 +880,7 @@ spec:
             - message: "operationType, instanceName and groupName are immutable: create another DisasterOperation"
               rule: "self.operationType == oldSelf.operationType && (has(self.instanceName) ? has(oldSelf.instanceName) && self.instanceName == oldSelf.instanceName : has(self.groupName) && has(oldSelf.groupName) && self.groupName == oldSelf.groupName)"
           status:
-            description: How far an operation has come.
+            description: Progress of an operation.
             nullable: true
             properties:
               autoCancelCompletionTime:
@@ -895,7 +889,7 @@ spec:
                 nullable: true
                 type: string
               autoCancelCurrentStep:
-                description: The rollback's step at work.
+                description: The rollback's current step.
                 enum:
                 - PreCheck
                 - PauseSchedules
@@ -917,7 +911,7 @@ spec:
                 nullable: true
                 type: string
               autoCancelMode:
-                description: How it rolls back.
+                description: How the failover is rolled back.
                 enum:
                 - DirectRollback
                 - CancelPath
@@ -925,7 +919,7 @@ spec:
                 nullable: true
                 type: string
               autoCancelReason:
-                description: What that step failed with.
+                description: The error of that step.
                 nullable: true
                 type: string
               autoCancelStatus:
@@ -941,19 +935,19 @@ spec:
               autoCancelSteps:
                 description: The rollback's steps.
                 items:
-                  description: One step, and how it went.
+                  description: Status of one step.
                   properties:
                     completionTime:
-                      description: When it ended.
+                      description: When the step ended.
                       format: date-time
                       nullable: true
                       type: string
                     message:
-                      description: What it waits for, or how it ended.
+                      description: Result of the step.
                       nullable: true
                       type: string
                     name:
-                      description: Which step.
+                      description: Name of the step.
                       enum:
                       - PreCheck
                       - PauseSchedules
@@ -973,12 +967,12 @@ spec:
                       - Cleanup
                       type: string
                     startTime:
-                      description: When its last attempt began.
+                      description: When the last attempt started.
                       format: date-time
                       nullable: true
                       type: string
                     state:
-                      description: Its state.
+                      description: State of the step.
                       enum:
                       - Pending
                       - Running
@@ -992,7 +986,7 @@ spec:
                   type: object
                 type: array
               autoCancelTriggerStep:
-                description: The step whose failure began it.
+                description: The step whose failure triggered the rollback.
                 enum:
                 - PreCheck
                 - PauseSchedules
@@ -1018,12 +1012,12 @@ spec:
                 description: Whether a failed failover is or was rolled back.
                 type: boolean
               autoCancelTriggeredAt:
-                description: When the rollback began.
+                description: When the rollback started.
                 format: date-time
                 nullable: true
                 type: string
               completionTime:
-                description: When it ended.
+                description: When the operation ended.
                 format: date-time
                 nullable: true
                 type: string
@@ -1076,7 +1070,7 @@ spec:
                   type: object
                 type: array
               currentStep:
-                description: The step at work, or the one that failed.
+                description: The current step, or the one that failed.
                 enum:
                 - PreCheck
                 - PauseSchedules
@@ -1102,22 +1096,22 @@ spec:
                 nullable: true
                 type: string
               groupStatus:
-                description: The levels, of an operation on a group.
+                description: Progress of each level, for an operation on a group.
                 nullable: true
                 properties:
                   currentLevelIndex:
-                    description: The level at work, from 0.
+                    description: The current level, from 0.
                     format: int32
                     maximum: 2147483647.0
                     minimum: -2147483648.0
                     type: integer
                   levelStatuses:
-                    description: The levels as the group had them when the operation began.
+                    description: The group's levels when the operation started.
                     items:
                       description: One level of a group in an operation.
                       properties:
                         completionTime:
-                          description: When it ended.
+                          description: When the level ended.
                           format: date-time
                           nullable: true
                           type: string
@@ -1127,23 +1121,23 @@ spec:
                             type: string
                           type: array
                         index:
-                          description: Its place, from 0.
+                          description: Index of the level, from 0.
                           format: int32
                           maximum: 2147483647.0
                           minimum: -2147483648.0
                           type: integer
                         instances:
-                          description: Its members.
+                          description: Members of the level.
                           items:
                             type: string
                           type: array
                         startTime:
-                          description: When it began.
+                          description: When the level started.
                           format: date-time
                           nullable: true
                           type: string
                         state:
-                          description: Its state.
+                          description: State of the level.
                           enum:
                           - Pending
                           - Running
@@ -1168,23 +1162,23 @@ spec:
                 type: object
               manualInterventionRequired:
                 default: false
-                description: "It ended halfway: a person must choose where the application shall run."
+                description: The operation stopped halfway. You must choose where the application runs.
                 type: boolean
               message:
-                description: What it waits for, or how it ended.
+                description: Current progress, problem or result.
                 nullable: true
                 type: string
               nextRetryTime:
-                description: When the step that failed is tried again.
+                description: When the failed step is retried.
                 format: date-time
                 nullable: true
                 type: string
               reason:
-                description: Why it failed, in CamelCase.
+                description: Why the operation failed, in CamelCase.
                 nullable: true
                 type: string
               recoveryPoint:
-                description: The application starts with what was written before this moment.
+                description: The application starts with the data written before this time.
                 format: date-time
                 nullable: true
                 type: string
@@ -1195,8 +1189,8 @@ spec:
               resumed:
                 default: false
                 description: >-
-                  Whether it carries on what an earlier failover left halfway. Such a failover is
-                  not rolled back.
+                  Whether this failover continues an earlier one that stopped halfway. Such a
+                  failover is not rolled back.
                 type: boolean
               retryCount:
                 description: Retries so far.
@@ -1206,7 +1200,7 @@ spec:
                 nullable: true
                 type: integer
               roleStatus:
-                description: The roles as it has left them so far.
+                description: The roles that the operation has set so far.
                 nullable: true
                 properties:
                   primaryCluster:
@@ -1230,14 +1224,16 @@ spec:
                 type: object
               schedulesWerePaused:
                 default: false
-                description: Whether the schedules were paused when it began. A rollback then leaves them so.
+                description: >-
+                  Whether the schedules were paused when the operation started. A rollback then
+                  leaves them paused.
                 type: boolean
               sourceCluster:
-                description: "The cluster that the steps call source: the primary when it began; for an undo, the former primary."
+                description: "The source cluster: the primary when the operation started. For an undo, the former primary."
                 nullable: true
                 type: string
               startTime:
-                description: When it began.
+                description: When the operation started.
                 format: date-time
                 nullable: true
                 type: string
@@ -1254,19 +1250,19 @@ spec:
               steps:
                 description: All steps, in order.
                 items:
-                  description: One step, and how it went.
+                  description: Status of one step.
                   properties:
                     completionTime:
-                      description: When it ended.
+                      description: When the step ended.
                       format: date-time
                       nullable: true
                       type: string
                     message:
-                      description: What it waits for, or how it ended.
+                      description: Result of the step.
                       nullable: true
                       type: string
                     name:
-                      description: Which step.
+                      description: Name of the step.
                       enum:
                       - PreCheck
                       - PauseSchedules
@@ -1286,12 +1282,12 @@ spec:
                       - Cleanup
                       type: string
                     startTime:
-                      description: When its last attempt began.
+                      description: When the last attempt started.
                       format: date-time
                       nullable: true
                       type: string
                     state:
-                      description: Its state.
+                      description: State of the step.
                       enum:
                       - Pending
                       - Running
@@ -1305,7 +1301,7 @@ spec:
                   type: object
                 type: array
               targetCluster:
-                description: The cluster that the steps call target.
+                description: The target cluster.
                 nullable: true
                 type: string
               unreachableSince:
@@ -1316,7 +1312,9 @@ spec:
                     package offers.
                   format: date-time
                   type: string
-                description: For each cluster that the step cannot read, since when.
+                description: >-
+                  For each cluster that the step cannot read, the time since which it has been
+                  unreachable.
                 type: object
             type: object
         required:

@@ -42,7 +42,7 @@ spec:
             description: A schedule for DataSyncs, ResourceSyncs or AppBackups.
             properties:
               description:
-                description: For people.
+                description: Free-form description.
                 nullable: true
                 type: string
               schedule:
@@ -51,12 +51,12 @@ spec:
                 minLength: 1
                 type: string
               startTime:
-                description: Nothing is scheduled before this moment.
+                description: Nothing is scheduled before this time.
                 format: date-time
                 nullable: true
                 type: string
               state:
-                description: Disabled schedules nothing.
+                description: A Disabled policy schedules nothing.
                 enum:
                 - Enabled
                 - Disabled
@@ -66,12 +66,12 @@ spec:
                 nullable: true
                 type: string
               ttl:
-                description: How long backups are kept, such as 72h. For AutoBackup only.
+                description: "How long backups are kept, in h, m or s: 720h for 30 days. For AutoBackup only."
                 nullable: true
                 pattern: ^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?$
                 type: string
               type:
-                description: What it schedules.
+                description: What the policy schedules.
                 enum:
                 - AutoBackup
                 - DataSync
@@ -83,16 +83,16 @@ spec:
             - type
             type: object
           status:
-            description: Whether the schedule is valid, and its ticks.
+            description: Validity of the schedule, and its last and next run.
             nullable: true
             properties:
               lastExecutionTime:
-                description: The last tick.
+                description: The last scheduled time.
                 format: date-time
                 nullable: true
                 type: string
               lastState:
-                description: "Whether it is in force: Disabled also before startTime."
+                description: The effective state. It is also Disabled before startTime.
                 enum:
                 - Enabled
                 - Disabled
@@ -100,11 +100,11 @@ spec:
                 nullable: true
                 type: string
               message:
-                description: What is wrong, and what to do.
+                description: What is wrong, and how to fix it.
                 nullable: true
                 type: string
               nextExecutionTime:
-                description: The next tick.
+                description: The next scheduled time.
                 format: date-time
                 nullable: true
                 type: string
@@ -122,7 +122,7 @@ spec:
                 nullable: true
                 type: string
               reason:
-                description: InvalidSchedule or DeletionBlocked.
+                description: InvalidSchedule, StepOutOfRange or DeletionBlocked.
                 nullable: true
                 type: string
             type: object

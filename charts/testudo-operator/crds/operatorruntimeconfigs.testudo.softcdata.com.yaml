@@ -27,13 +27,13 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Limits and intervals of the operator. Durations are written like 90s or 2h and
-          lie between 1s and 24h.
+          Timeouts and intervals of the operator. Durations have the form 90s or 2h and
+          range from 1s to 24h.
         properties:
           spec:
             description: >-
-              Limits and intervals of the operator. Durations are written like 90s or 2h and
-              lie between 1s and 24h.
+              Timeouts and intervals of the operator. Durations have the form 90s or 2h and
+              range from 1s to 24h.
             properties:
               backup:
                 description: inProgressMaxWait (2h), unknownMaxWait (10m).
@@ -67,15 +67,15 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
             type: object
           status:
-            description: Whether the settings are in force.
+            description: Whether the settings are in effect.
             nullable: true
             properties:
               active:
-                description: The last valid spec, which stays in force while the present one is invalid.
+                description: The last valid spec. It stays in effect while the current one is invalid.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               conditions:
-                description: Ready and Invalid; SettingsIgnored names those without effect.
+                description: Ready and Invalid. SettingsIgnored lists settings that have no effect.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -128,7 +128,7 @@ spec:
         title: OperatorRuntimeConfig
         type: object
         x-kubernetes-validations:
-        - message: there is one OperatorRuntimeConfig, named default
+        - message: the OperatorRuntimeConfig must be named default
           rule: self.metadata.name == 'default'
     served: true
     storage: true

@@ -36,16 +36,16 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Copies the objects of a DisasterInstance, other than pods and volumes, to its
-          secondary cluster, with every workload held still.
+          Syncs the objects of a DisasterInstance, except pods and volumes, to its
+          secondary cluster. Workloads are restored in a stopped state.
         properties:
           spec:
             description: >-
-              Copies the objects of a DisasterInstance, other than pods and volumes, to its
-              secondary cluster, with every workload held still.
+              Syncs the objects of a DisasterInstance, except pods and volumes, to its
+              secondary cluster. Workloads are restored in a stopped state.
             properties:
               excludeResources:
-                description: Further resources to leave out, such as `ingresses.networking.k8s.io`.
+                description: Additional resources to exclude, such as `ingresses.networking.k8s.io`.
                 items:
                   type: string
                 type: array
@@ -55,8 +55,8 @@ spec:
                 type: string
               keepBackups:
                 description: >-
-                  How many of the latest runs keep their backup and AppRestore; 7 when absent. So
-                  does the last success, and one backup an hour stays for a day.
+                  Number of latest runs whose backup and AppRestore are kept. Default 7. The last
+                  successful run is always kept, and one backup per hour is kept for a day.
                 format: int32
                 maximum: 100.0
                 minimum: 1.0
@@ -65,11 +65,11 @@ spec:
               paused:
                 default: false
                 description: >-
-                  Stops scheduled runs and retries. A run that has begun goes on, and a manual
-                  trigger is still followed.
+                  Stops scheduled runs and retries. A running sync continues, and manual triggers
+                  still work.
                 type: boolean
               standbyModifier:
-                description: Accepted with its defaults only.
+                description: Only its defaults are accepted.
                 nullable: true
                 properties:
                   originalReplicaAnnotation:
@@ -118,7 +118,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: What a person should know.
+                description: Failures and warnings. Each is present only while it applies.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -187,7 +187,7 @@ spec:
                           nullable: true
                           type: integer
                         hooksFailed:
-                          description: Those of them that failed.
+                          description: Hooks that failed.
                           format: int64
                           nullable: true
                           type: integer
@@ -202,7 +202,7 @@ spec:
                       nullable: true
                       type: integer
                     backupTime:
-                      description: "When its backup was requested: what was written before is in it."
+                      description: When the backup was requested. It contains all data written before this time.
                       format: date-time
                       type: string
                     bytes:
@@ -211,20 +211,20 @@ spec:
                       nullable: true
                       type: integer
                     completionTime:
-                      description: When it ended.
+                      description: When the run ended.
                       format: date-time
                       nullable: true
                       type: string
                     duration:
-                      description: How long it took, such as `95s`.
+                      description: Duration of the run, such as `95s`.
                       nullable: true
                       type: string
                     manual:
-                      description: The value of trigger.manual when it began.
+                      description: The value of trigger.manual when the run started.
                       nullable: true
                       type: string
                     reason:
-                      description: Why it failed.
+                      description: Why the run failed.
                       nullable: true
                       type: string
                     restoreHookStatus:
@@ -237,7 +237,7 @@ spec:
                           nullable: true
                           type: integer
                         hooksFailed:
-                          description: Those of them that failed.
+                          description: Hooks that failed.
                           format: int64
                           nullable: true
                           type: integer
@@ -255,11 +255,11 @@ spec:
                       description: The Cluster that is backed up.
                       type: string
                     startTime:
-                      description: When it began.
+                      description: When the run started.
                       format: date-time
                       type: string
                     status:
-                      description: How it ended.
+                      description: Result of the run.
                       enum:
                       - Completed
                       - Failed
@@ -268,13 +268,13 @@ spec:
                       nullable: true
                       type: string
                     storageRepository:
-                      description: The StorageRepository between them.
+                      description: The StorageRepository that holds the backup.
                       type: string
                     targetCluster:
-                      description: The Cluster that is restored on.
+                      description: The Cluster that is restored to.
                       type: string
                     trigger:
-                      description: What started it.
+                      description: What started the run.
                       enum:
                       - Initial
                       - Schedule
@@ -292,15 +292,15 @@ spec:
                   type: object
                 type: array
               lastBackupName:
-                description: The latest Velero Backup, whatever became of it.
+                description: The latest Velero Backup, regardless of its outcome.
                 nullable: true
                 type: string
               lastRestoreName:
-                description: The latest AppRestore, whatever became of it.
+                description: The latest AppRestore, regardless of its outcome.
                 nullable: true
                 type: string
               lastSuccess:
-                description: "The last run that is shown to have arrived: the restore point."
+                description: "The last verified run: the recovery point."
                 nullable: true
                 properties:
                   backupHookStatus:
@@ -313,7 +313,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -328,7 +328,7 @@ spec:
                     nullable: true
                     type: integer
                   backupTime:
-                    description: "When its backup was requested: what was written before is in it."
+                    description: When the backup was requested. It contains all data written before this time.
                     format: date-time
                     type: string
                   bytes:
@@ -337,20 +337,20 @@ spec:
                     nullable: true
                     type: integer
                   completionTime:
-                    description: When it ended.
+                    description: When the run ended.
                     format: date-time
                     nullable: true
                     type: string
                   duration:
-                    description: How long it took, such as `95s`.
+                    description: Duration of the run, such as `95s`.
                     nullable: true
                     type: string
                   manual:
-                    description: The value of trigger.manual when it began.
+                    description: The value of trigger.manual when the run started.
                     nullable: true
                     type: string
                   reason:
-                    description: Why it failed.
+                    description: Why the run failed.
                     nullable: true
                     type: string
                   restoreHookStatus:
@@ -363,7 +363,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -381,11 +381,11 @@ spec:
                     description: The Cluster that is backed up.
                     type: string
                   startTime:
-                    description: When it began.
+                    description: When the run started.
                     format: date-time
                     type: string
                   status:
-                    description: How it ended.
+                    description: Result of the run.
                     enum:
                     - Completed
                     - Failed
@@ -394,13 +394,13 @@ spec:
                     nullable: true
                     type: string
                   storageRepository:
-                    description: The StorageRepository between them.
+                    description: The StorageRepository that holds the backup.
                     type: string
                   targetCluster:
-                    description: The Cluster that is restored on.
+                    description: The Cluster that is restored to.
                     type: string
                   trigger:
-                    description: What started it.
+                    description: What started the run.
                     enum:
                     - Initial
                     - Schedule
@@ -417,16 +417,16 @@ spec:
                 - trigger
                 type: object
               lastSyncTime:
-                description: When the last successful run ended. A failure does not move it.
+                description: When the last successful run ended.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: What the run waits for, or why it failed.
+                description: Current progress, or why the run failed.
                 nullable: true
                 type: string
               nextRetryTime:
-                description: When a failed run is repeated, unless the sync is paused.
+                description: When a failed run is retried, unless the sync is paused.
                 format: date-time
                 nullable: true
                 type: string
@@ -435,12 +435,12 @@ spec:
                 nullable: true
                 type: string
               observedRepair:
-                description: The last value of trigger.repair that was followed.
+                description: The last processed value of trigger.repair.
                 nullable: true
                 type: string
               overruns:
                 default: 0
-                description: How many runs outlasted a tick of the schedule, which was then skipped.
+                description: Number of runs that lasted past the next scheduled time, which was then skipped.
                 format: int64
                 type: integer
               reason:
@@ -461,7 +461,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -476,7 +476,7 @@ spec:
                     nullable: true
                     type: integer
                   backupTime:
-                    description: "When its backup was requested: what was written before is in it."
+                    description: When the backup was requested. It contains all data written before this time.
                     format: date-time
                     type: string
                   bytes:
@@ -485,20 +485,20 @@ spec:
                     nullable: true
                     type: integer
                   completionTime:
-                    description: When it ended.
+                    description: When the run ended.
                     format: date-time
                     nullable: true
                     type: string
                   duration:
-                    description: How long it took, such as `95s`.
+                    description: Duration of the run, such as `95s`.
                     nullable: true
                     type: string
                   manual:
-                    description: The value of trigger.manual when it began.
+                    description: The value of trigger.manual when the run started.
                     nullable: true
                     type: string
                   reason:
-                    description: Why it failed.
+                    description: Why the run failed.
                     nullable: true
                     type: string
                   restoreHookStatus:
@@ -511,7 +511,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -529,11 +529,11 @@ spec:
                     description: The Cluster that is backed up.
                     type: string
                   startTime:
-                    description: When it began.
+                    description: When the run started.
                     format: date-time
                     type: string
                   status:
-                    description: How it ended.
+                    description: Result of the run.
                     enum:
                     - Completed
                     - Failed
@@ -542,13 +542,13 @@ spec:
                     nullable: true
                     type: string
                   storageRepository:
-                    description: The StorageRepository between them.
+                    description: The StorageRepository that holds the backup.
                     type: string
                   targetCluster:
-                    description: The Cluster that is restored on.
+                    description: The Cluster that is restored to.
                     type: string
                   trigger:
-                    description: What started it.
+                    description: What started the run.
                     enum:
                     - Initial
                     - Schedule
@@ -575,7 +575,7 @@ spec:
                 type: string
               torn:
                 description: >-
-                  The run that left the volumes on its target half written. Absent again when a
+                  The run that left the volumes on its target partly written. Cleared when a
                   restore there succeeds.
                 nullable: true
                 properties:
@@ -589,7 +589,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -604,7 +604,7 @@ spec:
                     nullable: true
                     type: integer
                   backupTime:
-                    description: "When its backup was requested: what was written before is in it."
+                    description: When the backup was requested. It contains all data written before this time.
                     format: date-time
                     type: string
                   bytes:
@@ -613,20 +613,20 @@ spec:
                     nullable: true
                     type: integer
                   completionTime:
-                    description: When it ended.
+                    description: When the run ended.
                     format: date-time
                     nullable: true
                     type: string
                   duration:
-                    description: How long it took, such as `95s`.
+                    description: Duration of the run, such as `95s`.
                     nullable: true
                     type: string
                   manual:
-                    description: The value of trigger.manual when it began.
+                    description: The value of trigger.manual when the run started.
                     nullable: true
                     type: string
                   reason:
-                    description: Why it failed.
+                    description: Why the run failed.
                     nullable: true
                     type: string
                   restoreHookStatus:
@@ -639,7 +639,7 @@ spec:
                         nullable: true
                         type: integer
                       hooksFailed:
-                        description: Those of them that failed.
+                        description: Hooks that failed.
                         format: int64
                         nullable: true
                         type: integer
@@ -657,11 +657,11 @@ spec:
                     description: The Cluster that is backed up.
                     type: string
                   startTime:
-                    description: When it began.
+                    description: When the run started.
                     format: date-time
                     type: string
                   status:
-                    description: How it ended.
+                    description: Result of the run.
                     enum:
                     - Completed
                     - Failed
@@ -670,13 +670,13 @@ spec:
                     nullable: true
                     type: string
                   storageRepository:
-                    description: The StorageRepository between them.
+                    description: The StorageRepository that holds the backup.
                     type: string
                   targetCluster:
-                    description: The Cluster that is restored on.
+                    description: The Cluster that is restored to.
                     type: string
                   trigger:
-                    description: What started it.
+                    description: What started the run.
                     enum:
                     - Initial
                     - Schedule
@@ -693,12 +693,12 @@ spec:
                 - trigger
                 type: object
               volumes:
-                description: Every PVC, as the last restore left it.
+                description: State of every PVC after the last restore.
                 items:
-                  description: A PVC on its way to the target.
+                  description: A PVC of the backup, and its restore.
                   properties:
                     backupTime:
-                      description: "In the status of a DataSync: when the backup was requested whose data the standby's PVC holds."
+                      description: "In a DataSync's status: request time of the backup that the standby's PVC holds."
                       format: date-time
                       nullable: true
                       type: string
@@ -718,23 +718,21 @@ spec:
                       nullable: true
                       type: integer
                     message:
-                      description: >-
-                        Why it failed; of a verified volume, why it may hold files that the backup does
-                        not have.
+                      description: "Why the volume failed. For a verified volume: why it may hold files that are not in the backup."
                       nullable: true
                       type: string
                     namespace:
-                      description: Its namespace on the target.
+                      description: Namespace of the PVC on the target.
                       type: string
                     pod:
-                      description: The pod through which it is copied.
+                      description: The pod through which the data is restored.
                       nullable: true
                       type: string
                     pvc:
                       description: Name of the PVC.
                       type: string
                     removedFiles:
-                      description: Files removed from the target because the backup does not have them.
+                      description: Files removed from the target because they are not in the backup.
                       format: int64
                       nullable: true
                       type: integer
@@ -743,7 +741,7 @@ spec:
                       nullable: true
                       type: string
                     state:
-                      description: What became of it.
+                      description: Result for the PVC.
                       enum:
                       - Pending
                       - Verified
@@ -755,7 +753,7 @@ spec:
                       - Gone
                       type: string
                     volume:
-                      description: That pod's name for the volume.
+                      description: Name of the volume in that pod.
                       nullable: true
                       type: string
                   required:

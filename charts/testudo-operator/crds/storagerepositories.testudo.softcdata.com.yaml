@@ -25,20 +25,20 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          A bucket of an S3-compatible object store. Each cluster writes below its own
-          name.
+          A bucket of an S3-compatible object store. Each cluster writes under a prefix
+          with its name.
         properties:
           spec:
             description: >-
-              A bucket of an S3-compatible object store. Each cluster writes below its own
-              name.
+              A bucket of an S3-compatible object store. Each cluster writes under a prefix
+              with its name.
             properties:
               accessKey:
-                description: Readable by whoever may read this object. Prefer credentialSecretRef.
+                description: Anyone who can read this object can read the key. Prefer credentialSecretRef.
                 nullable: true
                 type: string
               addressingStyle:
-                description: Where the bucket stands in a URL; PathStyle when absent.
+                description: Whether the bucket is part of the URL's path or host name. Default PathStyle.
                 enum:
                 - PathStyle
                 - VirtualHostedStyle
@@ -46,14 +46,12 @@ spec:
                 nullable: true
                 type: string
               bucket:
-                description: The bucket. It is created if it is missing at first.
+                description: The bucket. It is created if it does not exist initially.
                 maxLength: 253
                 minLength: 1
                 type: string
               caSecretRef:
-                description: >-
-                  Secret in the same namespace whose key `ca.crt` holds the store's certificate
-                  authority.
+                description: Secret in the same namespace with the store's CA in the key `ca.crt`.
                 nullable: true
                 properties:
                   name:
@@ -65,7 +63,7 @@ spec:
                 type: object
               checksumAlgorithm:
                 description: >-
-                  Checksum that Velero sends with uploads. Set it to "" for a store that refuses
+                  Checksum that Velero sends with uploads. Set it to "" if the store rejects
                   Velero's default, CRC32.
                 nullable: true
                 type: string
@@ -86,21 +84,21 @@ spec:
                 minLength: 1
                 type: string
               quotaBytes:
-                description: Size above which the condition QuotaExceeded appears. Nothing is refused for it.
+                description: Size above which the condition QuotaExceeded is set. The quota is not enforced.
                 format: int64
                 nullable: true
                 type: integer
               region:
-                description: Region for signatures; `us-east-1` where the store has none.
+                description: Region for request signatures. Use `us-east-1` if the store has none.
                 maxLength: 253
                 minLength: 1
                 type: string
               secretKey:
-                description: Readable by whoever may read this object. Prefer credentialSecretRef.
+                description: Anyone who can read this object can read the key. Prefer credentialSecretRef.
                 nullable: true
                 type: string
               storageType:
-                description: "The product, for people: S3, MinIO. The protocol is always S3."
+                description: "The product, such as S3 or MinIO. Informational: the protocol is always S3."
                 type: string
             required:
             - bucket
@@ -112,11 +110,11 @@ spec:
             - message: set credentialSecretRef.name to a Secret with the keys accessKey and secretKey
               rule: has(self.credentialSecretRef) || (has(self.accessKey) && has(self.secretKey))
           status:
-            description: What the operator found when it asked the store.
+            description: Result of the last probe of the store.
             nullable: true
             properties:
               conditions:
-                description: Ready, and QuotaExceeded while it is so.
+                description: Ready, and QuotaExceeded while the quota is exceeded.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -164,12 +162,12 @@ spec:
                   type: object
                 type: array
               lastCheckTime:
-                description: When a probe last found something new.
+                description: When a probe last changed this status.
                 format: date-time
                 nullable: true
                 type: string
               message:
-                description: What is wrong, and what to do.
+                description: What is wrong, and how to fix it.
                 nullable: true
                 type: string
               observedGeneration:
@@ -178,7 +176,7 @@ spec:
                 nullable: true
                 type: integer
               readyTimestamp:
-                description: When it last became Available.
+                description: When the repository last became Available.
                 format: date-time
                 nullable: true
                 type: string
@@ -196,7 +194,7 @@ spec:
                 nullable: true
                 type: string
               totalBackupCount:
-                description: Backups in the bucket, counted likewise.
+                description: Number of backups in the bucket, counted together with its size.
                 format: int64
                 nullable: true
                 type: integer

@@ -1,5 +1,5 @@
 //! The product's Helm charts, compiled in, and what turns them into manifests: nothing is pulled
-//! from a chart repository at run time, and charts and process can never differ in version (S1).
+//! from a chart repository at run time, and charts and process can never differ in version.
 //!
 //! The charts stay valid for Helm itself. Of its template language just the functions that these
 //! charts use are offered (see [`functions`]); a test fails on any other.

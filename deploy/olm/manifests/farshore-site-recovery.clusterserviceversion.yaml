@@ -103,7 +103,9 @@ metadata:
 spec:
   customresourcedefinitions:
     owned:
-    - description: "Declares one DR domain: exactly two workload clusters under this hub. Creating it provisions the control planes on all three."
+    - description: >-
+        A disaster-recovery domain of exactly two workload clusters under this hub.
+        Creating it installs the control planes on all three clusters.
       displayName: ProtectionZone
       kind: ProtectionZone
       name: protectionzones.siterecovery.trilio.io
@@ -113,28 +115,30 @@ spec:
       kind: DRBDReplicationPolicy
       name: drbdreplicationpolicies.siterecovery.trilio.io
       version: v1alpha1
-    - description: Puts one KubeVirt VM under replication.
+    - description: >-
+        Protects one KubeVirt VM by replicating its disks to the other cluster of the
+        zone.
       displayName: ProtectionRequest
       kind: ProtectionRequest
       name: protectionrequests.siterecovery.trilio.io
       version: v1alpha1
     - description: >-
-        The set of VMs that fail over as one unit. The hub holds the group in the zone
-        namespace; each workload cluster holds a mirror of the same name, whose
-        `desiredState` the local group controller carries out.
+        The VMs that fail over together. Create the group on the hub, in the zone's
+        namespace. Each workload cluster gets a mirror of the same name, whose
+        `desiredState` starts and stops the VMs there.
       displayName: ProtectionGroup
       kind: ProtectionGroup
       name: protectiongroups.siterecovery.trilio.io
       version: v1alpha1
-    - description: "Moves a ProtectionGroup to the target cluster. No failover is automatic: each starts with one of these. Its spec is immutable but for `abort`, which can be set once."
+    - description: "Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest. The spec is immutable, except that `abort` can be set once."
       displayName: FailoverRequest
       kind: FailoverRequest
       name: failoverrequests.siterecovery.trilio.io
       version: v1alpha1
     - description: >-
-        Starts isolated copies of a group's VMs from snapshots on the standby side
-        without touching production. It ends, and everything that it made goes, with
-        spec.cleanup, with its time, or when it is deleted.
+        Starts isolated test VMs from snapshots on the standby cluster, without
+        affecting production. The test and everything that it created are removed when you set
+        spec.cleanup, when its TTL expires, or when you delete it.
       displayName: TestFailover
       kind: TestFailover
       name: testfailovers.siterecovery.trilio.io
@@ -150,14 +154,14 @@ spec:
       name: rpoevents.siterecovery.trilio.io
       version: v1alpha1
     - description: >-
-        Replication of one VM's disks on this cluster. Created by the manager on both
-        workload clusters, bound to a node by the workload control plane, carried out by
-        that node's agent.
+        Replication of one VM's disks on this cluster. The zone manager creates one on
+        each workload cluster, the workload control plane binds it to a node, and that
+        node's agent configures DRBD. Do not edit it.
       displayName: DRBDResource
       kind: DRBDResource
       name: drbdresources.siterecovery.trilio.io
       version: v1alpha1
-    - description: "One replicated PVC. `status.phase: Synced` reports the first full sync and gates the swap of the VM onto the replicated disk."
+    - description: "One replicated PVC. `status.phase: Synced` reports that its initial sync is complete, after which the VM can switch to the replicated disk."
       displayName: DRBDVolume
       kind: DRBDVolume
       name: drbdvolumes.drbd.io
