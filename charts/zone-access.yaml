@@ -3,7 +3,7 @@
 #
 #   kubectl --context east apply -f charts/zone-access.yaml
 #
-# docs/site-recovery/credentials.md makes the kubeconfig of it. One credential serves the zone controller and the zone's
+# docs/operations/security.md makes the kubeconfig of it. One credential serves the zone controller and the zone's
 # manager, which both work from the hub.
 #
 # Guard it like an administrator's: whoever may create pods in every namespace, which protecting VMs takes, can run as
@@ -82,7 +82,7 @@ rules:
   # Failover: quorum taints of the target's nodes, and hooks.
   - apiGroups: [""]
     resources: ["nodes"]
-    verbs: ["get", "list", "patch"]
+    verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["batch"]
     resources: ["jobs"]
     verbs: ["get", "list", "create"]

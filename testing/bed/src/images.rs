@@ -13,7 +13,7 @@ use crate::packages::Packages;
 use crate::peers::Peers;
 use crate::shell::{progress, quote, run};
 
-/// The registry that `docs/install.md` uses as its example. Nodes have the images already and never contact it.
+/// The registry that `docs/install/site-recovery.md` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
 pub const LAUNCHER: &str = "localhost/launcher:latest";
 const PRODUCT: &str = "protectionzone tsr-manager workload-manager drbd-node-agent anchor";

@@ -108,8 +108,8 @@ const ENGINES: [&str; 3] = ["scenarios::", "testudo::", "ramen::"];
 /// The main failover scenario of each engine.
 const FAILOVERS: [&str; 3] = [
     "scenarios::failover::a_group_moves_to_the_other_site_and_back_without_losing_a_block",
-    "testudo::story::the_demo_keeps_its_promises",
-    "ramen::story::the_demo_keeps_its_promises_through_open_cluster_management",
+    "testudo::story::the_demo_passes_its_checks",
+    "ramen::story::the_demo_passes_its_checks_through_open_cluster_management",
 ];
 
 fn differential(shell: &mut Shell) -> Result<()> {

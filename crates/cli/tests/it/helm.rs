@@ -3,7 +3,9 @@
 use farshore_api::meta::WORKLOAD_NAMESPACE;
 use farshore_needs::needs;
 
-use crate::terminal::{Terminal, commands_of_the_readme};
+use crate::quickstart;
+use crate::reader::Reader;
+use crate::terminal::Terminal;
 
 #[needs(kubectl, helm)]
 #[test]
@@ -13,12 +15,7 @@ fn helm_lists_shows_and_removes_what_the_zone_controller_installed() {
         let lint = terminal.does(&format!("helm lint charts/{chart}"));
         assert!(lint.contains("0 chart(s) failed"), "{lint}");
     }
-    for command in commands_of_the_readme() {
-        terminal.does(&command);
-        if command.contains("wait") {
-            break; // It is ready.
-        }
-    }
+    Reader::of(&terminal, &[quickstart::PAGE]).follow("1-zone.yaml", &[]);
     for (context, namespace, release) in [
         ("hub", "dr-metro", "site-recovery-manager"),
         ("east", WORKLOAD_NAMESPACE, "site-recovery"),

@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
 mod helm;
+mod quickstart;
 mod ramen;
 mod reader;
-mod readme;
 mod runbook;
 mod terminal;
 mod testudo;

@@ -1,37 +1,71 @@
-//! Following a page of the documentation.
+//! Runs the code blocks of the manual's pages.
 
-use crate::terminal::{Terminal, blocks, page, says};
+use crate::terminal::{Terminal, blocks, on_tty, page, says};
 
-/// Somebody who follows a page: types its `sh` blocks and applies its `yaml` blocks.
+/// The `sh` blocks and complete manifests of some pages. A test takes each once.
 pub struct Reader<'a> {
     terminal: &'a Terminal,
-    /// The blocks that were not taken yet.
-    pub left: Vec<String>,
+    left: Vec<String>,
 }
 
 impl<'a> Reader<'a> {
-    pub fn of(terminal: &'a Terminal, path: &str) -> Self {
-        let command = |block: &str| match block.split_once('\n')? {
-            ("sh", lines) => Some(lines.replace("cargo run --release --", "farshore")),
-            ("yaml", manifest) => Some(format!("kubectl apply -f - <<'EOF'\n{manifest}EOF")),
-            _ => None,
-        };
-        let left = blocks(&page(path))
-            .into_iter()
-            .filter_map(command)
-            .collect();
+    /// `page.md#Heading` selects the text from that heading to the next one of the second level.
+    pub fn of(terminal: &'a Terminal, pages: &[&str]) -> Self {
+        let text = String::from_iter(pages.iter().map(|path| match path.split_once('#') {
+            None => page(path),
+            Some((file, heading)) => {
+                let text = page(file);
+                let (_, rest) = text.split_once(&format!("# {heading}\n")).expect(path);
+                rest.split("\n## ").next().unwrap().to_owned()
+            }
+        }));
+        let left = blocks(&text).into_iter().filter_map(command).collect();
         Self { terminal, left }
     }
 
-    /// The first block with these words that was not taken yet.
+    /// The first remaining block with these words.
     #[track_caller]
     pub fn take(&mut self, words: &str) -> String {
         let place = self.left.iter().position(|block| block.contains(words));
         self.left.remove(place.expect(words))
     }
 
+    /// Runs a block, which must succeed and print each of `printed`.
     #[track_caller]
-    pub fn follow(&mut self, words: &str, printed: &[&str]) {
-        says(&self.terminal.does(&self.take(words)), printed);
+    pub fn follow(&mut self, words: &str, printed: &[&str]) -> String {
+        let out = self.terminal.does(&self.take(words));
+        says(&out, printed);
+        out
+    }
+
+    /// As [`Self::follow`], on a terminal where the user answers yes.
+    #[track_caller]
+    pub fn confirm(&mut self, words: &str, printed: &[&str]) {
+        let command = on_tty(100, "y", &self.take(words));
+        says(&self.terminal.does(&command), printed);
+    }
+
+    #[track_caller]
+    pub fn finish(self) {
+        assert_eq!(self.left, [""; 0], "these blocks were not run");
+    }
+}
+
+/// The shell command for a block. kubectl's `-w` is dropped, because a watch never ends.
+fn command(block: &str) -> Option<String> {
+    // In a list, the block is indented like its closing fence.
+    let (_, indent) = block.rsplit_once('\n')?;
+    let block = block.replace(&format!("\n{indent}"), "\n");
+    match block.split_once('\n')? {
+        ("sh", lines) => Some(
+            lines
+                .replace("cargo run --release --", "farshore")
+                .replace("target/release/", "")
+                .replace(" -w\n", "\n"),
+        ),
+        ("yaml", manifest) if manifest.starts_with("apiVersion") => {
+            Some(format!("kubectl apply -f - <<'EOF'\n{manifest}EOF"))
+        }
+        _ => None,
     }
 }

@@ -55,21 +55,9 @@ pub fn page(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap()
 }
 
-/// What stands between ``` in a page, in order.
+/// The code blocks of a page, in order, each with its language in the first line.
 pub fn blocks(page: &str) -> Vec<&str> {
     page.split("```").skip(1).step_by(2).collect()
-}
-
-/// The commands of the README's section "Drive it yourself", a line each.
-pub fn commands_of_the_readme() -> Vec<String> {
-    let readme = page("README.md");
-    let section = readme.split("## Drive it yourself").nth(1).unwrap();
-    let section = section.split("\n## ").next().unwrap();
-    section
-        .lines()
-        .filter(|line| line.starts_with("kubectl "))
-        .map(str::to_owned)
-        .collect()
 }
 
 impl Terminal {
@@ -191,31 +179,6 @@ pub fn on_tty(columns: u16, answer: &str, command: &str) -> String {
     format!(
         "printf '%s\\n' {answer} {answer} | TERM=xterm SHELL=/bin/sh script -qec 'set -e; stty cols {columns} rows 50; {command}' /dev/null"
     )
-}
-
-/// The `sh` blocks of a page, to be typed in their order.
-pub struct Steps(std::vec::IntoIter<String>);
-
-impl Steps {
-    pub fn of(path: &str) -> Self {
-        let page = page(path);
-        let all = blocks(&page)
-            .into_iter()
-            .map(|block| block.strip_prefix("sh\n").unwrap().to_owned());
-        Self(Vec::from_iter(all).into_iter())
-    }
-
-    /// The next block, which must have these words.
-    #[track_caller]
-    pub fn with(&mut self, words: &str) -> String {
-        let block = self.0.next().unwrap();
-        says(&block, &[words]);
-        block
-    }
-
-    pub fn end(mut self) {
-        assert_eq!(self.0.next(), None, "a block of the page was not typed");
-    }
 }
 
 /// A command that runs while the test goes on.

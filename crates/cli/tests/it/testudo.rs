@@ -1,9 +1,9 @@
-//! Testudo's pages and the troubleshooting commands of (S3), typed beside one lab.
+//! The commands of Testudo's pages, and the troubleshooting commands of Softcdata's Testudo, in one lab.
 
 use farshore_needs::needs;
 
 use crate::reader::Reader;
-use crate::terminal::{Running, Terminal, blocks, page, says};
+use crate::terminal::{Running, Terminal, says};
 
 /// Asks the target's Velero to look into the store whenever a restore waits for that, which saves up to 15 s each time.
 const HURRY: &str = r#"
@@ -20,9 +20,21 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     let terminal = Terminal::open_with(&["--testudo"]);
     std::fs::write(terminal.folder().join("hurry"), HURRY).unwrap();
     let _hurry = Running::start(&terminal, "sh hurry 2>/dev/null");
-    let [mut readme, mut runbook, mut velero] = ["README", "runbook", "velero"]
-        .map(|name| Reader::of(&terminal, &format!("docs/testudo/{name}.md")));
-    let function = runbook.take("operate()");
+    let mut pages = Reader::of(
+        &terminal,
+        &[
+            "docs/quickstart.md#Testudo",
+            "docs/install/testudo.md",
+            "docs/testudo/protect.md",
+            "docs/testudo/failover.md",
+            "docs/testudo/test.md",
+            "docs/testudo/troubleshooting.md",
+        ],
+    );
+    // The lab has the operator already. `tools::install` installs the chart.
+    pages.take("podman build");
+    pages.take("helm install");
+    let function = pages.take("operate()");
     // Waits for the operations that the commands create, then for the state that follows, and returns the primary cluster.
     let operate = |commands: &str, state: &str| {
         for created in terminal.does(&format!("{function}{commands}")).lines() {
@@ -37,61 +49,63 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
         terminal.does("kubectl get di shop -o jsonpath='{.status.primaryCluster}'")
     };
 
-    readme.follow("1-config.yaml", &[]);
+    pages.follow("1-config.yaml", &[]);
     // From here on the operator reaches east with the kubeconfig that the page makes.
     terminal.does("kubectl delete secret east-kubeconfig");
-    velero.follow("testudo-access.yaml", &[]);
-    velero.follow("kind: Cluster", &[]);
-    readme.follow("3-instance.yaml", &["Protected", "0/0", "Bound"]);
+    pages.follow("testudo-access.yaml", &[]);
+    pages.follow("kind: Cluster", &[]);
+    pages.follow("3-instance.yaml", &["Protected", "0/0", "Bound"]);
+    pages.follow("kind: DisasterConfig", &["east-west unchanged"]);
+    pages.follow("kind: DisasterInstance", &["shop unchanged"]);
+    pages.follow("disaster-system wait di/shop", &[]);
     troubleshoot(&terminal);
-    readme.follow("4-failover.yaml", &["db-1", "Running"]);
-    readme.follow("5-reprotect.yaml", &[]);
-    readme.follow("6-drill.yaml", &["db-1", "Running"]);
-    readme.follow("7-source-lost.yaml", &["shop-source-lost"]);
+    // Softcdata's page has `-A` before `get`, where kubectl refuses it.
+    pages.follow("get pod -A -l trafficless=true", &["dr-ds-shop"]);
+    pages.follow("4-failover.yaml", &["db-1", "Running"]);
+    pages.follow("5-reprotect.yaml", &[]);
+    pages.follow("6-drill.yaml", &["db-1", "Running"]);
+    pages.follow("7-source-lost.yaml", &["shop-source-lost"]);
 
     terminal.fault("west up");
     terminal.does("kubectl wait dc/east-west --for=jsonpath='{.status.status}'=Ready --timeout=2m");
-    assert_eq!(operate("operate reprotect", "Protected"), "east");
     assert_eq!(
-        operate(&runbook.take("operate reprotect"), "Protected"),
-        "west"
+        operate(&pages.take("operate reprotect"), "Protected"),
+        "east"
     );
-    runbook.follow("kind: DisasterDrill", &[]);
-    terminal
-        .does("kubectl wait drill/friday --for=jsonpath='{.status.state}'=Completed --timeout=3m");
-    runbook.follow("kind: DisasterGroup", &[]);
+    assert_eq!(operate(&pages.take("FailingOver"), "Active"), "west");
+    assert_eq!(operate(&pages.take("FailingBack"), "Protected"), "west");
+    pages.follow("kind: DisasterDrill", &[]);
+    pages.follow("wait drill/friday", &[]);
+    pages.follow("kind: DisasterGroup", &[]);
     terminal.fault("west down");
-    runbook.follow("-o wide", &["RPO"]);
-    assert_eq!(operate(&runbook.take("force: true"), "Active"), "east");
+    pages.follow("-o wide", &["RPO"]);
+    assert_eq!(operate(&pages.take("force: true"), "Active"), "east");
+    pages.follow("get disasteroperations", &["Completed"]);
 
     let address = terminal.does("kubectl get storagerepository lab -o jsonpath='{.spec.endpoint}'");
     terminal.does(
-        &velero
+        &pages
             .take("kind: StorageRepository")
             .replace("https://s3.example.com", &address)
             .replace("s3-keys", "lab-s3"),
     );
-    velero.follow("kind: AppBackup", &[]);
+    pages.follow("kind: AppBackup", &[]);
     terminal.does(
         "kubectl wait appbackup/nightly --for=jsonpath='{.status.status}'=Ready --timeout=2m",
     );
     // The hub is the one cluster without Velero. The program `velero` is not here to be run.
-    let install = velero
+    let install = pages
         .take("create namespace velero")
         .replace("--context east", "--context hub");
     terminal.does(&format!(
         "echo secret > password.txt\nvelero() {{ :; }}\n{install}"
     ));
 
-    assert_eq!(
-        [readme.left, runbook.left, velero.left].concat(),
-        [""; 0],
-        "these blocks were not followed"
-    );
+    pages.finish();
     assert!(terminal.close());
 }
 
-/// The commands of (S3), and those of the page on syncs.
+/// The troubleshooting commands that Softcdata documents.
 fn troubleshoot(terminal: &Terminal) {
     let owned = "-l testudo.softcdata.com/app-resource-owner-kind=datasync,testudo.softcdata.com/app-resource-owner-name=dr-ds-shop";
     let (hub, source, target) = (
@@ -117,8 +131,4 @@ fn troubleshoot(terminal: &Terminal) {
         says(&out, &[printed]);
         assert!(!(what.contains(" -l ") && out.contains("dr-rs-")), "{out}");
     }
-    // [S3] has `-A` before `get`, where kubectl refuses it.
-    let sync = page("docs/testudo/sync.md");
-    says(blocks(&sync)[0], &["get pod -A -l trafficless=true"]);
-    terminal.does(blocks(&sync)[0]);
 }

@@ -1,14 +1,17 @@
-//! Runs the commands of `docs/install.md` as they are printed.
+//! Runs the commands of `docs/install/` as they are printed.
 
 use anyhow::{Context, ensure};
 
 use super::command;
-use crate::layout;
+
+const PAGES: &str = concat!(
+    include_str!("../../../../docs/install/site-recovery.md"),
+    include_str!("../../../../docs/install/upgrade.md"),
+);
 
 /// Runs the first code block below a heading, line by line.
 pub async fn follow(heading: &str) -> anyhow::Result<()> {
-    let page = std::fs::read_to_string(layout::repository().join("docs/install.md"))?;
-    for line in commands(&page, heading)? {
+    for line in commands(PAGES, heading)? {
         command(&line).await?;
     }
     Ok(())
@@ -20,7 +23,7 @@ fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
         .find(|section| section.lines().next() == Some(heading));
     let block = section.and_then(|section| section.split("```").nth(1));
     let block =
-        block.with_context(|| format!("docs/install.md has no commands below \"{heading}\""))?;
+        block.with_context(|| format!("docs/install/ has no commands below \"{heading}\""))?;
     let commands: Vec<String> = block
         .replace("\\\n", "")
         .lines()
@@ -29,14 +32,14 @@ fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
         .collect();
     ensure!(
         !commands.is_empty(),
-        "docs/install.md has an empty block below \"{heading}\""
+        "docs/install/ has an empty block below \"{heading}\""
     );
     Ok(commands)
 }
 
 pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
-pub const UNINSTALL: &str = "Uninstall";
+pub const UNINSTALL: &str = "Uninstall Site Recovery";
 
 #[cfg(test)]
 mod tests {
@@ -44,7 +47,7 @@ mod tests {
 
     #[test]
     fn the_installation_page_has_the_sections_that_the_bed_follows() {
-        let page = include_str!("../../../../docs/install.md");
+        let page = PAGES;
         assert!(commands(page, CONTROLLER).unwrap()[0].starts_with("helm install"));
         assert!(commands(page, ZONE).unwrap()[0].starts_with("tsrctl"));
         assert!(
