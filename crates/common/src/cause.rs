@@ -140,14 +140,6 @@ impl fmt::Display for Cause {
     }
 }
 
-impl std::ops::Deref for Cause {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        &self.text
-    }
-}
-
 impl From<String> for Cause {
     fn from(text: String) -> Self {
         Self::new(CauseKind::Other, text)

@@ -1,68 +1,8 @@
-//! Sentences for a person who reads at night. Whatever waits or failed is told in five parts: what
-//! is blocked, by which object, since when, what happens next, and what the reader can do. Messages
-//! name moments, never ages: an age would change a status each time it is computed.
-
-use std::fmt;
+//! Small parts of messages. They name times, never ages: an age would change a status each time it is computed.
 
 use jiff::Timestamp;
 
 use crate::{Cause, CauseKind};
-
-/// Something that waits or failed, told in five parts.
-#[derive(Clone, Debug)]
-pub struct Wait<'a> {
-    /// What is blocked, as a clause: `VM shop/db01 is not started`.
-    pub what: String,
-    /// By which object or fact, as a clause: `DRBDResource shop/drbd-… (cluster east) is Secondary`.
-    pub by: String,
-    /// Since when, where known.
-    pub since: Option<Timestamp>,
-    /// What happens next and when: `It is started as soon as the resource is Primary`.
-    pub next: &'a str,
-    /// What the reader can do: a command that looks; one that changes something says what it does:
-    /// `Delete the zone with: kubectl …`.
-    pub command: String,
-}
-
-impl fmt::Display for Wait<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.what, self.by)?;
-        if let Some(since) = self.since {
-            write!(f, " since {}", moment(since))?;
-        }
-        write!(f, ". {}.", self.next)?;
-        match self.command.as_str() {
-            "" => Ok(()),
-            command => write!(f, " {}", advice(command)),
-        }
-    }
-}
-
-impl Wait<'_> {
-    /// The whole text, with why the last attempt failed, if one did. The command stays at the end, where a reader takes it
-    /// from.
-    pub fn after(&self, trouble: Option<&str>) -> String {
-        let Some(trouble) = trouble else {
-            return self.to_string();
-        };
-        let trouble = trouble.trim_end_matches('.');
-        let next = format!("{}. The last attempt failed: {trouble}", self.next);
-        let told = Wait {
-            next: &next,
-            ..self.clone()
-        };
-        told.to_string()
-    }
-}
-
-/// A command with what it is for: one that stands alone shows something.
-pub fn advice(command: &str) -> String {
-    if command.starts_with(|first: char| first.is_ascii_lowercase()) {
-        format!("Run: {command}")
-    } else {
-        command.into()
-    }
-}
 
 /// Commands in a text, for a reader whose kubeconfig has their cluster under this context. One that names a context
 /// keeps it.
@@ -124,13 +64,6 @@ pub fn count(n: usize, one: &str) -> String {
     }
 }
 
-/// Why the last attempt failed, behind what is waited for; nothing when it did not.
-pub fn trouble(last: Option<&String>) -> String {
-    last.map_or_else(String::new, |why| {
-        format!(" (the last attempt failed: {why})")
-    })
-}
-
 /// A number of bytes in the largest binary unit that keeps one decimal: `1.5 GiB`.
 pub fn bytes(n: i64) -> String {
     const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
@@ -172,47 +105,11 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_changes_something_says_what_it_does() {
-        let wait = |command: &str| {
-            let (what, by, command) = ("a".into(), "b".into(), command.into());
-            let next = "c";
-            Wait {
-                what,
-                by,
-                since: None,
-                next,
-                command,
-            }
-            .to_string()
-        };
-        assert_eq!(wait("kubectl get node"), "a: b. c. Run: kubectl get node");
-        assert_eq!(
-            wait("Delete it with: kubectl delete node n1"),
-            "a: b. c. Delete it with: kubectl delete node n1"
-        );
-    }
-
-    #[test]
     fn a_command_gets_the_context_that_it_lacks() {
         let text = "kubectl get pg; kubectl --context west get node";
         assert_eq!(
             in_context(text, "hub"),
             "kubectl --context hub get pg; kubectl --context west get node"
-        );
-    }
-
-    #[test]
-    fn a_wait_has_five_parts() {
-        let wait = Wait {
-            what: "VM shop/db01 is not started".into(),
-            by: "Node n1 is NotReady".into(),
-            since: Some(Timestamp::from_second(0).unwrap()),
-            next: "It is started when the node is back",
-            command: "kubectl get node n1".into(),
-        };
-        assert_eq!(
-            wait.to_string(),
-            "VM shop/db01 is not started: Node n1 is NotReady since 1970-01-01T00:00:00Z. It is started when the node is back. Run: kubectl get node n1"
         );
     }
 }

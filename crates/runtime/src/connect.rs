@@ -8,9 +8,10 @@ use kube::client::{AuthError, ClientBuilder};
 use kube::config::ExecConfig;
 use kube::{Client, Config};
 
+use crate::error::ConnectError;
 use crate::kubeconfig::{Stored, local};
-use crate::patience::{ANSWER_LIMIT, PatienceLayer};
 use crate::proxy;
+use crate::timeouts::{ANSWER_LIMIT, TimeoutLayer};
 
 /// Time to open a connection: a dead cluster fails fast.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,14 +30,6 @@ pub struct Connector(Kind);
 enum Kind {
     Network(Option<Arc<Wrap>>),
     InProcess(Arc<Factory>),
-}
-
-/// Why no client could be made.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ConnectError {
-    /// The kubeconfig cannot be used; the sentence says what to change.
-    #[error("{0}")]
-    Invalid(String),
 }
 
 impl Connector {
@@ -110,11 +103,12 @@ pub fn client(mut config: Config, user_agent: &str) -> Result<Client, ConnectErr
     config.headers.push((USER_AGENT, agent));
     let plugin = config.auth_info.exec.clone();
     let client = match &config.proxy_url {
-        None => ClientBuilder::try_from(config)
-            .map(|builder| builder.with_layer(&PatienceLayer).build()),
+        None => {
+            ClientBuilder::try_from(config).map(|builder| builder.with_layer(&TimeoutLayer).build())
+        }
         Some(url) => proxy::service(&config, url, CONNECT_TIMEOUT).map(|service| {
             ClientBuilder::new(service, &config.default_namespace)
-                .with_layer(&PatienceLayer)
+                .with_layer(&TimeoutLayer)
                 .build()
         }),
     };

@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ObjectMeta, Patch, PatchParams, PostParams};
-use kube::{Api, Client, Resource};
+use kube::{Api, Client};
 use serde_json::json;
 
 use crate::Clock;
@@ -24,12 +24,11 @@ const LONGEST_REASON: usize = 128;
 /// Longest note that the API takes, in bytes.
 const LONGEST_NOTE: usize = 1024;
 
-/// Publishes notes as events of one controller. Clones share what was said.
+/// Publishes notes as events of one process. Clones share what was said.
 #[derive(Clone)]
 pub struct Recorder {
     client: Client,
     group: &'static str,
-    controller: String,
     instance: String,
     clock: Clock,
     said: Arc<Mutex<BTreeMap<Key, Said>>>,
@@ -53,33 +52,22 @@ struct Said {
 }
 
 impl Recorder {
-    /// Speaks as `controller`, instance `instance` (the pod).
-    pub fn new(client: Client, controller: &str, instance: &str, clock: Clock) -> Self {
+    /// For the controllers of an API group, in the pod `instance`.
+    pub fn new(client: Client, group: &'static str, instance: &str, clock: Clock) -> Self {
         Self {
             client,
-            group: farshore_site_recovery_api::GROUP,
-            controller: controller.into(),
+            group,
             instance: instance.into(),
             clock,
             said: Arc::default(),
         }
     }
 
-    /// Names the controller as one of this API group, in place of Site Recovery's.
-    #[must_use]
-    pub fn of_group(self, group: &'static str) -> Self {
-        Self { group, ..self }
-    }
-
     /// Publishes a note about an object. The same note again within 10 minutes counts up the event
     /// of the first. A failure is logged: events are never worth failing for.
-    pub async fn publish<K: Resource<DynamicType = ()>>(&self, about: &K, note: &Note) {
-        self.publish_about(about.object_ref(&()), note).await;
-    }
-
-    /// As [`Self::publish`], about a reference.
-    pub fn publish_about<'a>(
+    pub fn publish<'a>(
         &'a self,
+        controller: &'a str,
         about: ObjectReference,
         note: &'a Note,
     ) -> BoxFuture<'a, ()> {
@@ -93,13 +81,18 @@ impl Recorder {
                 "{}",
                 note.message
             );
-            if let Err(error) = self.try_publish(about, note).await {
+            if let Err(error) = self.try_publish(controller, about, note).await {
                 tracing::warn!(%error, reason = note.reason, "cannot publish an event");
             }
         })
     }
 
-    async fn try_publish(&self, about: ObjectReference, note: &Note) -> kube::Result<()> {
+    async fn try_publish(
+        &self,
+        controller: &str,
+        about: ObjectReference,
+        note: &Note,
+    ) -> kube::Result<()> {
         let namespace = about
             .namespace
             .clone()
@@ -122,7 +115,7 @@ impl Recorder {
             match api
                 .patch(
                     &event,
-                    &PatchParams::apply(&self.controller),
+                    &PatchParams::apply(controller),
                     &Patch::Merge(&again),
                 )
                 .await
@@ -133,7 +126,7 @@ impl Recorder {
                 Err(error) => return Err(error),
             }
         }
-        let event = self.event(&namespace, &key, about, now);
+        let event = self.event(controller, &namespace, &key, about, now);
         let name = event.metadata.name.clone().unwrap_or_default();
         match api.create(&PostParams::default(), &event).await {
             Ok(_) => {}
@@ -164,13 +157,20 @@ impl Recorder {
         Some((entry.event.clone(), entry.count))
     }
 
-    fn event(&self, namespace: &str, key: &Key, about: ObjectReference, now: Timestamp) -> Event {
+    fn event(
+        &self,
+        controller: &str,
+        namespace: &str,
+        key: &Key,
+        about: ObjectReference,
+        now: Timestamp,
+    ) -> Event {
         let identity = [
             key.kind.as_str(),
             &key.uid,
             &key.reason,
             &key.message,
-            &self.controller,
+            controller,
             &self.instance,
             &now.as_microsecond().to_string(),
         ]
@@ -192,10 +192,10 @@ impl Recorder {
             reason: Some(key.reason.clone()),
             involved_object: about,
             source: Some(EventSource {
-                component: Some(self.controller.clone()),
+                component: Some(controller.into()),
                 host: None,
             }),
-            reporting_component: Some(format!("{}/{}", self.group, self.controller)),
+            reporting_component: Some(format!("{}/{}", self.group, controller)),
             reporting_instance: Some(cut(&self.instance, LONGEST_REASON)),
             type_: Some(if key.warning { "Warning" } else { "Normal" }.into()),
             ..Event::default()

@@ -20,7 +20,10 @@ pub fn cause_of(error: &kube::Error) -> Cause {
             };
             match status.message.as_str() {
                 "" => Cause::new(kind, error.to_string()),
-                message => Cause::new(kind, format!("{message} ({} {})", status.code, status.reason)),
+                message => Cause::new(
+                    kind,
+                    format!("{message} ({} {})", status.code, status.reason),
+                ),
             }
         }
         kube::Error::Service(_) | kube::Error::HyperError(_) => match is_certificate(error) {
@@ -33,7 +36,10 @@ pub fn cause_of(error: &kube::Error) -> Cause {
 
 /// The cause of a request that got no response in time.
 pub fn timed_out(limit: std::time::Duration) -> Cause {
-    Cause::new(CauseKind::Unreachable, format!("timed out after {} s", limit.as_secs()))
+    Cause::new(
+        CauseKind::Unreachable,
+        format!("timed out after {} s", limit.as_secs()),
+    )
 }
 
 /// The error and its causes, outermost first.

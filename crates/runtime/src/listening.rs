@@ -17,7 +17,7 @@ use tokio_rustls::TlsAcceptor;
 use tower::BoxError;
 
 use crate::certificate::Certificate;
-use crate::door::Told;
+use crate::endpoint::OnBind;
 use crate::{CancellationToken, ProcessError};
 pub use connection::RequestBody;
 use connection::{Activity, HEAD_TIMEOUT, speak};
@@ -51,7 +51,7 @@ pub async fn bind(
     name: &str,
     serves: &str,
     (variable, address): (&str, &str),
-    told: Option<&Told>,
+    told: Option<&OnBind>,
 ) -> Result<TcpListener, ProcessError> {
     let fault = |why: String| {
         ProcessError::new(format!(

@@ -9,8 +9,6 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::Full;
-use kube::api::ListParams;
-use kube::{Api, Resource};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -18,14 +16,10 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::{MetricType, TypedMetric};
 pub use prometheus_client::metrics::{counter::Counter, histogram::Histogram};
 use prometheus_client::registry::Registry;
-use serde::de::DeserializeOwned;
 
-use crate::controller::{During, ReconcileError};
-use crate::listening::{self, text, whole};
-use crate::{Door, Process, ProcessError};
+use crate::listening::{text, whole};
+use crate::reconcile::ReconcileError;
 
-/// Address to tell them at, over plain HTTP. Unset: they are not told.
-const ADDRESS: &str = "METRICS_ADDRESS";
 /// Where they are.
 const PATH: &str = "/metrics";
 /// Media type of the OpenMetrics text format.
@@ -114,17 +108,6 @@ impl Collector for Figures {
     }
 }
 
-/// All objects of a kind.
-pub async fn all<K>(api: Api<K>) -> Result<Vec<K>, ReconcileError>
-where
-    K: Resource + Clone + Debug + DeserializeOwned,
-    K::DynamicType: Default,
-{
-    let kind = K::kind(&K::DynamicType::default()).into_owned();
-    let listed = crate::list::filter_map(&api, &ListParams::default(), Some).await;
-    listed.during(format!("listing {kind} objects"))
-}
-
 type Look = dyn Fn() -> BoxFuture<'static, Result<Figures, ReconcileError>> + Send + Sync;
 
 /// The metrics of a process: a look at the world for each question.
@@ -157,30 +140,6 @@ impl Metrics {
             }
         }
     }
-}
-
-/// Tells the metrics of a process until it is shut down. It need not lead: whoever is asked looks.
-pub async fn serve(process: &Process, metrics: Metrics) -> Result<(), ProcessError> {
-    let shutdown = process.shutdown.clone();
-    let told = match &process.metrics {
-        Door::InProcess(give) => {
-            give(metrics);
-            shutdown.cancelled().await;
-            return Ok(());
-        }
-        Door::Network(told) => told.as_deref(),
-    };
-    let Some(address) = process.optional(ADDRESS) else {
-        shutdown.cancelled().await;
-        return Ok(());
-    };
-    let listener = listening::bind(&process.name, "metrics", (ADDRESS, address), told).await?;
-    let answer = move |request| {
-        let metrics = metrics.clone();
-        async move { metrics.answer(request).await }
-    };
-    listening::serve(listener, None, shutdown, answer).await;
-    Ok(())
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::metrics::Metrics;
 use crate::webhook::Webhooks;
-use crate::{Clock, Connector, Door};
+use crate::{Clock, Connector, Endpoint, ProcessError};
 
 /// A running process: who it is, where it runs, what it may use. The same code runs as a binary in
 /// a cluster and inside the lab.
@@ -30,9 +30,9 @@ pub struct Process {
     /// Makes clients of other clusters.
     pub connector: Connector,
     /// Where it serves its webhooks, if it has any.
-    pub webhooks: Door<Webhooks>,
+    pub webhooks: Endpoint<Webhooks>,
     /// Where it tells its metrics.
-    pub metrics: Door<Metrics>,
+    pub metrics: Endpoint<Metrics>,
     /// The time.
     pub clock: Clock,
     /// Cancelled when the process shall end.
@@ -54,17 +54,5 @@ impl Process {
                 self.name
             ))
         })
-    }
-}
-
-/// Why a process ended or could not start: a sentence for an operator.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct ProcessError(String);
-
-impl ProcessError {
-    /// An error of this sentence.
-    pub fn new(sentence: impl Into<String>) -> Self {
-        Self(sentence.into())
     }
 }

@@ -14,9 +14,12 @@ use rusty_s3::{Credentials, S3Action, UrlStyle};
 use serde_json::json;
 
 use crate::Clock;
+use crate::connection::Connection;
 use crate::failure::cause;
-use crate::frame::{Connection, Frame, kubeconfig};
+use crate::frame::{Frame, kubeconfig};
 
+/// Timeout of one request.
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a signature holds, and so how far the store's clock may be ahead.
 const SIGNED_FOR: Duration = Duration::from_mins(15);
 /// Time for the body of an answer.
@@ -182,7 +185,7 @@ impl Bucket {
             let query = request.uri().query().unwrap_or_default().to_owned();
             let answer = self
                 .connection
-                .ask(Box::pin(self.connection.client.send(request)))
+                .send(TIMEOUT, Box::pin(self.connection.client.send(request)))
                 .await;
             let answer = answer.map_err(|why| cause(&why).replace(&query, ""))?;
             let status = answer.status();

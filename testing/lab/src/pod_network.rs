@@ -17,12 +17,15 @@ use farshore_runtime::metrics::Metrics;
 use farshore_runtime::webhook::{CERT_DIR, Webhooks};
 use http::{Request, Response};
 use http_body_util::Full;
-use k8s_openapi::api::core::v1::{Pod, Secret, Service};
-use kube::api::ListParams;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::DynamicObject;
 use kube::{Api, Client, ResourceExt};
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio_util::sync::CancellationToken;
+
+use crate::objects::{Objects, name_of, selects, text};
 
 /// Where a chart wants the webhooks to listen.
 const WEBHOOK_ADDRESS: &str = "WEBHOOK_ADDRESS";
@@ -87,7 +90,7 @@ impl PodPorts {
     pub async fn of(
         network: &PodNetwork,
         client: &Client,
-        pod: &Pod,
+        pod: &DynamicObject,
         address: &str,
         env: &mut BTreeMap<String, String>,
         end: &CancellationToken,
@@ -114,14 +117,14 @@ impl PodPorts {
         };
         let namespace = pod.namespace().unwrap_or_default();
         ports.webhooks = Some(match &network.routing {
-            Routing::InProcess(_) => format!("{}.{namespace}.svc", service.name_any()),
+            Routing::InProcess(_) => format!("{}.{namespace}.svc", name_of(&service)),
             Routing::Proxied(proxy) => {
                 let dir = proxy.dir.join(&ports.pod);
                 tokio::spawn(mount(client.clone(), namespace, dir.clone(), end.clone()));
                 env.insert(CERT_DIR.into(), dir.display().to_string());
                 env.insert(WEBHOOK_ADDRESS.into(), ANY_PORT.into());
                 ports.mount = Some(dir);
-                let address = service.spec.and_then(|s| s.cluster_ip).unwrap_or_default();
+                let address = text(&service["spec"]["clusterIP"]);
                 format!("{address}:443")
             }
         });
@@ -192,16 +195,13 @@ impl Drop for PodPorts {
 }
 
 /// The Service that selects a pod, if there is one.
-async fn service_of(client: &Client, pod: &Pod) -> kube::Result<Option<Service>> {
-    let namespace = pod.namespace().unwrap_or_default();
-    let services: Api<Service> = Api::namespaced(client.clone(), &namespace);
-    let selects = |service: &Service| {
-        let selector = service.spec.as_ref().and_then(|s| s.selector.as_ref());
-        let has = |(key, value): (&String, &String)| pod.labels().get(key) == Some(value);
-        selector.is_some_and(|all| !all.is_empty() && all.iter().all(has))
-    };
-    let all = services.list(&ListParams::default()).await?;
-    Ok(all.into_iter().find(selects))
+async fn service_of(client: &Client, pod: &DynamicObject) -> kube::Result<Option<Value>> {
+    let services = Objects::new(client, "Service", &pod.namespace().unwrap_or_default());
+    Ok(services.list("").await?.into_iter().find(|service| {
+        let selector = &service["spec"]["selector"];
+        let has_selector = selector.as_object().is_some_and(|all| !all.is_empty());
+        has_selector && selects(&json!({ "matchLabels": selector }), &json!(pod.labels()))
+    }))
 }
 
 /// Keeps the certificate of a pod's webhooks in a folder, as the kubelet does with a mounted Secret.

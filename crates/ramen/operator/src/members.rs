@@ -117,7 +117,8 @@ impl<K: Own, M: PartialEq + Send + Sync> GroupMembers<K, M> {
             sleep_until(*at + pace(members.len())).await;
         }
         // Others use this list as evidence.
- let objects = frame.live()
+        let objects = frame
+            .live()
             .own::<K>("")
             .list(&format!("{GLOBAL_VGR}={name}"))
             .await?;

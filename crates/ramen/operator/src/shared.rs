@@ -3,17 +3,21 @@
 use std::time::Duration;
 
 use farshore_common::object::{name, namespace, text};
+use farshore_ramen_api::GROUP;
 use farshore_ramen_api::config::{self, RamenConfig};
 use farshore_ramen_core::{Write, kinds};
-use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Watch};
 use farshore_runtime::Process;
-use farshore_ramen_api::GROUP;
+use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Watch};
 use serde_json::Value;
 
 use crate::{ReconcileError, Result};
 
 /// The frame of a process. `kubeconfig` finds that of another cluster.
-pub(crate) fn frame(process: &Process, manager: &'static str, kubeconfig: Option<FindKubeconfig>) -> Frame {
+pub(crate) fn frame(
+    process: &Process,
+    manager: &'static str,
+    kubeconfig: Option<FindKubeconfig>,
+) -> Frame {
     let engine = Engine {
         manager,
         group: GROUP,

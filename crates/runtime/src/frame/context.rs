@@ -1,46 +1,41 @@
 //! What a reconcile is given: its own cluster, the others, the time.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use farshore_common::kind::{Kind, SECRET};
-use farshore_common::{Note, status_differs};
-use futures::channel::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use farshore_common::{Cause, Note, ObjectRef, status_differs};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use kube::core::object::HasStatus;
-use kube::{CustomResourceExt, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
 
 use super::Result;
-use super::connections::{Cached, Connection};
-use super::controller::Watches;
-use super::head::Collection;
 use super::objects::Objects;
-use super::readers::{Interest, Reader, Readers, Source};
-use super::requests::Requests;
-use crate::Process;
+use super::readers::Reader;
+use super::scope::{self, ChooseWatch, Pass, PassState, Reads, Scope};
+use crate::connection::{Connection, lock};
 use crate::events::Recorder;
+use crate::process::Process;
 
-/// One of the kinds that are reconciled.
+mod clusters;
+
+pub use clusters::{ClusterClient, kubeconfig};
+
+/// A kind that has a Rust type.
 pub trait Own:
-    Resource<DynamicType = (), Scope: 'static>
-    + CustomResourceExt
-    + Serialize
-    + DeserializeOwned
-    + Send
-    + Sync
-    + 'static
+    Resource<DynamicType = (), Scope: 'static> + Serialize + DeserializeOwned + Send + Sync + 'static
 {
 }
 
 impl<K> Own for K where
     K: Resource<DynamicType = (), Scope: 'static>
-        + CustomResourceExt
         + Serialize
         + DeserializeOwned
         + Send
@@ -49,157 +44,207 @@ impl<K> Own for K where
 {
 }
 
-/// Finds the kubeconfig of another cluster, by its name. An error is a sentence.
-type Kubeconfig = fn(Frame, String) -> BoxFuture<'static, Result<Vec<u8>, String>>;
+/// Finds the kubeconfig of another cluster, by its name.
+pub type FindKubeconfig = fn(Frame, String) -> BoxFuture<'static, Result<Vec<u8>, Cause>>;
 
-/// What the frame must know of a process.
+/// The settings of a process.
 pub struct Engine {
     /// Field manager of its writes, and source of its events.
     pub manager: &'static str,
     /// API group of its kinds.
     pub group: &'static str,
-    /// Whether it serves objects outside its own namespace.
+    /// Whether it reconciles objects outside its own namespace.
     pub all_namespaces: bool,
-    /// The watch that shows changes of these objects: of the same, or of more. Without one they must be polled.
-    pub watch: fn(&Collection) -> Option<Collection>,
-    /// How it reaches other clusters.
-    pub kubeconfig: Kubeconfig,
+    /// The watch for what is read on a cluster (None is its own): of the same objects, or of more. Without a watch,
+    /// reads are live and must be polled.
+    pub watch: Box<ChooseWatch>,
+    /// For clusters that are named without their Secret.
+    pub kubeconfig: Option<FindKubeconfig>,
+    /// After this time without a response to a read, another cluster is unreachable.
+    pub remote_read_timeout: Duration,
+    /// Whether an unknown field fails a creation. Otherwise the API server drops it.
+    pub strict: bool,
 }
 
-pub(super) struct Shared {
-    pub engine: Engine,
+struct Shared {
     process: Process,
+    all_namespaces: bool,
+    kubeconfig: Option<FindKubeconfig>,
     recorder: Recorder,
-    /// For each kind of reader, where to say who must look again.
-    queues: Mutex<BTreeMap<String, UnboundedSender<Reader>>>,
+    home: Arc<Connection>,
+    clusters: Mutex<clusters::Clusters>,
     due: Mutex<BTreeMap<Arc<Reader>, Timestamp>>,
-    watches: UnboundedSender<Source>,
-    pub home: Arc<Connection>,
-    pub connections: Mutex<BTreeMap<String, Cached>>,
-    pub readers: Mutex<Readers>,
+    failed_steps: Mutex<BTreeMap<Arc<Reader>, Cause>>,
 }
 
-/// Locks a mutex, also after a panic elsewhere.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The world, for one reconcile. Every read is live. An object that is read through it, or found missing, wakes the
-/// reconciled object when it changes, if [`Engine::watch`] has a watch for it.
+/// The clusters, for one reconcile. An object that is read through it, or found missing, wakes the reconciled object
+/// when it changes, if [`Engine::watch`] has a watch for it. Outside a reconcile, reads are live.
 #[derive(Clone)]
 pub struct Frame {
-    pub(super) shared: Arc<Shared>,
-    reader: Option<Arc<Reader>>,
-    /// Whether a request has failed.
-    pub(super) missed: Arc<AtomicBool>,
+    shared: Arc<Shared>,
+    pub(super) scope: Scope,
+}
+
+impl AsMut<Frame> for Frame {
+    fn as_mut(&mut self) -> &mut Frame {
+        self
+    }
 }
 
 impl Frame {
-    /// The frame of a process, and what [`super::run`] needs to keep its watches.
-    pub fn new(process: &Process, engine: Engine) -> (Self, Watches) {
-        let (watches, asked) = mpsc::unbounded();
-        let shared = Arc::new(Shared {
+    /// The frame of a process. Its caches fill while [`super::with_watches`] runs.
+    pub fn new(process: &Process, engine: Engine) -> Self {
+        let Engine {
+            manager,
+            group,
+            all_namespaces,
+            watch,
+            kubeconfig,
+            remote_read_timeout,
+            strict,
+        } = engine;
+        let shared = Shared {
             process: process.clone(),
+            all_namespaces,
+            kubeconfig,
             recorder: Recorder::new(
                 process.client.clone(),
-                engine.manager,
+                group,
                 &process.identity,
                 process.clock.clone(),
-            )
-            .of_group(engine.group),
-            engine,
-            queues: Mutex::default(),
-            due: Mutex::default(),
-            watches,
+            ),
             home: Connection::new(process.client.clone()),
-            connections: Mutex::default(),
-            readers: Mutex::default(),
+            clusters: Mutex::default(),
+            due: Mutex::default(),
+            failed_steps: Mutex::default(),
+        };
+        let requests = scope::Shared {
+            caches: Mutex::default(),
+            watch,
+            manager,
+            remote_read_timeout,
+            strict,
+        };
+        let scope = Scope {
+            shared: Arc::new(requests),
+            pass: None,
+            reads: Reads::ByPass,
+            watched: true,
+            manager,
+            read_timeout: None,
+        };
+        Self {
+            shared: Arc::new(shared),
+            scope,
+        }
+    }
+
+    fn with(&self, change: impl FnOnce(&mut Scope)) -> Self {
+        let mut frame = self.clone();
+        change(&mut frame.scope);
+        frame
+    }
+
+    /// The frame for one run of a reconcile. What the reader has read before no longer wakes it.
+    pub(super) fn begin(&self, reader: &Arc<Reader>, live: bool) -> (Self, Arc<Pass>) {
+        lock(&self.scope.shared.caches).readers.forget(reader);
+        let state = Mutex::new(PassState {
+            live,
+            ..PassState::default()
+        });
+        let pass = Arc::new(Pass {
+            reader: reader.clone(),
+            state,
+            repeat: CancellationToken::new(),
         });
         (
-            Self {
-                shared,
-                reader: None,
-                missed: Arc::default(),
-            },
-            Watches(asked),
+            self.with(|scope| {
+                (scope.pass, scope.reads, scope.watched) = (Some(pass.clone()), Reads::ByPass, true)
+            }),
+            pass,
         )
     }
 
-    pub(super) fn for_reader(&self, reader: Reader) -> Self {
-        lock(&self.shared.readers).forget(&reader);
-        Self {
-            shared: self.shared.clone(),
-            reader: Some(Arc::new(reader)),
-            missed: Arc::default(),
+    /// Undoes what a run that is repeated has used up.
+    pub(super) fn abandon(&self, pass: &Pass) {
+        if lock(&pass.state).was_due {
+            lock(&self.shared.due).remove(&pass.reader);
         }
     }
 
-    /// The same world, for reads that shall not wake anybody: long lists, objects that change all the time.
+    /// Drops what is kept for an object that is gone.
+    pub(super) fn forget(&self, reader: &Reader) {
+        lock(&self.scope.shared.caches).readers.forget(reader);
+        lock(&self.shared.failed_steps).remove(reader);
+    }
+
+    /// The namespace whose objects are reconciled; empty for all.
+    pub(super) fn reconciled_namespace(&self) -> &str {
+        if self.shared.all_namespaces {
+            ""
+        } else {
+            &self.process().namespace
+        }
+    }
+
+    /// For reads that shall not wake the reader: long lists, objects that change all the time.
     pub fn unwatched(&self) -> Self {
-        Self {
-            reader: None,
-            ..self.clone()
-        }
+        self.with(|scope| scope.watched = false)
     }
 
-    pub(super) fn watch(&self, source: &Source) {
-        if lock(&self.shared.readers).open(source) {
-            // Closed only at shutdown.
-            let _ = self.shared.watches.unbounded_send(source.clone());
-        }
+    /// For reads that are never served from a cache.
+    pub fn live(&self) -> Self {
+        self.with(|scope| scope.reads = Reads::Live)
     }
 
-    pub(super) fn depend(&self, read: &Source, interest: Interest) {
-        if let Some(reader) = &self.reader
-            && let Some(collection) = (self.shared.engine.watch)(&read.collection)
-        {
-            let source = Source {
-                cluster: read.cluster.clone(),
-                collection,
-            };
-            self.watch(&source);
-            let namespace = read.collection.namespace.clone();
-            lock(&self.shared.readers).add(reader, &source, (namespace, interest));
-        }
+    /// For reads that may always be served from a cache, because no decision that matters rests on them: metrics, counts.
+    pub fn cached(&self) -> Self {
+        self.with(|scope| scope.reads = Reads::Cached)
     }
 
-    pub(super) fn queue(&self, kind: &str) -> UnboundedReceiver<Reader> {
-        let (queue, woken) = mpsc::unbounded();
-        lock(&self.shared.queues).insert(kind.into(), queue);
-        woken
+    /// Writes and publishes under another name.
+    pub fn with_manager(&self, manager: &'static str) -> Self {
+        self.with(|scope| scope.manager = manager)
     }
 
-    pub(super) fn enqueue(&self, reader: Reader) {
-        let mut queues = lock(&self.shared.queues);
-        let kind = reader.kind.clone();
-        if queues
-            .get(&kind)
-            .is_some_and(|queue| queue.unbounded_send(reader).is_err())
-        {
-            queues.remove(&kind);
-        }
+    /// With another timeout for each read.
+    pub fn with_read_timeout(&self, timeout: Duration) -> Self {
+        self.with(|scope| scope.read_timeout = Some(timeout))
+    }
+
+    /// Returns if every read of this run was live, and makes the further ones live. Otherwise the reconcile is dropped
+    /// here, and run again on live reads. Writes and events call this by themselves; other effects must call it first.
+    pub async fn confirm(&self) {
+        self.scope.confirm().await;
+    }
+
+    /// Lets this run write although it has read from caches. Only for writes that carry the resourceVersion which was
+    /// read, and that a stale read can merely delay.
+    pub fn trust_cache(&self) {
+        self.scope.update(|state| state.trusts_cache = true);
     }
 
     /// Has an object reconciled again.
     pub fn wake(&self, kind: &str, namespace: &str, name: &str) {
-        self.enqueue(Reader {
+        let reader = Reader {
             kind: kind.into(),
             namespace: namespace.into(),
             name: name.into(),
-        });
+        };
+        lock(&self.scope.shared.caches).enqueue(reader);
     }
 
-    /// For a task that reconciles no object: the same world, and a future that ends when something changes that was
-    /// read through it. `task` must be the name of no kind and of no other task.
+    /// For a task that reconciles no object: a frame with live reads, and a future that ends when something changes that
+    /// was read through it. `task` must be the name of no kind and of no other task.
     pub fn following(&self, task: &str) -> (Self, BoxFuture<'static, ()>) {
-        let mut woken = self.queue(task);
+        let mut woken = lock(&self.scope.shared.caches).queue(task);
         let reader = Reader {
             kind: task.into(),
             namespace: String::new(),
             name: String::new(),
         };
         let changed = async move { drop(futures::StreamExt::next(&mut woken).await) };
-        (self.for_reader(reader), Box::pin(changed))
+        (self.begin(&Arc::new(reader), true).0, Box::pin(changed))
     }
 
     /// The process.
@@ -212,85 +257,71 @@ impl Frame {
         self.process().clock.now()
     }
 
-    /// True at most once in each `interval` for the reconciled object: for looks that cost too much to make every time.
-    pub fn is_due(&self, interval: std::time::Duration) -> bool {
-        let Some(reader) = &self.reader else {
+    /// True at most once in each `interval` for the reconciled object: for checks that cost too much to make every time.
+    pub fn is_due(&self, interval: Duration) -> bool {
+        let Some(pass) = &self.scope.pass else {
             return true;
         };
         let (mut due, now) = (lock(&self.shared.due), self.now());
         due.retain(|_, at| *at > now);
-        !due.contains_key(reader) && due.insert(reader.clone(), now + interval).is_none()
+        let is_due = !due.contains_key(&pass.reader)
+            && due.insert(pass.reader.clone(), now + interval).is_none();
+        lock(&pass.state).was_due |= is_due;
+        is_due
     }
 
-    fn at_home(&self, collection: Collection) -> Requests {
-        Requests {
-            cx: self.clone(),
-            connection: Ok(self.shared.home.clone()),
-            source: Source {
-                cluster: None,
-                collection,
-            },
+    /// Why the last steps for the reconciled object failed. A status is written before the steps, so the next one reports it.
+    pub fn failed_steps(&self) -> Option<Cause> {
+        lock(&self.shared.failed_steps)
+            .get(&self.scope.pass.as_ref()?.reader)
+            .cloned()
+    }
+
+    /// Records how the steps ended. A conflict is no failure: the next reconcile sees the other write.
+    pub fn record_steps(&self, result: &Result<()>) {
+        let Some(pass) = &self.scope.pass else { return };
+        let mut failed = lock(&self.shared.failed_steps);
+        match result {
+            Ok(()) => drop(failed.remove(&pass.reader)),
+            Err(error) if error.is_conflict() => {}
+            Err(error) => drop(failed.insert(pass.reader.clone(), error.0.clone())),
         }
     }
 
-    /// Objects of one of our kinds on the process's own cluster. The namespace "" stands for all.
+    /// Objects of a kind on the process's own cluster. The namespace "" stands for all.
     pub fn own<K: Own>(&self, namespace: &str) -> Objects<K> {
-        self.at_home(Collection::of::<K>(namespace)).into()
+        self.home().objects(namespace)
     }
 
-    fn beside<K: Own>(&self, object: &K) -> Requests {
-        self.at_home(Collection::of::<K>(&object.namespace().unwrap_or_default()))
+    /// The objects of the same kind and namespace as this one.
+    pub fn beside<K: Own>(&self, object: &K) -> Objects<K> {
+        self.own(&object.namespace().unwrap_or_default())
     }
 
     /// Objects of any kind on the process's own cluster, read as `T`.
     pub fn local<T>(&self, kind: Kind, namespace: &str) -> Objects<T> {
-        self.at_home(Collection::new(kind, namespace)).into()
+        self.home().view(kind, namespace)
     }
 
-    /// A registered cluster, whatever its status says. Where there is no client, every request to it says why.
-    pub fn cluster<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Remote> {
-        Box::pin(async move {
-            Remote {
-                name: name.into(),
-                cx: self.clone(),
-                connection: self.connection(name).await,
-            }
-        })
-    }
-
-    /// A cluster through this kubeconfig, which everybody uses from now on. An error says what is wrong with it.
-    pub async fn cluster_with(&self, name: &str, kubeconfig: Vec<u8>) -> Result<Remote, String> {
-        let connection = Ok(self.connect(name, kubeconfig).await?);
-        Ok(Remote {
-            name: name.into(),
-            cx: self.clone(),
-            connection,
-        })
-    }
-
-    /// Values of a Secret in the operator's namespace. An error is a sentence.
+    /// Values of a Secret in the operator's namespace.
     pub async fn secret<const N: usize>(
         &self,
         name: &str,
         keys: [&str; N],
-    ) -> Result<[Vec<u8>; N], String> {
-        let secret = self
-            .local::<Value>(SECRET, &self.process().namespace)
-            .require(name)
-            .await
-            .map_err(|e| e.to_string())?;
+    ) -> Result<[Vec<u8>; N], Cause> {
+        let namespace = &self.process().namespace;
+        let secret = self.local::<Value>(SECRET, namespace).require(name).await?;
         let values = keys.map(|key| BASE64_STANDARD.decode(secret["data"][key].as_str()?).ok());
         match values.iter().position(Option::is_none) {
-            Some(i) => Err(format!(
-                "Secret {}/{name} has no key {}; add it",
-                self.process().namespace,
-                keys[i]
+            Some(i) => Err(Cause::of(
+                ObjectRef::new("Secret", namespace, name),
+                format_args!("has no key {}; add it", keys[i]),
             )),
             None => Ok(values.map(Option::unwrap_or_default)),
         }
     }
 
-    /// Writes the status if it differs, and puts it into `object`. A conflict if somebody wrote since that was read.
+    /// Replaces the status if it differs, and puts it into `object`. A conflict if that has changed since it was read.
     pub async fn write_status<K>(&self, object: &mut K, status: &K::Status) -> Result<()>
     where
         K: Own + HasStatus<Status: Clone + Serialize>,
@@ -298,10 +329,7 @@ impl Frame {
         if status_differs(&object.status(), &Some(status)) {
             let mut whole = json!(object);
             whole["status"] = json!(status);
-            *object.meta_mut() = self
-                .beside(object)
-                .replace_status(&object.name_any(), whole)
-                .await?;
+            *object.meta_mut() = self.beside(object).replace(&whole, Some("status")).await?;
             *object.status_mut() = Some(status.clone());
         }
         Ok(())
@@ -322,55 +350,13 @@ impl Frame {
     }
 
     /// Publishes notes as events.
-    pub async fn publish<K: Own>(&self, about: &K, notes: &[Note]) {
+    pub async fn publish<K: Resource<DynamicType = ()>>(&self, about: &K, notes: &[Note]) {
         for note in notes {
-            self.shared.recorder.publish(about, note).await;
+            self.confirm().await;
+            self.shared
+                .recorder
+                .publish(self.scope.manager, about.object_ref(&()), note)
+                .await;
         }
-    }
-}
-
-/// A workload cluster.
-#[derive(Clone)]
-pub struct Remote {
-    /// Name of its Cluster.
-    pub name: String,
-    cx: Frame,
-    connection: Result<Arc<Connection>, String>,
-}
-
-impl Remote {
-    fn requests(&self, collection: Collection) -> Requests {
-        let source = Source {
-            cluster: Some(self.name.clone()),
-            collection,
-        };
-        Requests {
-            cx: self.cx.clone(),
-            connection: self.connection.clone(),
-            source,
-        }
-    }
-
-    /// See [`Frame::unwatched`].
-    pub fn unwatched(&self) -> Self {
-        Self {
-            cx: self.cx.unwatched(),
-            ..self.clone()
-        }
-    }
-
-    /// Objects of a kind, read as `T`. The namespace of a cluster-scoped kind is "".
-    pub fn view<T>(&self, kind: Kind, namespace: &str) -> Objects<T> {
-        self.requests(Collection::new(kind, namespace)).into()
-    }
-
-    /// Objects of a kind, read as JSON.
-    pub fn json(&self, kind: Kind, namespace: &str) -> Objects<Value> {
-        self.view(kind, namespace)
-    }
-
-    /// What the API server has at a path, such as `/version`.
-    pub async fn at(&self, path: &str) -> Result<Option<Value>> {
-        self.requests(Collection::default()).at(path).await
     }
 }

@@ -1,22 +1,31 @@
-//! A frame for reconcilers that read many kinds on several clusters: every read is live, and what was read wakes the
-//! reader when it changes. Requests, watches and the controller are compiled once, for objects of any kind; a kind adds
-//! only its own decoding.
+//! The controller API of all engines; see docs/development/controllers.md.
+//!
+//! A reconcile reads through a [`Frame`]. What it has read wakes it when it changes, so no reconciler lists its triggers.
+//! Reads come from watch caches, but no write rests on them: at its first write the reconcile is dropped and run again on
+//! live reads, unless it has called [`Frame::trust_cache`].
+//!
+//! Requests, watches and the work queue handle JSON and are compiled once; a kind adds only its own decoding.
 
-mod connections;
+mod cache;
+mod caches;
+mod compare;
 mod context;
 mod controller;
-mod head;
 mod objects;
+mod queue;
 mod readers;
 mod requests;
-mod watches;
+mod scope;
+mod source;
+mod watcher;
 
-pub(crate) use connections::Connection;
-pub use connections::kubeconfig;
-pub use context::{Engine, Frame, Own, Remote, lock};
-pub use controller::{Controller, Watches, run};
-pub use head::Collection;
+pub use context::{ClusterClient, Engine, FindKubeconfig, Frame, Own, kubeconfig};
+pub use controller::{Controller, Pace, run};
 pub use objects::Objects;
 pub use requests::Requests;
+pub use source::{ClusterRef, Collection, SecretKey, Watch};
+pub use watcher::with_watches;
 
-type Result<T, E = crate::controller::ReconcileError> = std::result::Result<T, E>;
+pub use crate::connection::lock;
+
+type Result<T, E = crate::reconcile::ReconcileError> = std::result::Result<T, E>;

@@ -3,12 +3,12 @@
 use std::marker::PhantomData;
 use std::ops::Deref;
 
-use farshore_common::Seen;
+use farshore_common::{Cause, CauseKind, Seen};
+use kube::api::ObjectMeta;
 use serde::de::DeserializeOwned;
 
 use super::Result;
 use super::requests::{Requests, UNSERVED, decode};
-use crate::controller::ReconcileError;
 
 /// The objects of one kind in one place, read as `T`. The writes are those of [`Requests`].
 pub struct Objects<T>(Requests, PhantomData<fn() -> T>);
@@ -27,51 +27,138 @@ impl<T> Deref for Objects<T> {
     }
 }
 
+impl<T> Objects<T> {
+    /// What is read wakes the reader only when it is created, deleted, or changes at one of these JSON pointers.
+    #[must_use]
+    pub fn wake_on(mut self, fields: &'static [&'static str]) -> Self {
+        self.0.wake_on = fields;
+        self
+    }
+
+    /// What is read does not wake the reader.
+    #[must_use]
+    pub fn unwatched(mut self) -> Self {
+        self.0.scope.watched = false;
+        self
+    }
+
+    /// A cause that concerns the whole cluster does not name the object, so that it is reported once.
+    fn seen<U>(&self, doing: &str, name: &str, result: Result<Option<U>, Cause>) -> Seen<U> {
+        match result {
+            Ok(found) => found.map_or(Seen::Absent, Seen::Present),
+            Err(cause) if cause.kind == CauseKind::Other => {
+                Seen::Unknown(self.failed(doing, name, cause).0)
+            }
+            Err(cause) => Seen::Unknown(cause),
+        }
+    }
+
+    /// The metadata of an object, live. A kind that is not served has no objects.
+    pub async fn look_metadata(&self, name: &str) -> Seen<ObjectMeta> {
+        let found = self.0.read_metadata(name).await;
+        self.seen(
+            "reading",
+            name,
+            found.and_then(|found| found.map(decode).transpose()),
+        )
+    }
+}
+
 impl<T: DeserializeOwned + Send> Objects<T> {
-    /// One object; None if the server says that there is none.
+    async fn one(&self, name: &str, expected: &[&str]) -> Result<Option<T>, Cause> {
+        self.0.read(name, expected).await?.map(decode).transpose()
+    }
+
+    async fn some<U: Send>(
+        &self,
+        selector: &str,
+        expected: &[&str],
+        mut keep: impl FnMut(T) -> Option<U> + Send,
+    ) -> Result<Option<Vec<U>>, Cause> {
+        let mut all = Vec::new();
+        let mut visit = |object| {
+            all.extend(keep(decode(object)?));
+            Ok(())
+        };
+        let served = self.0.visit(selector, expected, &mut visit).await?;
+        Ok(served.then_some(all))
+    }
+
+    /// One object; None if there is none.
     pub async fn get(&self, name: &str) -> Result<Option<T>> {
-        self.0.read(name).await?.map(decode).transpose()
+        self.one(name, &["NotFound"])
+            .await
+            .map_err(|cause| self.failed("reading", name, cause))
+    }
+
+    /// As [`Self::get`], of a kind that is optional: a server that does not serve it has none.
+    pub async fn get_if_served(&self, name: &str) -> Result<Option<T>> {
+        self.one(name, &[UNSERVED])
+            .await
+            .map_err(|cause| self.failed("reading", name, cause))
     }
 
     /// One object; an error names it if there is none.
     pub async fn require(&self, name: &str) -> Result<T> {
-        let missing = || {
-            ReconcileError::new(format!(
-                "{} does not exist; create it",
-                self.0.describe(name)
-            ))
-        };
+        let missing = || Cause::of(self.reference(name), "does not exist; create it").into();
         self.get(name).await?.ok_or_else(missing)
     }
 
     /// All that a label selector selects; "" selects all.
     pub async fn list(&self, selector: &str) -> Result<Vec<T>> {
-        let mut all = Vec::new();
-        let mut keep = |object| decode(object).map(|object| all.push(object));
-        self.0.each(selector, &mut keep).await?;
-        Ok(all)
+        self.filter_map(selector, Some).await
+    }
+
+    /// What `keep` makes of each selected object.
+    pub async fn filter_map<U: Send>(
+        &self,
+        selector: &str,
+        keep: impl FnMut(T) -> Option<U> + Send,
+    ) -> Result<Vec<U>> {
+        let all = self.some(selector, &[], keep).await;
+        Ok(all
+            .map_err(|cause| self.failed("listing", "*", cause))?
+            .unwrap_or_default())
     }
 
     /// As [`Self::list`], of a kind that is optional: a server that does not serve it has none.
     pub async fn list_if_served(&self, selector: &str) -> Result<Vec<T>> {
-        let mut all = Vec::new();
-        let mut keep = |object| decode(object).map(|object| all.push(object));
-        self.0.pages(selector, &[UNSERVED], &mut keep).await?;
-        Ok(all)
+        self.filter_map_if_served(selector, Some).await
+    }
+
+    /// As [`Self::filter_map`], of a kind that is optional.
+    pub async fn filter_map_if_served<U: Send>(
+        &self,
+        selector: &str,
+        keep: impl FnMut(T) -> Option<U> + Send,
+    ) -> Result<Vec<U>> {
+        let all = self.some(selector, &[UNSERVED], keep).await;
+        Ok(all
+            .map_err(|cause| self.failed("listing", "*", cause))?
+            .unwrap_or_default())
     }
 
     /// As [`Self::get`], with an error as Unknown.
     pub async fn look(&self, name: &str) -> Seen<T> {
-        match self.get(name).await {
-            Ok(found) => found.map_or(Seen::Absent, Seen::Present),
-            Err(error) => Seen::Unknown(error.0),
-        }
+        self.seen("reading", name, self.one(name, &["NotFound"]).await)
     }
 
     /// As [`Self::list`], with an error as Unknown. Never Absent.
     pub async fn look_all(&self, selector: &str) -> Seen<Vec<T>> {
-        self.list(selector)
-            .await
-            .map_or_else(|error| Seen::Unknown(error.0), Seen::Present)
+        self.look_some(selector, Some).await
+    }
+
+    /// As [`Self::filter_map`], with an error as Unknown. Never Absent.
+    pub async fn look_some<U: Send>(
+        &self,
+        selector: &str,
+        keep: impl FnMut(T) -> Option<U> + Send,
+    ) -> Seen<Vec<U>> {
+        self.seen("listing", "*", self.some(selector, &[], keep).await)
+    }
+
+    /// As [`Self::look_all`], and Absent if the server does not serve the kind.
+    pub async fn look_if_served(&self, selector: &str) -> Seen<Vec<T>> {
+        self.seen("listing", "*", self.some(selector, &[UNSERVED], Some).await)
     }
 }

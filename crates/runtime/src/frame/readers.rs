@@ -1,11 +1,12 @@
-//! Who has read what. A reconcile runs again when something changes that its last run asked for, so no reconciler lists
-//! its triggers, and none can forget one.
+//! Which reconciled object has read what, so that a change wakes exactly those.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use kube::api::ObjectMeta;
+use farshore_common::object::{namespace, text};
 
-use super::head::Collection;
+use super::cache::Change;
+use super::source::Source;
 
 /// An object that is reconciled.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,68 +17,42 @@ pub(super) struct Reader {
     pub name: String,
 }
 
-/// What one watch shows.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Source {
-    /// None is the hub.
-    pub cluster: Option<String>,
-    pub collection: Collection,
+/// The objects that have a value at a JSON pointer. The empty pointer with the empty value selects all.
+#[derive(Clone, Debug)]
+pub(super) struct Interest {
+    pub filter: Filter,
+    /// The namespace, which is empty for all, and the value.
+    pub place: (String, String),
 }
 
-/// Which of its objects were asked for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Interest {
-    All,
-    Name(String),
-    /// As `key=value`.
-    Label(String),
-}
+/// The pointer that selects, and the pointers whose changes matter. If there are none, all do.
+pub(super) type Filter = (String, &'static [&'static str]);
 
-impl Interest {
-    /// At least what a label selector selects: its last equality, which by habit is the narrowest.
-    pub fn selected(selector: &str) -> Self {
-        let plain = |term: &&str| term.matches('=').count() == 1 && !term.contains(['!', ' ']);
-        selector
-            .rsplit(',')
-            .find(plain)
-            .map_or(Self::All, |term| Self::Label(term.into()))
-    }
-
-    /// Every interest that an object meets.
-    pub fn met_by(object: &ObjectMeta) -> impl Iterator<Item = Self> {
-        let labels = object.labels.iter().flatten();
-        let labels = labels.map(|(key, value)| Self::Label(format!("{key}={value}")));
-        labels
-            .chain(object.name.clone().map(Self::Name))
-            .chain([Self::All])
-    }
-}
-
-/// An interest in one namespace; with an empty one, in all that the watch shows.
-type Scoped = (String, Interest);
+type Interested = BTreeMap<(String, String), BTreeSet<Arc<Reader>>>;
 
 #[derive(Default)]
 pub(super) struct Readers {
-    of: BTreeMap<Source, BTreeMap<Scoped, BTreeSet<Reader>>>,
-    read: BTreeMap<Reader, Vec<(Source, Scoped)>>,
+    of: BTreeMap<Arc<Source>, BTreeMap<Filter, Interested>>,
+    read: BTreeMap<Arc<Reader>, Vec<(Arc<Source>, Interest)>>,
 }
 
 impl Readers {
-    /// Counts a source as watched. Returns whether it was not.
-    pub fn open(&mut self, source: &Source) -> bool {
-        !self.of.contains_key(source) && self.of.insert(source.clone(), BTreeMap::new()).is_none()
+    pub fn any_of(&self, source: &Source) -> bool {
+        self.of
+            .get(source)
+            .is_some_and(|filters| filters.values().any(|interested| !interested.is_empty()))
     }
 
-    /// Counts a source as no longer watched, if nobody reads it. Returns whether it did.
-    pub fn close_unread(&mut self, source: &Source) -> bool {
-        self.of.get(source).is_some_and(BTreeMap::is_empty) && self.of.remove(source).is_some()
-    }
-
-    /// To be called before the request, so that no change falls between the answer and this.
-    pub fn add(&mut self, reader: &Reader, source: &Source, interest: Scoped) {
-        let interests = self.of.entry(source.clone()).or_default();
-        if interests
-            .entry(interest.clone())
+    /// To be called before the read, so that no change falls between it and this.
+    pub fn add(&mut self, reader: &Arc<Reader>, source: &Arc<Source>, interest: Interest) {
+        let interested = self
+            .of
+            .entry(source.clone())
+            .or_default()
+            .entry(interest.filter.clone())
+            .or_default();
+        if interested
+            .entry(interest.place.clone())
             .or_default()
             .insert(reader.clone())
         {
@@ -90,33 +65,48 @@ impl Readers {
 
     pub fn forget(&mut self, reader: &Reader) {
         for (source, interest) in self.read.remove(reader).unwrap_or_default() {
-            if let Some(interests) = self.of.get_mut(&source)
-                && let Some(readers) = interests.get_mut(&interest)
-                && readers.remove(reader)
-                && readers.is_empty()
+            if let Some(interested) = self
+                .of
+                .get_mut(&source)
+                .and_then(|of| of.get_mut(&interest.filter))
+                && interested
+                    .get_mut(&interest.place)
+                    .is_some_and(|all| all.remove(reader) && all.is_empty())
             {
-                interests.remove(&interest);
+                interested.remove(&interest.place);
             }
         }
     }
 
-    /// Who must look again because this object changed; without one, any may have. They are forgotten until they read anew.
-    pub fn take(&mut self, source: &Source, changed: Option<&ObjectMeta>) -> BTreeSet<Reader> {
-        let woken: BTreeSet<Reader> = match (self.of.get(source), changed) {
-            (Some(of), Some(object)) => Interest::met_by(object)
-                .flat_map(|i| {
-                    [
-                        (object.namespace.clone().unwrap_or_default(), i.clone()),
-                        (String::new(), i),
-                    ]
-                })
-                .filter_map(|i| of.get(&i))
-                .flatten()
-                .cloned()
-                .collect(),
-            (Some(of), None) => of.values().flatten().cloned().collect(),
-            (None, _) => BTreeSet::new(),
-        };
+    /// The readers that a change concerns; without one, all of the source. They are forgotten until they read again.
+    pub fn take(&mut self, source: &Source, change: Option<&Change>) -> BTreeSet<Arc<Reader>> {
+        let mut woken = BTreeSet::new();
+        for ((pointer, matters), interested) in self.of.get(source).into_iter().flatten() {
+            let Some(change) = change else {
+                woken.extend(interested.values().flatten().cloned());
+                continue;
+            };
+            if let [Some(old), Some(new)] = change
+                && !matters.is_empty()
+                && matters
+                    .iter()
+                    .all(|field| old.pointer(field) == new.pointer(field))
+            {
+                continue;
+            }
+            for object in change.iter().flatten() {
+                let value = object.pointer(pointer).map_or("", text);
+                for namespace in ["", namespace(object)] {
+                    woken.extend(
+                        interested
+                            .get(&(namespace.into(), value.into()))
+                            .into_iter()
+                            .flatten()
+                            .cloned(),
+                    );
+                }
+            }
+        }
         woken.iter().for_each(|reader| self.forget(reader));
         woken
     }

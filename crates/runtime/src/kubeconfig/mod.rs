@@ -5,7 +5,7 @@ pub mod local;
 mod stored;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use http::{HeaderValue, Uri};
+use http::HeaderValue;
 use kube::Config;
 use kube::config::{AuthInfo, Cluster, Kubeconfig, KubeconfigError};
 use rustls::pki_types::ServerName;
@@ -152,7 +152,7 @@ impl Context {
     /// A configuration of the fields that hold data. None of those that name a file or a program is copied.
     fn embedded(&self) -> Result<Config, ConnectError> {
         let cluster = &self.cluster;
-        let server = url(&self.server()?, &["https", "http"]).ok_or_else(|| {
+        let server = proxy::url(&self.server()?, &["https", "http"]).ok_or_else(|| {
             invalid("has an invalid server; write it like https://api.example.com:6443")
         })?;
         let mut config = Config::new(server);
@@ -226,13 +226,4 @@ fn trust(config: &mut Config, pem: &[u8]) -> Result<(), ConnectError> {
     }
     config.root_cert = Some(certificates);
     Ok(())
-}
-
-/// A URL with one of these schemes, a host, and a valid port if it has one.
-pub(crate) fn url(text: &str, schemes: &[&str]) -> Option<Uri> {
-    let url: Uri = text.parse().ok()?;
-    let host = url.host().filter(|host| !host.is_empty())?;
-    // `Uri` takes a port that is no number for none.
-    let has_valid_port = url.port().is_some() || url.authority()?.as_str().ends_with(host);
-    (has_valid_port && schemes.contains(&url.scheme_str()?)).then_some(url)
 }

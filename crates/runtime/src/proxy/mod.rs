@@ -9,7 +9,15 @@ use http::Uri;
 pub(crate) use transport::{ProxyError, service};
 
 use crate::ConnectError;
-use crate::kubeconfig::url;
+
+/// A URL with one of these schemes, a host, and a valid port if it has one.
+pub(crate) fn url(text: &str, schemes: &[&str]) -> Option<Uri> {
+    let url: Uri = text.parse().ok()?;
+    let host = url.host().filter(|host| !host.is_empty())?;
+    // `Uri` takes a port that is no number for none.
+    let has_valid_port = url.port().is_some() || url.authority()?.as_str().ends_with(host);
+    (has_valid_port && schemes.contains(&url.scheme_str()?)).then_some(url)
+}
 
 const SCHEMES: [&str; 4] = ["http", "https", "socks5", "socks5h"];
 

@@ -5,7 +5,6 @@
 //! `failurePolicy` of the configuration decides, as it does when nobody listens. So a fault of this
 //! process stands in the way of exactly what an outage of it would.
 
-mod listener;
 mod review;
 
 use std::collections::BTreeMap;
@@ -23,7 +22,6 @@ use http_body::Body;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use kube::core::Status;
 use kube::core::admission::AdmissionResponse;
-pub use listener::{CERT_DIR, serve};
 use prometheus_client::metrics::counter::Counter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -33,13 +31,15 @@ use tower::BoxError;
 use crate::listening::{text, whole};
 use crate::metrics::{Figures, labels};
 
+/// Directory with `tls.crt` and `tls.key`: the mounted Secret. Unset: no webhook is served.
+pub const CERT_DIR: &str = "WEBHOOK_CERT_DIR";
 /// Largest review that is read: two objects of the size that etcd takes, many times over.
 const LARGEST: usize = 8 * 1024 * 1024;
 /// Timeout of a check: four reads in a row from an API server that is 3 s late. It is below the configurations'
 /// `timeoutSeconds: 15`, so that the caller still hears why there is no verdict.
 pub const DEADLINE: Duration = Duration::from_secs(14);
 /// How long a judge may look for one fact: an answer that names the fact is better than the deadline.
-pub const FACT_LIMIT: Duration = crate::remote::LOOK_LIMIT;
+pub const FACT_LIMIT: Duration = Duration::from_secs(5);
 /// Where the server says that it listens, for the pod's readiness.
 pub const READY: &str = "/readyz";
 

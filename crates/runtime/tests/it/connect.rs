@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_apiserver::Tls;
-use farshore_runtime::controller::ReconcileError;
 use farshore_runtime::failure::{cause, is_certificate};
 use farshore_runtime::frame::kubeconfig;
 use farshore_runtime::{CancellationToken, Connector};
@@ -40,7 +39,7 @@ async fn client(cluster: &Value, token: &str) -> Client {
     Connector::network().connect(&file, "test").await.unwrap()
 }
 
-async fn ask(cluster: &Value, token: &str) -> Result<(), ReconcileError> {
+async fn ask(cluster: &Value, token: &str) -> Result<(), kube::Error> {
     let namespaces: Api<Namespace> = Api::all(client(cluster, token).await);
     namespaces.list(&Default::default()).await?;
     Ok(())

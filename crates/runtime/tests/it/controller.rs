@@ -1,38 +1,74 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_runtime::controller::{self, During, ReconcileError, Reconciler, Requeue};
-use farshore_runtime::triggers;
-use futures::StreamExt;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::api::PostParams;
-use kube::runtime::reflector::ObjectRef;
-use kube::runtime::watcher;
-use kube::{Api, ResourceExt};
-use serde_json::json;
+use farshore_apiserver::ApiServer;
+use farshore_common::kind::SERVICE;
+use farshore_runtime::frame::{Controller, Frame, Pace};
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::ResourceExt;
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use crate::support;
+use crate::support::{self, map};
 
-type Times = Arc<Mutex<Vec<(String, u64)>>>;
+/// Records when it is called. What it does depends on the object's name.
+#[derive(Clone)]
+struct Probe {
+    frame: Frame,
+    began: Instant,
+    calls: Arc<Mutex<Vec<(String, Duration)>>>,
+}
 
-/// Notes when it is called; fails for the object `bad`.
-struct Probe(Times, Instant);
+impl AsMut<Frame> for Probe {
+    fn as_mut(&mut self) -> &mut Frame {
+        &mut self.frame
+    }
+}
 
-impl Reconciler<ConfigMap> for Probe {
-    fn name(&self) -> &'static str {
-        "probe"
+impl Probe {
+    async fn start(server: &ApiServer, names: &[&str]) -> (Self, JoinHandle<()>) {
+        for name in names {
+            support::maps(server)
+                .create(&map(name, json!({})))
+                .await
+                .unwrap();
+        }
+        let probe = Self {
+            frame: support::frame(&support::process(server, "pod")),
+            began: Instant::now(),
+            calls: Arc::default(),
+        };
+        let pace = |map: &ConfigMap| Pace {
+            interval: Duration::from_secs(if map.name_any() == "paced" { 2 } else { 0 }),
+            members: map.name_any().parse().unwrap_or(0),
+        };
+        let controller =
+            Controller::with_pace(&probe, pace, |probe, map| Box::pin(probe.reconcile(map)));
+        let run = support::start(&probe.frame, vec![controller.concurrency(2)]);
+        (probe, run)
     }
 
-    async fn reconcile(&self, object: Arc<ConfigMap>) -> Result<Requeue, ReconcileError> {
-        self.0
+    async fn reconcile(&self, map: ConfigMap) -> Result<Requeue, ReconcileError> {
+        self.calls
             .lock()
             .unwrap()
-            .push((object.name_any(), self.1.elapsed().as_secs()));
-        match object.name_any().as_str() {
-            "bad" => Err(ReconcileError::new("it is bad")).during("looking"),
+            .push((map.name_any(), self.began.elapsed()));
+        match map.name_any().as_str() {
+            "bad" => Err(ReconcileError::new("it is bad")),
             "bug" => panic!("a bug that this object triggers"),
             "again" => Ok(Requeue::After(Duration::from_secs(100))),
+            "reader" => self
+                .frame
+                .local::<Value>(SERVICE, "default")
+                .get("s")
+                .await
+                .map(|_| Requeue::Change),
+            "2000" | "1000" | "3" => {
+                sleep(Duration::from_secs(2)).await;
+                Ok(Requeue::After(Duration::ZERO))
+            }
             busy if busy.starts_with("busy") => {
                 sleep(Duration::from_secs(1)).await;
                 Ok(Requeue::After(Duration::from_secs(5)))
@@ -40,227 +76,98 @@ impl Reconciler<ConfigMap> for Probe {
             _ => Ok(Requeue::Change),
         }
     }
-}
 
-fn named(name: &str) -> ConfigMap {
-    serde_json::from_value(json!({"metadata": {"name": name}})).unwrap()
-}
-
-fn of(times: &Times, name: &str) -> Vec<u64> {
-    times
-        .lock()
-        .unwrap()
-        .iter()
-        .filter(|(n, _)| n == name)
-        .map(|(_, at)| *at)
-        .collect()
-}
-
-#[tokio::test(start_paused = true)]
-async fn errors_are_retried_with_growing_pauses_and_one_object_does_not_hold_up_another() {
-    let server = support::server();
-    let process = support::process(&server, "pod");
-    let api: Api<ConfigMap> = Api::default_namespaced(process.client.clone());
-    for name in ["bad", "good", "again"] {
-        api.create(&PostParams::default(), &named(name))
-            .await
-            .unwrap();
+    fn seconds(&self, name: &str) -> Vec<u64> {
+        let calls = self.calls.lock().unwrap();
+        calls
+            .iter()
+            .filter(|(n, _)| n == name)
+            .map(|(_, at)| at.as_secs())
+            .collect()
     }
-    let times = Times::default();
-    let probe = Probe(times.clone(), Instant::now());
-    let run = {
-        let (process, api) = (process.clone(), api.clone());
-        tokio::spawn(async move {
-            controller::run(
-                &process,
-                api,
-                watcher::Config::default(),
-                probe,
-                futures::stream::pending().boxed(),
-                2,
-            )
-            .await
-        })
-    };
-    sleep(Duration::from_secs(250)).await;
-    assert_eq!(of(&times, "bad"), [0, 1, 3, 7, 15, 31, 63, 123, 183, 243]);
-    assert_eq!(of(&times, "good"), [0]);
-    assert_eq!(of(&times, "again"), [0, 100, 200]);
-    process.shutdown.cancel();
-    run.await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_object_triggers_also_after_an_outage_in_which_it_vanished() {
+async fn errors_and_panics_are_retried_with_growing_pauses_and_hold_up_no_other_object() {
     let server = support::server();
-    let process = support::process(&server, "pod");
-    let maps: Api<ConfigMap> = Api::default_namespaced(process.client.clone());
-    let secrets: Api<Secret> = Api::default_namespaced(process.client.clone());
-    maps.create(&PostParams::default(), &named("good"))
-        .await
-        .unwrap();
-    secrets
-        .create(
-            &PostParams::default(),
-            &serde_json::from_value(json!({"metadata": {"name": "s"}})).unwrap(),
-        )
-        .await
-        .unwrap();
-    let times = Times::default();
-    let probe = Probe(times.clone(), Instant::now());
-    let triggers = triggers::refs(
-        secrets.clone(),
-        watcher::Config::default(),
-        |_: &Secret| vec![ObjectRef::new("good").within("default")],
-        process.shutdown.clone(),
-    );
-    let run = {
-        let (process, maps) = (process.clone(), maps.clone());
-        tokio::spawn(async move {
-            controller::run(
-                &process,
-                maps,
-                watcher::Config::default(),
-                probe,
-                triggers,
-                1,
-            )
-            .await
-        })
-    };
+    let (probe, _) = Probe::start(&server, &["bad", "bug", "good", "again"]).await;
+    sleep(Duration::from_secs(250)).await;
+    for failing in ["bad", "bug"] {
+        assert_eq!(
+            probe.seconds(failing),
+            [0, 1, 3, 7, 15, 31, 63, 123, 183, 243]
+        );
+    }
+    assert_eq!(probe.seconds("good"), [0]);
+    assert_eq!(probe.seconds("again"), [0, 100, 200]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_was_read_wakes_the_reader_also_after_an_outage_in_which_it_vanished() {
+    let server = support::server();
+    let (probe, _) = Probe::start(&server, &["reader"]).await;
+    let services = probe.frame.local::<Value>(SERVICE, "default");
+    let service = |name| json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"ports": [{"port": 80}]}});
     sleep(Duration::from_secs(5)).await;
-    let before = of(&times, "good").len();
+    services.create(&service("other")).await.unwrap();
+    sleep(Duration::from_secs(5)).await;
+    services.create(&service("s")).await.unwrap();
+    sleep(Duration::from_secs(5)).await;
+    assert!(probe.seconds("reader").ends_with(&[0, 10]));
     server.set_down(true);
-    sleep(Duration::from_secs(60)).await;
+    sleep(Duration::from_secs(600)).await;
     server.compact();
     server.set_down(false);
-    // Only now: a server that is down takes no deletes; the watches have not come back yet.
-    secrets
-        .delete("s", &kube::api::DeleteParams::default())
-        .await
-        .unwrap();
-    sleep(Duration::from_secs(60)).await;
-    assert!(of(&times, "good").len() > before);
-    process.shutdown.cancel();
-    run.await.unwrap();
-}
-
-/// Looks at most every two seconds, and notes in milliseconds when it did.
-struct Paced(Times, Instant);
-
-impl Reconciler<ConfigMap> for Paced {
-    fn name(&self) -> &'static str {
-        "paced"
-    }
-
-    fn pace(&self, object: &ConfigMap) -> Duration {
-        Duration::from_secs(if object.name_any() == "urgent" { 0 } else { 2 })
-    }
-
-    async fn reconcile(&self, object: Arc<ConfigMap>) -> Result<Requeue, ReconcileError> {
-        let at = self.1.elapsed().as_millis().try_into().unwrap();
-        self.0.lock().unwrap().push((object.name_any(), at));
-        Ok(Requeue::Change)
-    }
+    services.delete("s").await.unwrap();
+    sleep(Duration::from_secs(6)).await;
+    assert!(probe.seconds("reader").last().unwrap() >= &615);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_object_that_changes_without_pause_is_looked_at_in_its_pace_and_once_more_at_the_end() {
+async fn an_object_that_changes_all_the_time_is_reconciled_at_its_pace_and_once_more_at_the_end() {
     let server = support::server();
-    let process = support::process(&server, "pod");
-    let api: Api<ConfigMap> = Api::default_namespaced(process.client.clone());
-    for name in ["busy", "urgent", "calm"] {
-        let post = PostParams::default();
-        api.create(&post, &named(name)).await.unwrap();
-    }
-    let times = Times::default();
-    let paced = Paced(times.clone(), Instant::now());
-    let changes = async {
-        for n in 0..50 {
-            sleep(Duration::from_millis(100)).await;
-            let change = json!({"data": {"n": n.to_string()}});
-            let patch = kube::api::Patch::Merge(&change);
-            let params = kube::api::PatchParams::default();
-            api.patch("busy", &params, &patch).await.unwrap();
-            api.patch("urgent", &params, &patch).await.unwrap();
+    let (probe, _) = Probe::start(&server, &["paced", "urgent", "calm"]).await;
+    let maps = support::maps(&server);
+    for n in 0..50 {
+        sleep(Duration::from_millis(100)).await;
+        for name in ["paced", "urgent"] {
+            maps.merge(name, &json!({"data": {"n": n.to_string()}}))
+                .await
+                .unwrap();
         }
-        sleep(Duration::from_secs(60)).await;
-        process.shutdown.cancel();
-    };
-    let none = futures::stream::pending().boxed();
-    let run = controller::run(
-        &process,
-        api.clone(),
-        watcher::Config::default(),
-        paced,
-        none,
-        4,
-    );
-    futures::join!(changes, run);
-    // The last change comes after 5 s; the look that is due after it sees it.
-    let looks = of(&times, "busy");
-    assert_eq!(looks.len(), 4, "{looks:?}");
-    let apart: Vec<u64> = looks.windows(2).map(|w| w[1] - w[0]).collect();
-    assert!(
-        apart.iter().all(|ms| (2000..2010).contains(ms)),
-        "{looks:?}"
-    );
-    assert_eq!(of(&times, "calm").len(), 1);
-    assert_eq!(of(&times, "urgent").len(), 51);
+    }
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(probe.seconds("paced"), [0, 2, 4, 6]);
+    assert_eq!(probe.seconds("calm").len(), 1);
+    assert_eq!(probe.seconds("urgent").len(), 51);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reconcile_of_a_large_group_leaves_time_for_other_work() {
+    for (members, second) in [("2000", 8), ("1000", 6), ("3", 2)] {
+        let (probe, _) = Probe::start(&support::server(), &[members]).await;
+        sleep(Duration::from_secs(9)).await;
+        assert_eq!(
+            probe.seconds(members)[..2],
+            [0, second],
+            "{members} members"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn more_work_than_can_be_done_starves_no_object_and_none_begins_after_shutdown() {
-    let server = support::server();
-    let process = support::process(&server, "pod");
-    let api: Api<ConfigMap> = Api::default_namespaced(process.client.clone());
     let names: Vec<String> = (0..40).map(|n| format!("busy{n}")).collect();
-    for name in &names {
-        api.create(&PostParams::default(), &named(name))
-            .await
-            .unwrap();
-    }
-    let times = Times::default();
-    let probe = Probe(times.clone(), Instant::now());
-    let none = futures::stream::pending().boxed();
-    let run = controller::run(&process, api, watcher::Config::default(), probe, none, 2);
+    let (probe, run) = Probe::start(
+        &support::server(),
+        &Vec::from_iter(names.iter().map(String::as_str)),
+    )
+    .await;
     // Two at a time, a second each: three rounds of all.
-    let end = async {
-        sleep(Duration::from_millis(59_500)).await;
-        process.shutdown.cancel();
-    };
-    tokio::join!(run, end);
+    sleep(Duration::from_millis(59_500)).await;
+    probe.frame.process().shutdown.cancel();
+    run.await.unwrap();
     for name in &names {
-        assert_eq!(of(&times, name).len(), 3, "{name}");
+        assert_eq!(probe.seconds(name).len(), 3, "{name}");
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_panic_fails_one_reconcile_and_the_controller_goes_on() {
-    let server = support::server();
-    let process = support::process(&server, "a");
-    let api: Api<ConfigMap> = Api::default_namespaced(process.client.clone());
-    let times = Times::default();
-    let probe = Probe(times.clone(), Instant::now());
-    let no_triggers = futures::stream::pending().boxed();
-    let run = controller::run(
-        &process,
-        api.clone(),
-        watcher::Config::default(),
-        probe,
-        no_triggers,
-        1,
-    );
-    let user = async {
-        for name in ["bug", "good"] {
-            api.create(&PostParams::default(), &named(name))
-                .await
-                .unwrap();
-            sleep(Duration::from_secs(5)).await;
-        }
-        process.shutdown.cancel();
-    };
-    tokio::join!(run, user);
-    assert_eq!(of(&times, "bug"), [0, 1, 3, 7]);
-    assert_eq!(of(&times, "good"), [5]);
 }

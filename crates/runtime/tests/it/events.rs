@@ -22,7 +22,7 @@ async fn the_same_note_again_counts_up_one_event() {
         .unwrap();
     let recorder = Recorder::new(
         process.client.clone(),
-        "controller",
+        "example.com",
         &process.identity,
         process.clock.clone(),
     );
@@ -31,9 +31,13 @@ async fn the_same_note_again_counts_up_one_event() {
         api.list(&ListParams::default()).await.unwrap().items
     };
     let note = Note::warning("Broken", "it is broken");
-    recorder.publish(&about, &note).await;
+    recorder
+        .publish("controller", kube::Resource::object_ref(&about, &()), &note)
+        .await;
     tokio::time::sleep(Duration::from_secs(60)).await;
-    recorder.publish(&about, &note).await;
+    recorder
+        .publish("controller", kube::Resource::object_ref(&about, &()), &note)
+        .await;
     let all = events().await;
     assert_eq!(all.len(), 1);
     let event = &all[0];
@@ -52,11 +56,17 @@ async fn the_same_note_again_counts_up_one_event() {
     assert_eq!(event.involved_object.name.as_deref(), Some("map"));
     assert_eq!(event.reporting_instance.as_deref(), Some("pod-1"));
     recorder
-        .publish(&about, &Note::normal("Mended", "it works"))
+        .publish(
+            "controller",
+            kube::Resource::object_ref(&about, &()),
+            &Note::normal("Mended", "it works"),
+        )
         .await;
     assert_eq!(events().await.len(), 2);
     tokio::time::sleep(Duration::from_secs(700)).await;
-    recorder.publish(&about, &note).await;
+    recorder
+        .publish("controller", kube::Resource::object_ref(&about, &()), &note)
+        .await;
     assert_eq!(
         events().await.len(),
         3,
@@ -70,7 +80,7 @@ async fn events_of_one_second_are_told_in_order() {
     let process = support::process(&server, "pod-1");
     let recorder = Recorder::new(
         process.client.clone(),
-        "controller",
+        "example.com",
         &process.identity,
         process.clock.clone(),
     );
@@ -84,7 +94,11 @@ async fn events_of_one_second_are_told_in_order() {
     let told = ["Zero", "Yes", "Alpha", "Middle"];
     for reason in told {
         recorder
-            .publish(&about, &Note::normal(reason, "it is so"))
+            .publish(
+                "controller",
+                kube::Resource::object_ref(&about, &()),
+                &Note::normal(reason, "it is so"),
+            )
             .await;
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -100,12 +114,12 @@ async fn a_server_that_does_not_answer_is_not_fatal() {
     let process = support::process(&server, "pod-1");
     let recorder = Recorder::new(
         process.client.clone(),
-        "controller",
+        "example.com",
         &process.identity,
         process.clock.clone(),
     );
     server.set_down(true);
     recorder
-        .publish(&ConfigMap::default(), &Note::normal("A", "b"))
+        .publish("controller", Default::default(), &Note::normal("A", "b"))
         .await;
 }

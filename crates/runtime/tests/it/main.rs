@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used)] // A test that cannot go on should stop.
 
-mod apply;
+mod caches;
+mod clusters;
 mod connect;
 mod controller;
 mod events;
 mod leader;
-mod list;
 mod listening;
-mod remote;
 mod support;
 mod webhook;
+mod writes;

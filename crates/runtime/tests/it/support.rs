@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use farshore_apiserver::{ApiServer, Options};
+use farshore_common::kind::CONFIG_MAP;
+use farshore_runtime::frame::{self, Controller, Engine, Frame, Objects, Watch};
 use farshore_runtime::{CancellationToken, Clock, Connector, Process};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::PostParams;
-use kube::{Api, Client};
+use kube::Client;
+use serde_json::{Value, json};
 
 pub fn server() -> ApiServer {
     ApiServer::new(Options::default())
@@ -35,10 +37,45 @@ pub fn process(server: &ApiServer, identity: &str) -> Process {
     }
 }
 
-/// Installs the product's kinds.
-pub async fn install_kinds(client: &Client) {
-    let api: Api<CustomResourceDefinition> = Api::all(client.clone());
-    for crd in farshore_site_recovery_api::crds::all() {
-        api.create(&PostParams::default(), &crd).await.unwrap();
-    }
+/// A frame that caches everything but Secrets and Namespaces.
+pub fn frame(process: &Process) -> Frame {
+    let engine = Engine {
+        manager: "me",
+        group: "example.com",
+        all_namespaces: false,
+        watch: Box::new(|_, read| {
+            (!["Secret", "Namespace"].contains(&&*read.kind)).then(|| Watch::cache(read.clone()))
+        }),
+        kubeconfig: None,
+        remote_read_timeout: Duration::from_secs(5),
+        strict: true,
+    };
+    Frame::new(process, engine)
+}
+
+/// Runs controllers and watches in the background.
+pub fn start(frame: &Frame, controllers: Vec<Controller>) -> tokio::task::JoinHandle<()> {
+    let frame = frame.clone();
+    tokio::spawn(async move { frame::with_watches(&frame, frame::run(&frame, controllers)).await })
+}
+
+/// The ConfigMaps of `default`, as another client sees them.
+pub fn maps(server: &ApiServer) -> Objects<Value> {
+    frame(&process(server, "user"))
+        .with_manager("user")
+        .local(CONFIG_MAP, "default")
+}
+
+pub fn map(name: &str, data: Value) -> Value {
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": data})
+}
+
+/// The verbs of the requests since a mark, watches aside.
+pub fn verbs(server: &ApiServer, mark: u64) -> Vec<String> {
+    let all = server
+        .request_log()
+        .since(mark)
+        .into_iter()
+        .map(|request| request.verb.to_string());
+    all.filter(|verb| verb != "watch").collect()
 }

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -6,9 +7,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use farshore_apiserver::{ApiServer, Hooks, Options};
 use farshore_common::admission::{Asked, Change, Reason, Refusal, Verdict};
-use farshore_runtime::webhook::{self, READY, Webhooks};
-use farshore_runtime::{Door, Process};
-use farshore_site_recovery_api::ProtectionGroup;
+use farshore_runtime::webhook::{DEADLINE, READY, Webhooks};
+use farshore_runtime::{Endpoint, Process};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
@@ -20,6 +20,29 @@ use crate::support;
 
 const PATH: &str = "/protectiongroups";
 const HOST: &str = "hook.default.svc";
+
+#[derive(
+    Clone, Debug, kube::CustomResource, serde::Serialize, serde::Deserialize, schemars::JsonSchema,
+)]
+#[kube(
+    group = "example.com",
+    version = "v1alpha1",
+    kind = "ProtectionGroup",
+    namespaced
+)]
+#[serde(rename_all = "camelCase")]
+struct GroupSpec {
+    members: Vec<BTreeMap<String, String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    desired_state: Option<State>,
+}
+
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+enum State {
+    Running,
+    Stopped,
+}
 
 /// Refuses groups by their name, and tells what it was asked.
 async fn judge(asked: Asked<ProtectionGroup>) -> Verdict {
@@ -67,7 +90,7 @@ fn renew(dir: &Path) -> String {
 async fn serve(process: &mut Process, dir: &Path) -> SocketAddr {
     let (tell, told) = tokio::sync::oneshot::channel();
     let tell = Mutex::new(Some(tell));
-    process.webhooks = Door::Network(Some(Arc::new(move |address| {
+    process.webhooks = Endpoint::Network(Some(Arc::new(move |address| {
         let tell = tell.lock().unwrap().take().unwrap();
         tell.send(address).unwrap();
     })));
@@ -77,7 +100,7 @@ async fn serve(process: &mut Process, dir: &Path) -> SocketAddr {
     ];
     process.env = env.map(|(k, v)| (k.into(), v.into())).into();
     let process = process.clone();
-    tokio::spawn(async move { webhook::serve(&process, webhooks()).await });
+    tokio::spawn(async move { farshore_runtime::serve::webhooks(&process, webhooks()).await });
     told.await.unwrap()
 }
 
@@ -102,13 +125,18 @@ impl Asking {
         let address = serve(&mut process, dir.path()).await;
         hooks.address(HOST, &address.to_string());
         let client = process.client.clone();
-        support::install_kinds(&client).await;
+        let crd = <ProtectionGroup as kube::CustomResourceExt>::crd();
+        support::frame(&process)
+            .beside(&crd)
+            .create(&crd)
+            .await
+            .unwrap();
         let all: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
         let configuration = json!({"metadata": {"name": "groups"}, "webhooks": [{
-            "name": "groups.siterecovery.trilio.io", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+            "name": "groups.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
             "timeoutSeconds": 15, "failurePolicy": failure_policy,
             "clientConfig": {"service": {"namespace": "default", "name": "hook", "path": PATH}, "caBundle": BASE64_STANDARD.encode(bundle)},
-            "rules": [{"operations": ["CREATE", "UPDATE", "DELETE"], "apiGroups": ["siterecovery.trilio.io"], "apiVersions": ["v1alpha1"], "resources": ["protectiongroups"]}],
+            "rules": [{"operations": ["CREATE", "UPDATE", "DELETE"], "apiGroups": ["example.com"], "apiVersions": ["v1alpha1"], "resources": ["protectiongroups"]}],
         }]});
         all.create(
             &PostParams::default(),
@@ -149,13 +177,13 @@ impl Drop for Asking {
 
 fn group(name: &str) -> Value {
     json!({
-        "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionGroup",
+        "apiVersion": "example.com/v1alpha1", "kind": "ProtectionGroup",
         "metadata": {"name": name, "namespace": "default"},
         "spec": {"members": [{"protectionRequestRef": "db"}]},
     })
 }
 
-const DENIED: &str = "admission webhook \"groups.siterecovery.trilio.io\" denied the request: ";
+const DENIED: &str = "admission webhook \"groups.example.com\" denied the request: ";
 
 #[tokio::test]
 async fn a_refusal_reaches_the_person_with_its_code_reason_sentence_and_field() {
@@ -184,7 +212,7 @@ async fn a_refusal_reaches_the_person_with_its_code_reason_sentence_and_field() 
 #[tokio::test]
 async fn warnings_arrive_and_tell_every_operation_its_user_and_a_dry_run() {
     let asking = Asking::new("Fail").await;
-    let all = "/apis/siterecovery.trilio.io/v1alpha1/namespaces/default/protectiongroups";
+    let all = "/apis/example.com/v1alpha1/namespaces/default/protectiongroups";
     let warnings = async |method, uri: String, body: Value| {
         let request = Request::builder().method(method).uri(uri);
         let request = request.header("content-type", "application/json");
@@ -329,8 +357,8 @@ async fn told(response: Response<Full<bytes::Bytes>>) -> (StatusCode, String) {
 fn review(change: Value) -> Value {
     let mut review = json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": {
         "uid": "u-1", "operation": "CREATE", "userInfo": {"username": "ada"},
-        "kind": {"group": "siterecovery.trilio.io", "version": "v1alpha1", "kind": "ProtectionGroup"},
-        "resource": {"group": "siterecovery.trilio.io", "version": "v1alpha1", "resource": "protectiongroups"},
+        "kind": {"group": "example.com", "version": "v1alpha1", "kind": "ProtectionGroup"},
+        "resource": {"group": "example.com", "version": "v1alpha1", "resource": "protectiongroups"},
         "object": null, "oldObject": null,
     }});
     for (field, value) in change.as_object().unwrap() {
@@ -404,7 +432,7 @@ async fn an_object_that_cannot_be_read_is_refused_by_its_field_unless_only_its_m
     assert_eq!(status["details"]["causes"][0]["field"], "spec.desiredState");
 
     let mut freed = odd.clone();
-    odd["metadata"]["finalizers"] = json!(["siterecovery.trilio.io/group-cleanup"]);
+    odd["metadata"]["finalizers"] = json!(["example.com/group-cleanup"]);
     let update = json!({"operation": "UPDATE", "oldObject": odd, "object": freed});
     assert_eq!(refused(update).await["allowed"], true);
     freed["spec"]["desiredState"] = json!("running");
@@ -416,7 +444,7 @@ async fn an_object_that_cannot_be_read_is_refused_by_its_field_unless_only_its_m
 async fn a_judge_without_a_verdict_in_time_is_no_answer() {
     let begun = tokio::time::Instant::now();
     let (code, said) = post(review(json!({"object": group("slow")})).to_string()).await;
-    assert_eq!(begun.elapsed(), webhook::DEADLINE);
+    assert_eq!(begun.elapsed(), DEADLINE);
     assert_eq!(code, StatusCode::SERVICE_UNAVAILABLE);
     let status: Value = serde_json::from_str(&said).unwrap();
     assert_eq!(
@@ -452,11 +480,16 @@ async fn without_a_certificate_directory_nothing_is_served_and_a_bad_address_is_
     let server = support::server();
     let mut process = support::process(&server, "pod");
     process.shutdown.cancel();
-    assert_eq!(webhook::serve(&process, webhooks()).await, Ok(()));
+    assert_eq!(
+        farshore_runtime::serve::webhooks(&process, webhooks()).await,
+        Ok(())
+    );
     process.env = [("WEBHOOK_CERT_DIR", "certs"), ("WEBHOOK_ADDRESS", "here")]
         .map(|(k, v)| (k.into(), v.into()))
         .into();
-    let error = webhook::serve(&process, webhooks()).await.unwrap_err();
+    let error = farshore_runtime::serve::webhooks(&process, webhooks())
+        .await
+        .unwrap_err();
     assert!(
         error
             .to_string()

@@ -1,16 +1,15 @@
 //! Carries the agent's steps out.
 
-use farshore_runtime::apply;
-use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::meta::{finalizers, managers};
+use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_core::drbd::node::{Applied, Failure, Step};
 use jiff::Timestamp;
-use kube::{Api, Client};
 
+use crate::context::Agent;
 use crate::frontend;
-use crate::kernel::{KernelError, SharedKernel};
-use crate::memory::{Memory, key};
+use crate::kernel::KernelError;
+use crate::memory::key;
 
 /// Why it stopped.
 pub(crate) enum Stopped {
@@ -38,29 +37,21 @@ impl From<ReconcileError> for Stopped {
 
 /// Runs the steps in order; stops at the first that fails. Each can be repeated.
 pub(crate) async fn act(
-    client: &Client,
-    kernel: &SharedKernel,
-    memory: &Memory,
+    agent: &Agent,
     resource: &DRBDResource,
     steps: &[Step],
     now: Timestamp,
 ) -> Result<(), Stopped> {
     let (namespace, name) = key(resource);
-    let api: Api<DRBDResource> = Api::namespaced(client.clone(), &namespace);
+    let Agent { kernel, memory, .. } = agent;
+    let (resources, mut metadata) = (agent.beside(resource), resource.metadata.clone());
     let volume = |index: i32| resource.spec.all_volumes().find(|v| v.index == index);
     for step in steps {
         match step {
             Step::AddFinalizer => {
-                apply::add_finalizer(
-                    &api,
-                    managers::NODE_AGENT,
-                    resource,
-                    finalizers::DRBD_TEARDOWN,
-                )
-                .await
-                .during(format!(
-                    "adding a finalizer to DRBDResource {namespace}/{name}"
-                ))?;
+                resources
+                    .set_finalizer(&mut metadata, finalizers::DRBD_TEARDOWN, true)
+                    .await?
             }
             Step::CreateMetadata(config) => {
                 // Looked at again at the last moment: fresh metadata over old would lose what the
@@ -95,7 +86,7 @@ pub(crate) async fn act(
             Step::EnsureFrontend(index) => {
                 if let Some(volume) = volume(*index) {
                     // Whatever it is, the VM has no disk without it: told where people look.
-                    let made = frontend::ensure(client, resource, volume).await;
+                    let made = frontend::ensure(agent, resource, volume).await;
                     made.map_err(|error| {
                         Stopped::Refused(Failure {
                             held_open: false,
@@ -111,19 +102,12 @@ pub(crate) async fn act(
             }
             Step::DeleteFrontend(index) => {
                 let claim = volume(*index).map(|v| v.pvc_name.as_str());
-                frontend::delete(client, resource, *index, claim).await?;
+                frontend::delete(agent, resource, *index, claim).await?;
             }
             Step::RemoveFinalizer => {
-                apply::remove_finalizer(
-                    &api,
-                    managers::NODE_AGENT,
-                    resource,
-                    finalizers::DRBD_TEARDOWN,
-                )
-                .await
-                .during(format!(
-                    "removing the finalizer of DRBDResource {namespace}/{name}"
-                ))?;
+                resources
+                    .set_finalizer(&mut metadata, finalizers::DRBD_TEARDOWN, false)
+                    .await?
             }
         }
     }

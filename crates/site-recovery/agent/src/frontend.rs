@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use farshore_common::quantity;
-use farshore_runtime::apply;
-use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
-use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::placement::{HOSTNAME, hostname, inherited_labels};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
+
+use crate::context::Agent;
 
 /// Storage class of frontend volumes; a name that keeps provisioners away, no object.
 const CLASS: &str = "site-recovery-drbd";
@@ -32,17 +32,14 @@ fn names_of(resource: &DRBDResource, pvc: &str, index: i32) -> Names {
 
 /// Whether the frontend of a volume is as it shall be.
 pub(crate) async fn is_there(
-    client: &Client,
+    agent: &Agent,
     resource: &DRBDResource,
     volume: &DRBDVolumeSpec,
 ) -> Result<bool, ReconcileError> {
     let names = names_of(resource, &volume.pvc_name, volume.index);
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
-    let volumes: Api<PersistentVolume> = Api::all(client.clone());
-    let claim = claims
-        .get_opt(&names.claim)
-        .await
-        .during(format!("reading PVC {}/{}", names.namespace, names.claim))?;
+    let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
+    let volumes = agent.own::<PersistentVolume>("");
+    let claim = claims.get(&names.claim).await?;
     let claim_fits = claim.is_some_and(|c| {
         c.metadata.deletion_timestamp.is_none()
             && owned(&c, resource)
@@ -51,10 +48,7 @@ pub(crate) async fn is_there(
     if !claim_fits {
         return Ok(false);
     }
-    let pv = volumes
-        .get_opt(&names.volume)
-        .await
-        .during(format!("reading PV {}", names.volume))?;
+    let pv = volumes.get(&names.volume).await?;
     Ok(pv.is_some_and(|pv| {
         let path = pv
             .spec
@@ -83,74 +77,57 @@ fn device(volume: &DRBDVolumeSpec) -> String {
 /// # Errors
 /// Also when a PVC of its name belongs to somebody else, and while a PV of an earlier life is not gone yet.
 pub(crate) async fn ensure(
-    client: &Client,
+    agent: &Agent,
     resource: &DRBDResource,
     volume: &DRBDVolumeSpec,
 ) -> Result<(), ReconcileError> {
     let names = names_of(resource, &volume.pvc_name, volume.index);
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
-    let volumes: Api<PersistentVolume> = Api::all(client.clone());
+    let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
+    let volumes = agent.own::<PersistentVolume>("");
     let labels = inherited_labels(resource);
-    let existing = claims
-        .get_opt(&names.claim)
-        .await
-        .during(format!("reading PVC {}/{}", names.namespace, names.claim))?;
+    let existing = claims.get(&names.claim).await?;
     if let Some(claim) = existing.as_ref().filter(|c| !owned(c, resource)) {
         let (name, resource) = (&names.claim, resource.name_any());
         let mut owners = claim.metadata.owner_references.iter().flatten();
         let earlier = owners.any(|o| o.name == resource);
         let what = if earlier || claim.metadata.deletion_timestamp.is_some() {
-            "is of an earlier DRBDResource and goes when nothing uses it; it is made anew then. Look with: kubectl describe pvc"
+            "belongs to an earlier DRBDResource and is recreated when nothing uses it. Run: kubectl describe pvc"
         } else {
-            "was not made for this DRBDResource, and the VM's DRBD disk needs its name; delete or rename it. Look with: kubectl describe pvc"
+            "has the name that the VM's DRBD disk needs, but belongs to something else. Delete or rename it. Run: kubectl describe pvc"
         };
         let namespace = &names.namespace;
         return Err(ReconcileError::new(format!(
             "PVC {namespace}/{name} {what} -n {namespace} {name}"
         )));
     }
-    let pv: PersistentVolume = parse(pv(resource, volume, &names, &labels))?;
-    let live = volumes
-        .get_opt(&names.volume)
-        .await
-        .during(format!("reading PV {}", names.volume))?;
+    let manifest = pv(resource, volume, &names, &labels);
+    let pv: PersistentVolume =
+        serde_json::from_value(manifest.clone()).map_err(|e| ReconcileError::new(e.to_string()))?;
+    let live = volumes.get(&names.volume).await?;
     let device = |pv: &PersistentVolume| pv.spec.as_ref().and_then(|s| s.local.clone());
     if existing.is_some() && live.as_ref().is_some_and(|l| device(l) != device(&pv)) {
         // Of another device: the VM would write to a disk that is not its own.
-        apply::delete_if_present(&claims, &names.claim)
-            .await
-            .during(format!("deleting PVC {}/{}", names.namespace, names.claim))?;
-        apply::delete_if_present(&volumes, &names.volume)
-            .await
-            .during(format!("deleting PV {}", names.volume))?;
+        claims.delete(&names.claim).await?;
+        volumes.delete(&names.volume).await?;
         return Err(ReconcileError::new(format!(
-            "PVC {}/{} was made for another device, and is made anew when nothing uses it. Look with: kubectl describe pvc -n {0} {1}",
+            "PVC {}/{} belongs to another device and is recreated when nothing uses it. Run: kubectl describe pvc -n {0} {1}",
             names.namespace, names.claim
         )));
     }
     if existing.is_none() && live.is_some_and(|live| is_of_an_earlier_life(&live, &pv)) {
-        apply::delete_if_present(&volumes, &names.volume)
-            .await
-            .during(format!("deleting PV {}", names.volume))?;
-        let left = volumes
-            .get_opt(&names.volume)
-            .await
-            .during(format!("reading PV {}", names.volume))?;
+        volumes.delete(&names.volume).await?;
+        let left = volumes.get(&names.volume).await?;
         if left.is_some() {
             return Err(ReconcileError::new(format!(
-                "PV {} was made for another node or an earlier PVC and is being deleted; it is made anew when it is gone. What keeps it stands in: kubectl describe pv {}",
+                "PV {} belongs to another node or an earlier PVC. It is being deleted, and is recreated afterwards. Run: kubectl describe pv {}",
                 names.volume, names.volume
             )));
         }
     }
-    apply::ensure(&volumes, managers::NODE_AGENT, &pv)
+    volumes.ensure(&manifest).await?;
+    claims
+        .ensure(&claim(resource, volume, &names, &labels))
         .await
-        .during(format!("creating PV {}", names.volume))?;
-    let claim = parse(claim(resource, volume, &names, &labels))?;
-    apply::ensure(&claims, managers::NODE_AGENT, &claim)
-        .await
-        .during(format!("creating PVC {}/{}", names.namespace, names.claim))?;
-    Ok(())
 }
 
 /// Whether a PV that no PVC uses can never be what is wanted: Kubernetes changes neither its device nor its node, and
@@ -161,10 +138,6 @@ fn is_of_an_earlier_life(live: &PersistentVolume, wanted: &PersistentVolume) -> 
     };
     let was_bound = live.claim_ref.as_ref().is_some_and(|c| c.uid.is_some());
     was_bound || live.local != wanted.local || live.node_affinity != wanted.node_affinity
-}
-
-fn parse<K: serde::de::DeserializeOwned>(value: Value) -> Result<K, ReconcileError> {
-    serde_json::from_value(value).map_err(|e| ReconcileError::new(e.to_string()))
 }
 
 fn pv(
@@ -224,55 +197,43 @@ fn claim(
 
 /// Whether the PV of a disk that has left the resource is being deleted; none when it is gone.
 pub(crate) async fn is_going(
-    client: &Client,
+    agent: &Agent,
     resource: &DRBDResource,
     index: i32,
 ) -> Result<Option<bool>, ReconcileError> {
-    let volumes: Api<PersistentVolume> = Api::all(client.clone());
+    let volumes = agent.own::<PersistentVolume>("");
     let name = names::frontend_pv(&resource.name_any(), index);
-    let found = volumes.get_opt(&name).await;
-    let found = found.during(format!("reading PV {name}"))?;
+    let found = volumes.get(&name).await?;
     Ok(found.map(|pv| pv.metadata.deletion_timestamp.is_some()))
 }
 
 /// Deletes a volume's frontend, if it is this resource's. Of a disk that has left the resource, the PV knows the claim.
 pub(crate) async fn delete(
-    client: &Client,
+    agent: &Agent,
     resource: &DRBDResource,
     index: i32,
     pvc: Option<&str>,
 ) -> Result<(), ReconcileError> {
     let mut names = names_of(resource, pvc.unwrap_or_default(), index);
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
-    let volumes: Api<PersistentVolume> = Api::all(client.clone());
+    let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
+    let volumes = agent.own::<PersistentVolume>("");
     if pvc.is_none() {
-        let left = volumes
-            .get_opt(&names.volume)
-            .await
-            .during(format!("reading PV {}", names.volume))?;
+        let left = volumes.get(&names.volume).await?;
         let Some(claim) = left.and_then(|pv| pv.spec?.claim_ref?.name) else {
             return Ok(());
         };
         names.claim = claim;
     }
-    let claim = claims
-        .get_opt(&names.claim)
-        .await
-        .during(format!("reading PVC {}/{}", names.namespace, names.claim))?;
+    let claim = claims.get(&names.claim).await?;
     if claim.is_some_and(|c| owned(&c, resource) && c.metadata.deletion_timestamp.is_none()) {
-        apply::delete_if_present(&claims, &names.claim)
-            .await
-            .during(format!("deleting PVC {}/{}", names.namespace, names.claim))?;
+        claims.delete(&names.claim).await?;
     }
     if volumes
-        .get_opt(&names.volume)
-        .await
-        .during(format!("reading PV {}", names.volume))?
+        .get(&names.volume)
+        .await?
         .is_some_and(|v| v.metadata.deletion_timestamp.is_none())
     {
-        apply::delete_if_present(&volumes, &names.volume)
-            .await
-            .during(format!("deleting PV {}", names.volume))?;
+        volumes.delete(&names.volume).await?;
     }
     Ok(())
 }

@@ -1,8 +1,9 @@
 //! drbd-node-agent: the only code that runs privileged commands on a node. It carries out the
 //! DRBDResources that are bound to its node, and keeps VMs off the node until DRBD has converged
-//! there (S1).
+//! there.
 
 mod act;
+mod context;
 mod frontend;
 pub mod host;
 pub mod kernel;
@@ -16,21 +17,14 @@ mod watch;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_runtime::{Process, ProcessError, controller, triggers};
-use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::meta::{components, labels};
-use futures::StreamExt;
+use farshore_runtime::frame::{self, Collection, Engine, Frame, Watch};
+use farshore_runtime::{Process, ProcessError};
+use farshore_site_recovery_api::GROUP;
+use farshore_site_recovery_api::meta::{components, labels, managers};
+use farshore_site_recovery_core::zone::READ_TIMEOUT;
 use futures::future::BoxFuture;
-use k8s_openapi::api::core::v1::Pod;
 use kernel::SharedKernel;
-use kube::runtime::reflector::ObjectRef;
-use kube::runtime::watcher;
-use kube::{Api, Resource, ResourceExt};
-use memory::Memory;
-use reconcile::Agent;
 
-/// Resources worked on at a time.
-const CONCURRENCY: u16 = 4;
 /// How long the startup taint stays at most.
 const STARTUP_DEADLINE_SECONDS: u64 = 300;
 
@@ -53,7 +47,7 @@ impl Config {
             None | Some("") => STARTUP_DEADLINE_SECONDS,
             Some(text) => text.parse().map_err(|_| {
                 ProcessError::new(format!(
-                    "{} does not start: STARTUP_DEADLINE_SECONDS is {text:?}; set it to a number of seconds or leave it out",
+                    "{} cannot start: STARTUP_DEADLINE_SECONDS is {text:?}; set it to a number of seconds or leave it out",
                     process.name
                 ))
             })?,
@@ -89,7 +83,7 @@ pub fn run_on_host(process: Process) -> BoxFuture<'static, Result<(), ProcessErr
             None => Ok(()),
             Some(Ok(host)) => run(process, Arc::new(host)).await,
             Some(Err(error)) => Err(ProcessError::new(format!(
-                "{} does not start: {error}",
+                "{} cannot start: {error}",
                 process.name
             ))),
         }
@@ -98,60 +92,49 @@ pub fn run_on_host(process: Process) -> BoxFuture<'static, Result<(), ProcessErr
 
 async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError> {
     let config = Config::read(&process)?;
-    let memory = Arc::new(Memory::default());
-    let resources = Api::<DRBDResource>::all(process.client.clone());
-    let startup = startup::run(&process, &config, &kernel, &memory);
-
-    let of_node = watcher::Config::default()
-        .labels(&format!(
-            "{}={}",
-            labels::COMPONENT,
-            components::DRBD_ANCHOR
-        ))
-        .fields(&format!("spec.nodeName={}", config.node));
-    let anchors = triggers::refs(
-        Api::<Pod>::all(process.client.clone()),
-        of_node,
-        owner,
-        process.shutdown.clone(),
+    let node = config.node.clone();
+    let engine = Engine {
+        manager: managers::NODE_AGENT,
+        group: GROUP,
+        all_namespaces: true,
+        watch: Box::new(move |_, read| watch(&node, read)),
+        kubeconfig: None,
+        remote_read_timeout: READ_TIMEOUT,
+        strict: false,
+    };
+    let agent = context::Agent {
+        frame: Frame::new(&process, engine),
+        node: config.node,
+        kernel,
+        memory: Arc::default(),
+    };
+    let kernel_changes = process
+        .shutdown
+        .run_until_cancelled(watch::follow_kernel(&agent));
+    let startup = process
+        .shutdown
+        .run_until_cancelled(startup::guard(&agent, config.startup_deadline));
+    let controller = frame::run(&agent, vec![reconcile::controller(&agent)]);
+    let work = futures::future::join4(
+        kernel_changes,
+        controller,
+        startup,
+        report::run(&process, &agent.kernel),
     );
-    let kernel_changes = watch::changes(
-        Arc::clone(&kernel),
-        Arc::clone(&memory),
-        process.shutdown.clone(),
-    );
-    let triggers = futures::stream::select(kernel_changes, anchors).boxed();
-
-    let agent = Agent::new(
-        &process,
-        &config.node,
-        Arc::clone(&kernel),
-        Arc::clone(&memory),
-    );
-    let work = controller::run(
-        &process,
-        resources,
-        watcher::Config::default(),
-        agent,
-        triggers,
-        CONCURRENCY,
-    );
-    let work = async { tokio::join!(work, startup) };
-    futures::future::join(work, report::run(&process, &kernel)).await;
+    frame::with_watches(&agent, work).await;
     Ok(())
 }
 
-/// The DRBDResource that an anchor pod was made for.
-fn owner(pod: &Pod) -> Vec<ObjectRef<DRBDResource>> {
-    let kind = DRBDResource::kind(&());
-    let namespace = pod.namespace().unwrap_or_default();
-    let owners = pod
-        .metadata
-        .owner_references
-        .iter()
-        .flatten()
-        .filter(|o| o.kind == kind);
-    owners
-        .map(|o| ObjectRef::new(&o.name).within(&namespace))
-        .collect()
+/// Only what is on this node is watched. Kubernetes 1.30 cannot select custom resources by a field, and sends all.
+fn watch(node: &str, read: &Collection) -> Option<Watch> {
+    let watch = match &*read.kind {
+        "DRBDResource" => Watch::cache(read.everywhere()),
+        "Pod" => Watch::metadata(read.everywhere()).labels(format!(
+            "{}={}",
+            labels::COMPONENT,
+            components::DRBD_ANCHOR
+        )),
+        _ => return None,
+    };
+    Some(watch.fields(format!("spec.nodeName={node}")))
 }

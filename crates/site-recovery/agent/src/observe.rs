@@ -1,36 +1,40 @@
 //! Reads what the agent decides on.
 
-use std::sync::Arc;
-
-use farshore_runtime::controller::{During, ReconcileError};
-use farshore_runtime::list;
+use farshore_common::kind::POD;
+use farshore_common::object::{self, text};
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::{
     Anchor, Left, Observed, VolumeSeen, config, kernel_name, leftovers,
 };
-use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
-use kube::api::ListParams;
-use kube::{Api, Client, ResourceExt};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
+use kube::ResourceExt;
+use serde_json::Value;
 
+use crate::context::Agent;
 use crate::frontend;
 use crate::kernel::SharedKernel;
-use crate::memory::{Memory, key};
+use crate::memory::key;
 
 /// Key of the shared secret in its Secret.
 const SECRET_KEY: &str = "secret";
 
 /// Reads the world around a DRBDResource of this node.
 pub(crate) async fn observe(
-    client: &Client,
-    kernel: &SharedKernel,
-    memory: &Arc<Memory>,
+    agent: &Agent,
     resource: DRBDResource,
-    node: &str,
-    now: Timestamp,
 ) -> Result<Observed, ReconcileError> {
+    let (
+        Agent {
+            kernel,
+            memory,
+            node,
+            ..
+        },
+        now,
+    ) = (agent, agent.now());
     let (namespace, name) = key(&resource);
     let kernel_names: Vec<String> = resource
         .spec
@@ -44,12 +48,12 @@ pub(crate) async fn observe(
     let in_the_way = states
         .iter()
         .filter(|s| leftovers::is_in_the_way(s, &resource));
-    let leftovers = unwanted(client, node, in_the_way.cloned().collect()).await?;
+    let leftovers = unwanted(agent, in_the_way.cloned().collect()).await?;
     let own = states
         .into_iter()
         .filter(|s| !leftovers::is_anothers(s, &resource));
     let states: Vec<ResourceState> = own.collect();
-    let left = left(client, &resource, &states).await?;
+    let left = left(agent, &resource, &states).await?;
     let mut seen = Observed {
         left,
         leftovers,
@@ -75,25 +79,19 @@ pub(crate) async fn observe(
     if seen.resource.metadata.deletion_timestamp.is_some() {
         return Ok(seen);
     }
-    let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+    let pods = agent.local::<Value>(POD, &namespace);
     let anchor = names::anchor_pod(&name);
-    let pod = pods
-        .get_opt(&anchor)
-        .await
-        .during(format!("reading pod {namespace}/{anchor}"))?;
-    let pod_uid = pod.as_ref().and_then(|p| p.uid()).unwrap_or_default();
+    let pod = pods.get(&anchor).await?;
+    let pod_uid = pod.as_ref().map(uid).unwrap_or_default();
     seen.anchor = pod.map(|p| anchor_of(&p, node));
     let running = seen.anchor.as_ref().is_some_and(|a| a.running);
 
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
+    let secrets = agent.own::<Secret>(&namespace);
     let secret_name = match &seen.resource.spec.net.shared_secret_ref {
         Some(named) => named.name.clone(),
         None => names::shared_secret(&name),
     };
-    let secret = secrets
-        .get_opt(&secret_name)
-        .await
-        .during(format!("reading Secret {namespace}/{secret_name}"))?;
+    let secret = secrets.get(&secret_name).await?;
     seen.secret = secret.and_then(|s| {
         let bytes = s.data?.remove(SECRET_KEY)?.0;
         Some(String::from_utf8(bytes).ok()?.into())
@@ -101,24 +99,23 @@ pub(crate) async fn observe(
 
     for volume in seen.resource.spec.all_volumes() {
         let mut known = VolumeSeen {
-            frontend: frontend::is_there(client, &seen.resource, volume).await?,
+            frontend: frontend::is_there(agent, &seen.resource, volume).await?,
             ..VolumeSeen::default()
         };
         if running {
             let status = seen.resource.status.as_ref();
             let holds = status.and_then(|s| s.backing_uids.get(&volume.pvc_name));
-            let data = volume_of(client, &namespace, &volume.pvc_name, holds).await?;
+            let data = volume_of(agent, &namespace, &volume.pvc_name, holds).await?;
             let meta = names::metadata_pvc(&name, volume.index);
-            let meta = volume_of(client, &namespace, &meta, None).await?;
+            let meta = volume_of(agent, &namespace, &meta, None).await?;
             devices(kernel, &pod_uid, [&data, &meta], &mut known).await;
             if known.data.is_none() {
                 // A disk that was added later has a pod of its own, until the first is made anew.
                 let own = names::added_anchor_pod(&name, volume.index);
-                let pod = pods.get_opt(&own).await;
-                let pod = pod.during(format!("reading pod {namespace}/{own}"))?;
+                let pod = pods.get(&own).await?;
                 let running = pod.filter(|p| anchor_of(p, node).running);
-                let uid = running.and_then(|p| p.uid()).unwrap_or_default();
-                devices(kernel, &uid, [&data, &meta], &mut known).await;
+                let pod_uid = running.as_ref().map(uid).unwrap_or_default();
+                devices(kernel, &pod_uid, [&data, &meta], &mut known).await;
             }
         }
         seen.volumes.push(known);
@@ -143,28 +140,25 @@ pub(crate) async fn observe(
 
 /// Those of the kernel's resources that no DRBDResource asks for.
 async fn unwanted(
-    client: &Client,
-    node: &str,
+    agent: &Agent,
     states: Vec<ResourceState>,
 ) -> Result<Vec<String>, ReconcileError> {
     if states.is_empty() {
         return Ok(Vec::new());
     }
-    let bound = bound_to(client, node)
-        .await
-        .during("listing DRBDResources")?;
+    let bound = bound_to(agent).await?;
     Ok(leftovers::among(&states, &bound))
 }
 
 /// The DRBDResources of a node.
-pub(crate) async fn bound_to(client: &Client, node: &str) -> kube::Result<Vec<DRBDResource>> {
-    let keep = |r: DRBDResource| (r.spec.node_name.as_deref() == Some(node)).then_some(r);
-    list::filter_map(&Api::all(client.clone()), &ListParams::default(), keep).await
+pub(crate) async fn bound_to(agent: &Agent) -> Result<Vec<DRBDResource>, ReconcileError> {
+    let keep = |r: DRBDResource| (r.spec.node_name.as_ref() == Some(&agent.node)).then_some(r);
+    agent.own("").unwatched().filter_map("", keep).await
 }
 
 /// What is here of a disk that the resource does not have any more: in the kernel, and of what the VM used.
 async fn left(
-    client: &Client,
+    agent: &Agent,
     resource: &DRBDResource,
     states: &[ResourceState],
 ) -> Result<Option<Left>, ReconcileError> {
@@ -185,7 +179,7 @@ async fn left(
     let Some(told) = told.filter(|t| !held.contains(&t.index)) else {
         return Ok(None);
     };
-    let going = frontend::is_going(client, resource, told.index).await?;
+    let going = frontend::is_going(agent, resource, told.index).await?;
     Ok(going.map(|going| Left {
         index: told.index,
         going,
@@ -193,12 +187,16 @@ async fn left(
     }))
 }
 
-fn anchor_of(pod: &Pod, node: &str) -> Anchor {
-    let here = pod.spec.as_ref().and_then(|s| s.node_name.as_deref()) == Some(node);
-    let phase = pod.status.as_ref().and_then(|s| s.phase.as_deref());
+fn uid(pod: &Value) -> String {
+    text(&pod["metadata"]["uid"]).into()
+}
+
+fn anchor_of(pod: &Value, node: &str) -> Anchor {
     Anchor {
-        name: pod.name_any(),
-        running: here && phase == Some("Running") && pod.metadata.deletion_timestamp.is_none(),
+        name: object::name(pod).into(),
+        running: pod["spec"]["nodeName"] == node
+            && object::phase(pod) == "Running"
+            && !object::is_deleted(pod),
     }
 }
 
@@ -220,16 +218,13 @@ async fn devices(
 
 /// The volume of a PVC; none while the PVC is not the one of this UID, where that is known.
 async fn volume_of(
-    client: &Client,
+    agent: &Agent,
     namespace: &str,
     pvc: &str,
     uid: Option<&String>,
 ) -> Result<Option<String>, ReconcileError> {
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
-    let claim = claims
-        .get_opt(pvc)
-        .await
-        .during(format!("reading PVC {namespace}/{pvc}"))?;
+    let claims = agent.own::<PersistentVolumeClaim>(namespace);
+    let claim = claims.get(pvc).await?;
     let ours = claim.filter(|c| uid.is_none() || c.metadata.uid.as_ref() == uid);
     let volume = ours.and_then(|c| c.spec?.volume_name);
     Ok(volume.filter(|v| !v.is_empty()))

@@ -1,161 +1,103 @@
-//! The reconciler of one node's DRBDResources.
+//! The controller of one node's DRBDResources.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_runtime::controller::{During, ReconcileError, Reconciler, Requeue};
-use farshore_runtime::events::Recorder;
-use farshore_runtime::{Clock, Process, apply};
+use farshore_runtime::frame::Controller;
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_core::drbd::node::{self, Decision, Observed, Step};
-use kube::{Api, Client};
+use serde_json::json;
 
 use crate::act::{self, Stopped};
-use crate::kernel::SharedKernel;
-use crate::memory::{Memory, key};
+use crate::context::Agent;
+use crate::memory::{Key, key};
 use crate::observe;
 
-/// Looks in a row while each has something to do; the next one follows after a pause.
-const LOOKS: usize = 6;
+/// Rounds in a row while each has steps; the next one follows after a pause.
+const ROUNDS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Carries out the DRBDResources of a node.
-pub(crate) struct Agent {
-    client: Client,
-    clock: Clock,
-    recorder: Recorder,
-    node: String,
-    kernel: SharedKernel,
-    memory: Arc<Memory>,
+pub(crate) fn controller(agent: &Agent) -> Controller {
+    let own = agent.clone();
+    Controller::new(agent, |agent, resource| {
+        Box::pin(reconcile(agent, resource))
+    })
+    .concurrency(4)
+    .on_gone(move |namespace, name| {
+        let agent = own.clone();
+        Box::pin(async move { release(&agent, &(namespace, name)).await })
+    })
 }
 
-impl Agent {
-    pub(crate) fn new(
-        process: &Process,
-        node: &str,
-        kernel: SharedKernel,
-        memory: Arc<Memory>,
-    ) -> Self {
-        Self {
-            client: process.client.clone(),
-            clock: process.clock.clone(),
-            recorder: Recorder::new(
-                process.client.clone(),
-                managers::NODE_AGENT,
-                &process.identity,
-                process.clock.clone(),
-            ),
-            node: node.into(),
-            kernel,
-            memory,
-        }
+async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, ReconcileError> {
+    // The binding never changes.
+    let is_ours = |r: &DRBDResource| r.spec.node_name.as_ref() == Some(&agent.node);
+    if !is_ours(&resource) {
+        return Ok(Requeue::Change);
     }
-
-    /// The resource as it is now, if it is (still) this node's. One that was torn down is not: nobody tells when
-    /// the object goes, and what is remembered of it would keep its ports from others.
-    async fn read(&self, object: &DRBDResource) -> Result<Option<DRBDResource>, ReconcileError> {
-        let (namespace, name) = key(object);
-        let api: Api<DRBDResource> = Api::namespaced(self.client.clone(), &namespace);
-        let live = api
-            .get_opt(&name)
-            .await
-            .during(format!("reading DRBDResource {namespace}/{name}"))?;
-        let ours = |r: &DRBDResource| r.spec.node_name.as_deref() == Some(self.node.as_str());
-        Ok(live.filter(|r| ours(r) && !node::is_torn_down(r)))
-    }
-
-    /// Forgets a resource that is this node's no more. One that was given up while nobody heard of this node is still up
-    /// in the kernel, and would keep its peer from its successor.
-    async fn let_go(&self, object: &DRBDResource) {
-        let key = key(object);
-        for resource in self.memory.of(&key) {
-            if let Err(error) = self.kernel.down(&resource).await {
-                tracing::warn!(resource, %error, "cannot take down what no DRBDResource asks for any more, and it keeps its peer from a successor; on this node: drbdsetup down {resource}");
-            }
-            self.memory.set_applied(&resource, None);
-        }
-        self.memory.forgets(&key);
-    }
-
-    async fn tell(&self, seen: &Observed, decision: &Decision) -> Result<(), ReconcileError> {
-        let (namespace, name) = key(&seen.resource);
-        let api: Api<DRBDResource> = Api::namespaced(self.client.clone(), &namespace);
-        let status = serde_json::to_value(&decision.status)
-            .map_err(|e| ReconcileError::new(e.to_string()))?;
-        let wrote = apply::ensure_status(&api, managers::NODE_AGENT, &seen.resource, &status)
-            .await
-            .during(format!(
-                "writing the status of DRBDResource {namespace}/{name}"
-            ))?;
-        if wrote {
-            self.memory.wrote(&(namespace, name), self.clock.now());
-            for note in &decision.notes {
-                self.recorder.publish(&seen.resource, note).await;
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Reconciler<DRBDResource> for Agent {
-    fn name(&self) -> &'static str {
-        managers::NODE_AGENT
-    }
-
-    async fn reconcile(&self, object: Arc<DRBDResource>) -> Result<Requeue, ReconcileError> {
-        // The binding never changes: whoever is bound elsewhere is not read again.
-        if object.spec.node_name.as_deref() != Some(self.node.as_str()) {
+    // Its steps change the kernel, where no resourceVersion guards them.
+    agent.confirm().await;
+    let (key, resources, mut first) = (key(&resource), agent.beside(&resource), Some(resource));
+    for _ in 0..ROUNDS {
+        let resource = match first.take() {
+            None => resources.get(&key.1).await?,
+            first => first,
+        };
+        // What is remembered of one that was torn down would keep its ports from others.
+        let Some(resource) = resource.filter(|r| is_ours(r) && !node::is_torn_down(r)) else {
+            release(agent, &key).await;
             return Ok(Requeue::Change);
+        };
+        agent.memory.knows(&resource);
+        let mut seen = observe::observe(agent, resource).await?;
+        let now = agent.now();
+        let decision = node::decide(&seen, now);
+        if decision.steps.is_empty() {
+            return report(agent, &seen, &decision).await;
         }
-        for _ in 0..LOOKS {
-            let Some(resource) = self.read(&object).await? else {
-                self.let_go(&object).await;
+        agent
+            .publish(&seen.resource, decision.warning.as_slice())
+            .await;
+        match act::act(agent, &seen.resource, &decision.steps, now).await {
+            Ok(()) if decision.steps.contains(&Step::RemoveFinalizer) => {
+                agent.memory.forgets(&key);
                 return Ok(Requeue::Change);
-            };
-            self.memory.knows(&resource);
-            let mut seen = observe::observe(
-                &self.client,
-                &self.kernel,
-                &self.memory,
-                resource,
-                &self.node,
-                self.clock.now(),
-            )
-            .await?;
-            let now = self.clock.now();
-            let decision = node::decide(&seen, now);
-            if decision.steps.is_empty() {
-                self.tell(&seen, &decision).await?;
-                return Ok(decision.requeue.into());
             }
-            if let Some(warning) = &decision.warning {
-                self.recorder.publish(&seen.resource, warning).await;
+            Ok(()) => {}
+            Err(Stopped::Refused(failure)) => {
+                seen.failure = Some(failure);
+                return report(agent, &seen, &node::decide(&seen, now)).await;
             }
-            match act::act(
-                &self.client,
-                &self.kernel,
-                &self.memory,
-                &seen.resource,
-                &decision.steps,
-                now,
-            )
-            .await
-            {
-                Ok(()) if decision.steps.contains(&Step::RemoveFinalizer) => {
-                    self.memory.forgets(&key(&object));
-                    return Ok(Requeue::Change);
-                }
-                Ok(()) => {}
-                Err(Stopped::Refused(failure)) => {
-                    seen.failure = Some(failure);
-                    let decision = node::decide(&seen, now);
-                    self.tell(&seen, &decision).await?;
-                    return Ok(decision.requeue.into());
-                }
-                Err(Stopped::Api(error)) => return Err(error),
-            }
+            Err(Stopped::Api(error)) => return Err(error),
         }
-        Ok(Requeue::After(PAUSE))
     }
+    Ok(Requeue::After(PAUSE))
+}
+
+/// Forgets a resource that is no longer this node's. One that was removed while this node was unreachable is still up in
+/// the kernel, and would keep its peer from its successor.
+async fn release(agent: &Agent, key: &Key) {
+    for resource in agent.memory.of(key) {
+        if let Err(error) = agent.kernel.down(&resource).await {
+            tracing::warn!(resource, %error, "cannot take down a DRBD resource that has no DRBDResource and blocks its peer. Run on this node: drbdsetup down {resource}");
+        }
+        agent.memory.set_applied(&resource, None);
+    }
+    agent.memory.forgets(key);
+}
+
+async fn report(
+    agent: &Agent,
+    seen: &Observed,
+    decision: &Decision,
+) -> Result<Requeue, ReconcileError> {
+    if agent
+        .beside(&seen.resource)
+        .ensure_status(&json!(seen.resource), json!(decision.status))
+        .await?
+    {
+        agent.memory.wrote(&key(&seen.resource), agent.now());
+        agent.publish(&seen.resource, &decision.notes).await;
+    }
+    Ok(decision.requeue.into())
 }

@@ -4,64 +4,47 @@
 use std::time::Duration;
 
 use farshore_common::{Note, words};
-use farshore_runtime::events::Recorder;
-use farshore_runtime::{Process, apply};
-use farshore_site_recovery_api::meta::{managers, taints};
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::meta::taints;
 use farshore_site_recovery_core::drbd::node::taint::converged;
 use farshore_site_recovery_core::drbd::node::{kernel_name, leftovers};
 use k8s_openapi::api::core::v1::{Node, Taint};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::kernel::SharedKernel;
-use crate::memory::Memory;
-use crate::{Config, observe};
+use crate::context::Agent;
+use crate::observe;
 
 const EFFECT: &str = "NoSchedule";
 /// Pause after the API server did not answer, and between two looks without news.
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Guards the node until DRBD has converged on it.
-pub(crate) async fn run(
-    process: &Process,
-    config: &Config,
-    kernel: &SharedKernel,
-    memory: &Memory,
-) {
-    tokio::select! {
-        biased;
-        () = process.shutdown.cancelled() => {}
-        () = guard(process, config, kernel, memory) => {}
-    }
-}
-
-async fn guard(process: &Process, config: &Config, kernel: &SharedKernel, memory: &Memory) {
-    let deadline = Instant::now() + config.startup_deadline;
-    let mut news = memory.kernel.subscribe();
+pub(crate) async fn guard(agent: &Agent, limit: Duration) {
+    let deadline = Instant::now() + limit;
+    let mut news = agent.memory.kernel.subscribe();
     loop {
         let late = Instant::now() >= deadline;
-        match look(process, config, kernel, memory).await {
-            Ok(waiting) if waiting.is_empty() || late => {
-                match set_taint(process, config, false).await {
-                    Ok(node) => {
-                        if !waiting.is_empty() {
-                            tell(process, config, &node, &waiting).await;
-                        }
-                        return;
+        match look(agent).await {
+            Ok(waiting) if waiting.is_empty() || late => match set_taint(agent, false).await {
+                Ok(node) => {
+                    if !waiting.is_empty() {
+                        warn(agent, limit, &node, &waiting).await;
                     }
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot remove the startup taint; it is tried again in {} s", PAUSE.as_secs())
-                    }
+                    return;
                 }
-            }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot remove the startup taint; retrying in {} s", PAUSE.as_secs())
+                }
+            },
             Ok(_) => {
-                if let Err(error) = set_taint(process, config, true).await {
-                    tracing::warn!(%error, "cannot set the startup taint; it is tried again in {} s", PAUSE.as_secs());
+                if let Err(error) = set_taint(agent, true).await {
+                    tracing::warn!(%error, "cannot set the startup taint; retrying in {} s", PAUSE.as_secs());
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot tell whether DRBD has converged; it is looked at again in {} s", PAUSE.as_secs())
+                tracing::warn!(%error, "cannot tell whether DRBD has converged; retrying in {} s", PAUSE.as_secs())
             }
         }
         tokio::select! {
@@ -79,15 +62,11 @@ async fn guard(process: &Process, config: &Config, kernel: &SharedKernel, memory
 }
 
 /// Resources of this node that have not converged. Takes down what was given up while no agent ran.
-async fn look(
-    process: &Process,
-    config: &Config,
-    kernel: &SharedKernel,
-    memory: &Memory,
-) -> kube::Result<Vec<String>> {
+async fn look(agent: &Agent) -> Result<Vec<String>, ReconcileError> {
+    let Agent { kernel, memory, .. } = agent;
     // What the kernel does not tell has not converged.
     let states = kernel.status().await.unwrap_or_default();
-    let bound = observe::bound_to(&process.client, &config.node).await?;
+    let bound = observe::bound_to(agent).await?;
     for resource in leftovers::among(&states, &bound) {
         // A new DRBDResource of its name sees to it, and may have taken its place by now.
         if bound
@@ -97,9 +76,12 @@ async fn look(
             continue;
         }
         match kernel.down(&resource).await {
-            Ok(()) => tracing::info!(resource, "took down what no DRBDResource asks for any more"),
+            Ok(()) => tracing::info!(
+                resource,
+                "took down a DRBD resource that has no DRBDResource"
+            ),
             Err(error) => {
-                tracing::warn!(resource, %error, "cannot take down what no DRBDResource asks for any more; it is tried again when its port is needed")
+                tracing::warn!(resource, %error, "cannot take down a DRBD resource that has no DRBDResource; retrying when its port is needed")
             }
         }
     }
@@ -118,9 +100,9 @@ async fn look(
 }
 
 /// Sets or removes the taint, if it is not so already; a node that does not exist has none.
-async fn set_taint(process: &Process, config: &Config, wanted: bool) -> kube::Result<Option<Node>> {
-    let api = Api::<Node>::all(process.client.clone());
-    let Some(node) = api.get_opt(&config.node).await? else {
+async fn set_taint(agent: &Agent, wanted: bool) -> Result<Option<Node>, ReconcileError> {
+    let nodes = agent.own::<Node>("");
+    let Some(mut node) = nodes.get(&agent.node).await? else {
         return Ok(None);
     };
     let mut all = node
@@ -142,29 +124,21 @@ async fn set_taint(process: &Process, config: &Config, wanted: bool) -> kube::Re
         all.retain(|t| !ours(t));
     }
     // The list is replaced as a whole: whoever changed it meanwhile must not be undone.
-    let patch =
-        json!({"metadata": {"resourceVersion": node.resource_version()}, "spec": {"taints": all}});
-    apply::merge(&api, &config.node, managers::NODE_AGENT, &patch)
-        .await
-        .map(Some)
+    nodes
+        .patch(&mut node.metadata, json!({"spec": {"taints": all}}))
+        .await?;
+    Ok(Some(node))
 }
 
-async fn tell(process: &Process, config: &Config, node: &Option<Node>, waiting: &[String]) {
+async fn warn(agent: &Agent, limit: Duration, node: &Option<Node>, waiting: &[String]) {
     let Some(node) = node else { return };
-    let recorder = Recorder::new(
-        process.client.clone(),
-        managers::NODE_AGENT,
-        &process.identity,
-        process.clock.clone(),
+    let message = format!(
+        "Node {} accepts VMs although DRBD has not converged within {} s: DRBDResource {}. Run: kubectl describe drbdr -A",
+        agent.node,
+        limit.as_secs(),
+        words::list(waiting)
     );
-    let note = Note::warning(
-        "StartupDeadline",
-        format!(
-            "Node {} takes VMs although DRBD has not converged on it within {} s: DRBDResource {}. Look with: kubectl describe drbdr -A",
-            config.node,
-            config.startup_deadline.as_secs(),
-            words::list(waiting)
-        ),
-    );
-    recorder.publish(node, &note).await;
+    agent
+        .publish(node, &[Note::warning("StartupDeadline", message)])
+        .await;
 }

@@ -1,57 +1,39 @@
-//! Says which DRBDResources to look at because the kernel changed.
+//! Wakes the DRBDResources whose state in the kernel has changed.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_runtime::CancellationToken;
-use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::model::ResourceState;
-use futures::stream::BoxStream;
-use futures::{StreamExt, stream};
-use kube::runtime::reflector::ObjectRef;
 use tokio::time::Instant;
 
-use crate::kernel::SharedKernel;
-use crate::memory::Memory;
+use crate::context::Agent;
 
 /// Between two looks at a resource of which only the numbers of a sync change.
 const NUMBERS: Duration = Duration::from_secs(1);
 
-/// The resources whose state in the kernel differs from what it was, for ever until `shutdown`.
-pub(crate) fn changes(
-    kernel: SharedKernel,
-    memory: Arc<Memory>,
-    shutdown: CancellationToken,
-) -> BoxStream<'static, ObjectRef<DRBDResource>> {
-    let start = (kernel, memory, Told::default());
-    stream::unfold(start, |(kernel, memory, mut told)| async move {
-        kernel.changed().await;
-        let mut refs = Vec::new();
-        // What cannot be read is news of every resource: its status must not go on saying Ready.
-        let states = kernel.status().await.unwrap_or_default();
-        for name in told.news(states, Instant::now()) {
-            let Some((namespace, owner)) = memory.owner(&name) else {
-                continue;
-            };
-            let reference = ObjectRef::new(&owner).within(&namespace);
-            if !refs.contains(&reference) {
-                refs.push(reference);
-            }
+/// Never returns.
+pub(crate) async fn follow_kernel(agent: &Agent) {
+    let mut reported = Reported::default();
+    loop {
+        agent.kernel.changed().await;
+        // A kernel that cannot be read concerns every resource: its status must not stay Ready.
+        let states = agent.kernel.status().await.unwrap_or_default();
+        for (namespace, name) in reported
+            .news(states, Instant::now())
+            .iter()
+            .filter_map(|name| agent.memory.owner(name))
+        {
+            agent.wake("DRBDResource", &namespace, &name);
         }
-        memory.kernel.send_modify(|count| *count += 1);
-        Some((stream::iter(refs), (kernel, memory, told)))
-    })
-    .flatten()
-    .take_until(shutdown.cancelled_owned())
-    .boxed()
+        agent.memory.kernel.send_modify(|count| *count += 1);
+    }
 }
 
-/// What was told of each kernel resource, and when.
+/// The last state of each kernel resource, and when.
 #[derive(Default)]
-struct Told(BTreeMap<String, (ResourceState, Instant)>);
+struct Reported(BTreeMap<String, (ResourceState, Instant)>);
 
-impl Told {
+impl Reported {
     /// Names of the resources that are worth a look.
     fn news(&mut self, states: Vec<ResourceState>, now: Instant) -> Vec<String> {
         let states: BTreeMap<String, ResourceState> =

@@ -1,28 +1,25 @@
-//! What a workload cluster tells Prometheus: the replication of each VM as seen from here, and the nodes.
+//! A workload cluster's metrics: the replication of each VM as seen from here, and the nodes.
 
 use farshore_common::pod::is_ready;
-use farshore_runtime::Process;
-use farshore_runtime::metrics::{Figures, Labels, Metrics, all, labels};
+use farshore_runtime::frame::Frame;
+use farshore_runtime::metrics::{Figures, Labels, Metrics, labels};
 use farshore_runtime::webhook::Webhooks;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels as keys, taints};
 use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 
 /// The metrics of this cluster, with what its webhooks refused.
-pub fn metrics(process: &Process, webhooks: &Webhooks) -> Metrics {
-    let (client, webhooks) = (process.client.clone(), webhooks.clone());
+pub fn metrics(frame: &Frame, webhooks: &Webhooks) -> Metrics {
+    let (frame, webhooks) = (frame.cached(), webhooks.clone());
     Metrics::new(move || {
-        let (client, webhooks) = (client.clone(), webhooks.clone());
+        let (frame, webhooks) = (frame.clone(), webhooks.clone());
         async move {
-            let own: Api<Pod> = Api::namespaced(client.clone(), WORKLOAD_NAMESPACE);
-            let (resources, nodes, pods) = tokio::try_join!(
-                all(Api::all(client.clone())),
-                all(Api::all(client)),
-                all(own)
-            )?;
+            let resources = frame.own("").list("").await?;
+            let nodes = frame.own("").list("").await?;
+            let pods = frame.own(WORKLOAD_NAMESPACE).list("").await?;
             let mut figures = Figures::default();
             replication(&mut figures, &resources);
             readiness(&mut figures, &nodes);
@@ -98,7 +95,7 @@ fn replication(figures: &mut Figures, resources: &[DRBDResource]) {
     );
     figures.gauge(
         "siterecovery_drbd_split_brain",
-        "Whether both clusters wrote to the disks of the VM without each other",
+        "Whether both clusters wrote to the VM's disks while disconnected",
         vms(&|r| Some(r.status.as_ref()?.split_brain?.into())),
     );
 }
@@ -110,7 +107,7 @@ fn readiness(figures: &mut Figures, nodes: &[Node]) {
     };
     figures.gauge(
         "siterecovery_node_ready",
-        "Whether the agent lets VMs run on the node: its startup taint is gone",
+        "Whether VMs may run on the node: the agent's startup taint is removed",
         nodes
             .iter()
             .map(|node| (labels([("node", &node.name_any())]), ready(node).into())),

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use farshore_common::Seen;
+use farshore_runtime::frame::ClusterClient;
+use farshore_runtime::frame::Objects;
 use farshore_runtime::{Clock, secret};
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_core::zone::Site;
@@ -22,8 +24,7 @@ use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ObjectMeta, Patch, PatchParams, Preconditions};
-use kube::{Api, Client, ResourceExt};
+use kube::ResourceExt;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PublicKeyData as _,
@@ -34,7 +35,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 
-use crate::{MANAGER, manifests};
+use crate::{Result, manifests};
 
 /// Type of the Secret.
 const TYPE: &str = "kubernetes.io/tls";
@@ -60,21 +61,21 @@ pub struct Owner<'a> {
 /// Looks at the certificate of a site's stack and takes the next step. Returns what came of it and, unless
 /// it failed, the bundle that the stack's webhooks are to be verified with, as `caBundle` has it.
 pub async fn ensure(
-    client: &Client,
+    client: &ClusterClient,
     site: &Site,
     owner: &Owner<'_>,
     clock: &Clock,
     trusted: &mut Trusted,
 ) -> (Certificate, Option<String>) {
     let service = Service::of(site, owner.namespace);
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), &service.namespace);
-    let title = format!("Secret {}/{SECRET}", service.namespace);
-    let secret = seen(&title, secrets.get_opt(SECRET).await);
+    let secrets = client.objects::<Secret>(&service.namespace);
+    let secret = seen(secrets.get(SECRET).await);
     let name = certificate::configuration(site, owner.zone);
-    let configurations: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
     let configuration = seen(
-        &format!("ValidatingWebhookConfiguration {name}"),
-        configurations.get_opt(&name).await,
+        client
+            .objects::<ValidatingWebhookConfiguration>("")
+            .get(&name)
+            .await,
     );
     let mut known = Known::default();
     let mut observed = Observed {
@@ -126,12 +127,12 @@ pub async fn ensure(
     let data = pairs.data(live, known.pem(&keep));
     match write(&secrets, live, owner.zone, data).await {
         Ok(()) => (outcome, Some(known.base64(&keep))),
-        Err(error) => (Certificate::Failed(format!("{title}: {error}")), None),
+        Err(error) => (Certificate::Failed(error.to_string()), None),
     }
 }
 
 /// Removes the certificate of a site's stack, if it is this zone's.
-pub async fn remove(client: &Client, site: &Site, owner: &Owner<'_>) -> kube::Result<()> {
+pub async fn remove(client: &ClusterClient, site: &Site, owner: &Owner<'_>) -> Result<()> {
     let namespace = Service::of(site, owner.namespace).namespace;
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret",
@@ -140,12 +141,11 @@ pub async fn remove(client: &Client, site: &Site, owner: &Owner<'_>) -> kube::Re
     manifests::uninstall(client, &[secret], owner.zone).await
 }
 
-fn seen<T>(title: &str, answer: kube::Result<Option<T>>) -> Seen<T> {
-    match answer {
-        Ok(Some(object)) => Seen::Present(object),
-        Ok(None) => Seen::Absent,
-        Err(error) => Seen::Unknown(format!("{title}: {error}").into()),
-    }
+fn seen<T>(read: Result<Option<T>>) -> Seen<T> {
+    read.map_or_else(
+        |error| Seen::Unknown(error.0),
+        |found| found.map_or(Seen::Absent, Seen::Present),
+    )
 }
 
 /// A certificate and its key as PEM, and the authority that signed it.
@@ -200,38 +200,26 @@ impl Pairs {
 /// Writes the Secret, unless somebody else wrote it since it was read: another leader's next pair must not
 /// be taken for what was decided here.
 async fn write(
-    secrets: &Api<Secret>,
+    secrets: &Objects<Secret>,
     live: Option<&Secret>,
     zone: &str,
     data: BTreeMap<String, ByteString>,
-) -> kube::Result<()> {
+) -> Result<()> {
     let mut version = live.and_then(ResourceExt::resource_version);
     if let Some(live) = live
         && (live.type_.as_deref() != Some(TYPE) || live.immutable == Some(true))
     {
         // Somebody put a Secret here that cannot be changed into what it has to be.
-        let params = DeleteParams::default().preconditions(Preconditions {
-            uid: live.uid(),
-            resource_version: version.take(),
-        });
-        secrets.delete(SECRET, &params).await?;
+        secrets
+            .delete_exactly(SECRET, live.uid(), version.take())
+            .await?;
     }
-    let secret = Secret {
-        metadata: ObjectMeta {
-            name: Some(SECRET.into()),
-            labels: Some(BTreeMap::from([(labels::ZONE.into(), zone.into())])),
-            resource_version: version,
-            ..ObjectMeta::default()
-        },
-        type_: Some(TYPE.into()),
-        data: Some(data),
-        ..Secret::default()
-    };
-    let params = PatchParams::apply(MANAGER).force();
-    secrets
-        .patch(SECRET, &params, &Patch::Apply(&secret))
-        .await?;
-    Ok(())
+    let mut metadata = json!({"name": SECRET, "labels": {labels::ZONE: zone}});
+    if let Some(version) = version {
+        metadata["resourceVersion"] = version.into();
+    }
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": TYPE, "data": data});
+    secrets.apply(&secret).await.map(drop)
 }
 
 /// The authorities that were seen, by fingerprint.

@@ -1,17 +1,14 @@
 //! The exclusivity claim: two annotations on the product's namespace of a workload cluster, written
-//! with optimistic concurrency and never taken from anybody (S1).
+//! with optimistic concurrency and never taken from anybody.
 
-use std::collections::BTreeMap;
-
-use farshore_runtime::apply;
+use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_core::zone::{self, Claim};
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::PostParams;
-use kube::{Api, Client, ResourceExt};
-use serde_json::{Value, json};
+use kube::ResourceExt;
+use serde_json::json;
 
-use crate::MANAGER;
+use crate::{Result, crds};
 
 /// Tries against others who write the namespace at the same time.
 const TRIES: usize = 5;
@@ -26,106 +23,71 @@ pub struct Owner<'a> {
 
 /// Claims a cluster if it is free; creates the namespace if there is none. Returns whose the claim
 /// is then, and whether this call wrote it.
-pub async fn take(client: &Client, owner: &Owner<'_>) -> kube::Result<(Claim, bool)> {
-    let api: Api<Namespace> = Api::all(client.clone());
-    let mut conflict = None;
-    for _ in 0..TRIES {
-        let found = api.get_opt(WORKLOAD_NAMESPACE).await?;
-        let written = match found {
-            None => {
-                let params = PostParams {
-                    field_manager: Some(MANAGER.into()),
-                    ..PostParams::default()
-                };
-                api.create(&params, &namespace(owner)).await
-            }
-            Some(live) => match zone::claim(
+pub async fn take(client: &ClusterClient, owner: &Owner<'_>) -> Result<(Claim, bool)> {
+    let namespaces = client.objects::<Namespace>("");
+    let metadata = json!({
+        "name": WORKLOAD_NAMESPACE,
+        // Its pods are privileged.
+        "labels": {crds::LABEL.0: crds::LABEL.1, "pod-security.kubernetes.io/enforce": "privileged"},
+        "annotations": {annotations::OWNER_ZONE_NAMESPACE_UID: owner.namespace_uid, annotations::OWNER_ZONE: owner.zone},
+    });
+    retry_on_conflict(|| async {
+        match namespaces.get(WORKLOAD_NAMESPACE).await? {
+            None => drop(
+                namespaces
+                    .create_new(
+                        &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}),
+                    )
+                    .await?,
+            ),
+            Some(mut live) => match zone::claim(
                 live.annotations(),
                 live.metadata.deletion_timestamp.is_some(),
                 owner.namespace_uid,
             ) {
                 Claim::Free => {
-                    apply::merge(&api, WORKLOAD_NAMESPACE, MANAGER, &patch(owner, &live)).await
+                    namespaces
+                        .patch(&mut live.metadata, json!({"metadata": metadata}))
+                        .await?
                 }
                 other => return Ok((other, false)),
             },
-        };
-        match written {
-            Ok(_) => return Ok((Claim::Held, true)),
-            Err(error @ kube::Error::Api(_)) if code(&error) == 409 => conflict = Some(error),
-            Err(error) => return Err(error),
         }
-    }
-    // Somebody wrote each time between the read and the write: the next cycle looks again.
-    match conflict {
-        Some(error) => Err(error),
-        None => Ok((Claim::Free, false)),
-    }
+        Ok((Claim::Held, true))
+    })
+    .await
 }
 
 /// Removes the claim, if it is ours.
-pub async fn give_back(client: &Client, owner: &Owner<'_>) -> kube::Result<()> {
-    let api: Api<Namespace> = Api::all(client.clone());
-    for _ in 0..TRIES {
-        let Some(live) = api.get_opt(WORKLOAD_NAMESPACE).await? else {
+pub async fn give_back(client: &ClusterClient, owner: &Owner<'_>) -> Result<()> {
+    let namespaces = client.objects::<Namespace>("");
+    let is_ours = |live: &Namespace| {
+        live.annotations()
+            .get(annotations::OWNER_ZONE_NAMESPACE_UID)
+            .is_some_and(|uid| uid == owner.namespace_uid)
+    };
+    retry_on_conflict(|| async {
+        let Some(mut live) = namespaces.get(WORKLOAD_NAMESPACE).await?.filter(is_ours) else {
             return Ok(());
         };
-        if live
-            .annotations()
-            .get(annotations::OWNER_ZONE_NAMESPACE_UID)
-            .map(String::as_str)
-            != Some(owner.namespace_uid)
-        {
-            return Ok(());
-        }
-        let patch = json!({ "metadata": {
-            "resourceVersion": live.resource_version(),
-            "annotations": { annotations::OWNER_ZONE_NAMESPACE_UID: null, annotations::OWNER_ZONE: null },
-        }});
-        match apply::merge(&api, WORKLOAD_NAMESPACE, MANAGER, &patch).await {
-            Err(error @ kube::Error::Api(_)) if code(&error) == 409 => {}
-            result => return result.map(|_| ()),
+        let none =
+            json!({annotations::OWNER_ZONE_NAMESPACE_UID: null, annotations::OWNER_ZONE: null});
+        namespaces
+            .patch(
+                &mut live.metadata,
+                json!({"metadata": {"annotations": none}}),
+            )
+            .await
+    })
+    .await
+}
+
+async fn retry_on_conflict<T, F: Future<Output = Result<T>>>(attempt: impl Fn() -> F) -> Result<T> {
+    for _ in 1..TRIES {
+        match attempt().await {
+            Err(error) if error.is_conflict() => {}
+            result => return result,
         }
     }
-    Err(kube::Error::Service(format!("Namespace {WORKLOAD_NAMESPACE} was changed by others {TRIES} times while its claim was to be removed").into()))
-}
-
-fn code(error: &kube::Error) -> u16 {
-    match error {
-        kube::Error::Api(status) => status.code,
-        _ => 0,
-    }
-}
-
-/// Labels of the namespace: its pods are privileged, which Pod Security must be told.
-fn labels() -> BTreeMap<String, String> {
-    BTreeMap::from([
-        (crate::crds::LABEL.0.into(), crate::crds::LABEL.1.into()),
-        (
-            "pod-security.kubernetes.io/enforce".into(),
-            "privileged".into(),
-        ),
-    ])
-}
-
-fn claims(owner: &Owner<'_>) -> BTreeMap<String, String> {
-    BTreeMap::from([
-        (
-            annotations::OWNER_ZONE_NAMESPACE_UID.into(),
-            owner.namespace_uid.into(),
-        ),
-        (annotations::OWNER_ZONE.into(), owner.zone.into()),
-    ])
-}
-
-fn namespace(owner: &Owner<'_>) -> Namespace {
-    let mut namespace = Namespace::default();
-    namespace.metadata.name = Some(WORKLOAD_NAMESPACE.into());
-    namespace.metadata.labels = Some(labels());
-    namespace.metadata.annotations = Some(claims(owner));
-    namespace
-}
-
-fn patch(owner: &Owner<'_>, live: &Namespace) -> Value {
-    json!({ "metadata": { "resourceVersion": live.resource_version(), "labels": labels(), "annotations": claims(owner) } })
+    attempt().await
 }

@@ -1,143 +1,120 @@
 //! The product's CustomResourceDefinitions, applied to a cluster.
 
 use std::collections::BTreeMap;
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
-use farshore_runtime::Process;
-use farshore_site_recovery_api::crds;
+use farshore_common::kind::{Kind, kind};
+use farshore_common::object::{find, items, name, text};
+use farshore_runtime::frame::{ClusterClient, lock};
 use farshore_site_recovery_core::zone::conclude::Crds;
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::{ListParams, ObjectMeta, Patch, PatchParams};
-use kube::{Api, Client, ResourceExt};
+use serde_json::{Value, json};
 
-use crate::MANAGER;
+use crate::Result;
 
 /// Label of the product's definitions, by which they are watched.
 pub const LABEL: (&str, &str) = ("app.kubernetes.io/part-of", "site-recovery");
+const CRD: Kind = kind(
+    "apiextensions.k8s.io/v1",
+    "CustomResourceDefinition",
+    "customresourcedefinitions",
+);
 /// How often the hub is asked again at start.
 const ASK: Duration = Duration::from_secs(1);
 
 /// The definitions with our label. Made once: deriving schemas from types is by far the most expensive
-/// thing that a look at a zone would do.
-static WANTED: LazyLock<Vec<CustomResourceDefinition>> = LazyLock::new(|| {
-    let mut all = crds::all();
-    for crd in &mut all {
-        crd.labels_mut().insert(LABEL.0.into(), LABEL.1.into());
-    }
+/// thing that a reconcile would do.
+static WANTED: LazyLock<Vec<Value>> = LazyLock::new(|| {
+    let mut all = Vec::from_iter(
+        farshore_site_recovery_api::crds::all()
+            .iter()
+            .map(|crd| json!(crd)),
+    );
+    all.iter_mut()
+        .for_each(|crd| crd["metadata"]["labels"][LABEL.0] = json!(LABEL.1));
     all
 });
 
-/// What the last applies of this process left behind: resourceVersion by UID of a definition.
+pub fn selector() -> String {
+    format!("{}={}", LABEL.0, LABEL.1)
+}
+
+/// What the last applies of this process left behind: the generation, by UID of a definition.
 #[derive(Default)]
-pub struct Definitions(Mutex<BTreeMap<String, String>>);
+pub struct Definitions(Mutex<BTreeMap<String, Value>>);
 
 impl Definitions {
-    /// Applies all definitions with force, so that a manual edit lasts no longer than one cycle (S1).
-    /// Those whose live version still is the one that the last apply left are not sent: an apply of
-    /// what is already so changes nothing. Names those that were there and differed.
-    pub async fn apply(&self, client: &Client) -> kube::Result<Vec<String>> {
-        let api: Api<CustomResourceDefinition> = Api::all(client.clone());
-        let ours = ListParams::default().labels(&format!("{}={}", LABEL.0, LABEL.1));
-        let live = api.list_metadata(&ours).await?.items;
+    /// Applies all definitions with force, so that a manual edit lasts no longer than one cycle. Those that are still as
+    /// the last apply left them are not sent. Returns the names of those that existed and differed.
+    async fn apply(&self, client: &ClusterClient) -> Result<Vec<String>> {
+        let crds = client
+            .cached()
+            .json(CRD, "")
+            .wake_on(&["/metadata/generation"]);
+        let known = crds.list(&selector()).await?;
         let mut reverted = Vec::new();
         for crd in WANTED.iter() {
-            let name = crd.name_any();
-            let before = match live.iter().find(|live| live.name_any() == name) {
-                Some(live) if self.untouched(&live.metadata) => continue,
-                Some(live) => Some(live.metadata.clone()),
-                // Without our label, or not there at all.
-                None => api.get_metadata_opt(&name).await?.map(|live| live.metadata),
+            let untouched = |live: &Value| {
+                let metadata = &live["metadata"];
+                lock(&self.0).get(text(&metadata["uid"])) == Some(&metadata["generation"])
             };
-            let after = api
-                .patch(
-                    &name,
-                    &PatchParams::apply(MANAGER).force(),
-                    &Patch::Apply(crd),
-                )
-                .await?
-                .metadata;
-            if before.is_some_and(|before| before.resource_version != after.resource_version) {
-                reverted.push(name);
+            if find(&known, "", name(crd)).is_some_and(untouched) {
+                continue;
             }
-            if let (Some(uid), Some(version)) = (after.uid, after.resource_version) {
-                self.0
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(uid, version);
+            let before = client
+                .live()
+                .unwatched()
+                .json(CRD, "")
+                .get(name(crd))
+                .await?;
+            let after = crds.apply(crd).await?["metadata"].take();
+            if before.is_some_and(|before| {
+                before["metadata"]["resourceVersion"] != after["resourceVersion"]
+            }) {
+                reverted.push(name(crd).into());
             }
+            lock(&self.0).insert(text(&after["uid"]).into(), after["generation"].clone());
         }
         Ok(reverted)
     }
 
-    fn untouched(&self, live: &ObjectMeta) -> bool {
-        let Some(uid) = &live.uid else { return false };
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        known
-            .get(uid)
-            .is_some_and(|version| Some(version) == live.resource_version.as_ref())
-    }
-
     /// As [`Self::apply`], its result as the decision takes it.
-    pub async fn outcome(&self, client: &Client) -> Crds {
-        match self.apply(client).await {
-            Ok(reverted) => Crds::Applied(reverted),
-            Err(error) => Crds::Failed(error.to_string()),
-        }
+    pub async fn outcome(&self, client: &ClusterClient) -> Crds {
+        self.apply(client)
+            .await
+            .map_or_else(|error| Crds::Failed(error.to_string()), Crds::Applied)
     }
-}
 
-/// Applies the definitions to the hub and waits until it serves them: without them not even
-/// ProtectionZones can be watched. Tries for ever; returns false when the process shuts down first.
-pub async fn bootstrap(process: &Process, definitions: &Definitions) -> bool {
-    let mut failures = 0_u32;
-    loop {
-        let attempt = async {
-            definitions.apply(&process.client).await?;
-            waiting(&process.client).await
-        };
-        let pause = tokio::select! {
-            biased;
-            () = process.shutdown.cancelled() => return false,
-            result = attempt => match result {
-                Ok(waiting) if waiting.is_empty() => return true,
-                Ok(waiting) => {
-                    tracing::info!(?waiting, "waiting until the hub serves the CustomResourceDefinitions");
-                    ASK
+    /// Applies the definitions to the hub and returns when it serves them: without them not even
+    /// ProtectionZones can be watched.
+    pub async fn bootstrap(&self, hub: &ClusterClient) {
+        let mut failures = 0_u32;
+        loop {
+            let attempt = async {
+                self.apply(hub).await?;
+                hub.json(CRD, "").list(&selector()).await
+            };
+            let is_established = |crd: &Value| {
+                items(&crd["status"]["conditions"])
+                    .any(|c| c["type"] == "Established" && c["status"] == "True")
+            };
+            match attempt.await {
+                Ok(live)
+                    if WANTED
+                        .iter()
+                        .all(|crd| find(&live, "", name(crd)).is_some_and(is_established)) =>
+                {
+                    return;
+                }
+                Ok(_) => {
+                    tracing::info!("waiting until the hub serves the CustomResourceDefinitions")
                 }
                 Err(error) => {
                     failures = failures.saturating_add(1);
-                    let pause = ASK.saturating_mul(failures.min(30));
-                    tracing::warn!(%error, "cannot apply the CustomResourceDefinitions to the hub; tried again in {} s", pause.as_secs());
-                    pause
+                    tracing::warn!(%error, "cannot apply the CustomResourceDefinitions to the hub; retrying");
                 }
-            },
-        };
-        tokio::select! {
-            biased;
-            () = process.shutdown.cancelled() => return false,
-            () = tokio::time::sleep(pause) => {}
+            }
+            tokio::time::sleep(ASK * failures.clamp(1, 30)).await;
         }
     }
-}
-
-/// Definitions that are not established yet.
-async fn waiting(client: &Client) -> kube::Result<Vec<String>> {
-    let api: Api<CustomResourceDefinition> = Api::all(client.clone());
-    let mut waiting = Vec::new();
-    for crd in WANTED.iter() {
-        let name = crd.name_any();
-        let live = api.get_opt(&name).await?;
-        let conditions = live
-            .and_then(|crd| crd.status)
-            .and_then(|status| status.conditions)
-            .unwrap_or_default();
-        if !conditions
-            .iter()
-            .any(|c| c.type_ == "Established" && c.status == "True")
-        {
-            waiting.push(name);
-        }
-    }
-    Ok(waiting)
 }

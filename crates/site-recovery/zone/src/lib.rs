@@ -1,9 +1,10 @@
 //! The process `protectionzone`: provisions ProtectionZones on the hub and on their two workload
-//! clusters (S1). What is to be done is decided in `farshore_site_recovery_core::zone`; here it is looked at and
+//! clusters. What is to be done is decided in `farshore_site_recovery_core::zone`; here it is looked at and
 //! carried out.
 
 mod certificate;
 mod claim;
+mod context;
 mod crds;
 mod credential;
 mod manifests;
@@ -16,24 +17,19 @@ mod removal;
 mod stack;
 mod values;
 mod wanted;
-mod watches;
 
-use std::collections::BTreeSet;
-
-use farshore_chart::ChartError;
-use farshore_runtime::{Process, ProcessError, beside, controller, leader};
-use farshore_site_recovery_api::meta::managers;
-use farshore_site_recovery_core::zone::permissions::{self, Permission};
+use context::Zones;
+pub use context::required_permissions;
+use farshore_runtime::frame::{self, Controller};
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_runtime::{Process, ProcessError, beside, leader};
+use farshore_site_recovery_api::meta::CONTROLLER_LEASE;
 use futures::future::BoxFuture;
-use kube::Api;
-use kube::runtime::watcher;
 
-/// Reporting component of this process's events, and its Lease.
-const CONTROLLER: &str = farshore_site_recovery_api::meta::CONTROLLER_LEASE;
-/// Field manager of all that this process writes (S1).
-const MANAGER: &str = managers::ZONE;
+type Result<T, E = ReconcileError> = std::result::Result<T, E>;
+
 /// Zones that are reconciled at the same time: one with a dead cluster must not hold up the others.
-const CONCURRENCY: u16 = 8;
+const CONCURRENCY: usize = 8;
 
 /// Runs the process until its shutdown.
 ///
@@ -43,37 +39,19 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
 }
 
 async fn body(process: Process) -> Result<(), ProcessError> {
-    let told = farshore_runtime::metrics::serve(&process, metrics::metrics(&process));
+    let zones = Zones::new(&process)?;
+    let metrics = farshore_runtime::serve::metrics(&process, metrics::metrics(&zones));
     // On the heap: it is large, and moved.
-    let led = Box::pin(leader::lead(&process, CONTROLLER, lead(&process)));
-    beside(told, led).await
-}
-
-async fn lead(process: &Process) -> Result<(), ProcessError> {
-    let definitions = crds::Definitions::default();
-    if !crds::bootstrap(process, &definitions).await {
-        return Ok(());
-    }
-    let (watches, triggers) = watches::Watches::new(process);
-    let zones = Api::all(process.client.clone());
-    let reconciler = reconcile::Zones::new(process, watches, definitions)?;
-    controller::run(
-        process,
-        zones,
-        watcher::Config::default(),
-        reconciler,
-        triggers,
-        CONCURRENCY,
-    )
-    .await;
-    Ok(())
-}
-
-/// What the credential of a workload cluster must be allowed to do there, as its administrator grants it:
-/// asked of every cluster by SelfSubjectAccessReview.
-pub fn required_permissions() -> Result<BTreeSet<Permission>, ChartError> {
-    let mut required = permissions::of_roles(&farshore_chart::zone_access()?);
-    // A credential of release 0.1.0 lacks this one, and its zone must stay Ready. The step that needs it reports the refusal.
-    required.retain(|p| p.resource != "virtualmachines" || p.subresource != "status");
-    Ok(required)
+    let led = Box::pin(leader::lead(&process, CONTROLLER_LEASE, async {
+        process
+            .shutdown
+            .run_until_cancelled(zones.state.definitions.bootstrap(&zones.home()))
+            .await;
+        let controller = Controller::with_pace(&zones, reconcile::pace, |zones, zone| {
+            Box::pin(reconcile::reconcile(zones, zone))
+        });
+        frame::run(&zones, vec![controller.concurrency(CONCURRENCY)]).await;
+        Ok(())
+    }));
+    frame::with_watches(&zones, beside(metrics, led)).await
 }

@@ -1,19 +1,19 @@
-//! What the zone controller tells Prometheus.
+//! The zone controller's metrics.
 
-use farshore_runtime::Process;
-use farshore_runtime::metrics::{Figures, Metrics, all, labels};
+use farshore_runtime::frame::Frame;
+use farshore_runtime::metrics::{Figures, Metrics, labels};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone::{CLUSTERS_VALIDATED, READY};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 
 /// The metrics of all zones.
-pub(crate) fn metrics(process: &Process) -> Metrics {
-    let client = process.client.clone();
+pub(crate) fn metrics(frame: &Frame) -> Metrics {
+    let frame = frame.cached();
     Metrics::new(move || {
-        let zones = all(Api::all(client.clone()));
+        let zones = frame.own("");
         async move {
             let mut figures = Figures::default();
-            add(&mut figures, &zones.await?);
+            add(&mut figures, &zones.list("").await?);
             Ok(figures)
         }
     })
@@ -35,7 +35,7 @@ fn add(figures: &mut Figures, zones: &[ProtectionZone]) {
     );
     figures.gauge(
         "siterecovery_zone_ready",
-        "Whether everything of the zone is installed and well",
+        "Whether everything of the zone is installed and ready",
         holds(READY),
     );
     let expiry = zones.iter().flat_map(|zone| {
@@ -47,7 +47,7 @@ fn add(figures: &mut Figures, zones: &[ProtectionZone]) {
     });
     figures.gauge(
         "siterecovery_credential_expiry_timestamp_seconds",
-        "When the credential of a workload cluster ends, in seconds since 1970",
+        "When the credential of a workload cluster expires, as Unix time",
         expiry,
     );
     let ends = zones.iter().flat_map(|zone| {
@@ -61,7 +61,7 @@ fn add(figures: &mut Figures, zones: &[ProtectionZone]) {
     });
     figures.gauge(
         "siterecovery_webhook_certificate_expiry_timestamp_seconds",
-        "When the webhook certificate of a control plane ends, in seconds since 1970",
+        "When the webhook certificate of a control plane expires, as Unix time",
         ends,
     );
 }

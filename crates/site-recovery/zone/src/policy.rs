@@ -1,20 +1,20 @@
-//! The default replication policy of a zone: created once; afterwards its users own it (S1).
+//! The default replication policy of a zone: created once; afterwards its users own it.
 
 use std::collections::BTreeMap;
 
+use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::replication_policy::{
     DRBDReplicationPolicy, DRBDReplicationPolicySpec,
 };
 use farshore_site_recovery_api::{ProtectionZone, names};
 use farshore_site_recovery_core::zone::conclude::Policy;
-use kube::api::PostParams;
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 
-use crate::MANAGER;
+use crate::Result;
 
 /// Creates the policy, if there is none.
-pub async fn ensure(client: &Client, zone: &ProtectionZone) -> Policy {
+pub async fn ensure(client: &ClusterClient, zone: &ProtectionZone) -> Policy {
     match try_ensure(client, zone).await {
         Ok(true) => Policy::Ready,
         Ok(false) => Policy::NotDefault,
@@ -22,11 +22,10 @@ pub async fn ensure(client: &Client, zone: &ProtectionZone) -> Policy {
     }
 }
 
-async fn try_ensure(client: &Client, zone: &ProtectionZone) -> kube::Result<bool> {
-    let api: Api<DRBDReplicationPolicy> =
-        Api::namespaced(client.clone(), &zone.namespace().unwrap_or_default());
+async fn try_ensure(client: &ClusterClient, zone: &ProtectionZone) -> Result<bool> {
+    let api = client.objects::<DRBDReplicationPolicy>(&zone.namespace().unwrap_or_default());
     let name = names::default_policy(&zone.name_any());
-    if let Some(live) = api.get_opt(&name).await? {
+    if let Some(live) = api.get(&name).await? {
         return Ok(live.spec.is_default);
     }
     let seed = zone.spec.default_policy.clone().unwrap_or_default();
@@ -39,11 +38,5 @@ async fn try_ensure(client: &Client, zone: &ProtectionZone) -> kube::Result<bool
     );
     policy.metadata.labels = Some(BTreeMap::from([(labels::ZONE.into(), zone.name_any())]));
     policy.metadata.owner_references = zone.controller_owner_ref(&()).map(|owner| vec![owner]);
-    let params = PostParams {
-        field_manager: Some(MANAGER.into()),
-        ..PostParams::default()
-    };
-    api.create(&params, &policy)
-        .await
-        .map(|created| created.spec.is_default)
+    Ok(api.create_new(&policy).await?["spec"]["isDefault"] == true)
 }

@@ -3,76 +3,136 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_runtime::controller::in_words;
-use farshore_runtime::failure;
-use farshore_runtime::remote::{Clusters, LOOK_LIMIT, RemoteError};
+use farshore_common::kind::{Kind, NODE, SECRET, kind};
+use farshore_common::object::{items, text};
+use farshore_common::{Cause, CauseKind};
+use farshore_runtime::failure::timed_out;
+use farshore_runtime::frame::{ClusterClient, ClusterRef};
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::zone::ZoneCluster;
 use farshore_site_recovery_core::zone::permissions::Permission;
-use farshore_site_recovery_core::zone::probe::{Answer, Apis, Credential, Looked, Scc, judge};
+use farshore_site_recovery_core::zone::probe::{
+    Answer, Apis, Credential, ProbeResults, Scc, judge,
+};
 use farshore_site_recovery_core::zone::{self, Claim, Cluster, Fault};
 use futures::{StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::authorization::v1::{
-    ResourceAttributes, ResourceRule, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
-    SelfSubjectRulesReview, SelfSubjectRulesReviewSpec,
-};
-use k8s_openapi::api::core::v1::{Namespace, Node, Secret};
-use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
-use kube::core::GroupVersionKind;
-use kube::{Api, Client, ResourceExt};
+use k8s_openapi::api::authorization::v1::ResourceRule;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt;
+use serde_json::{Value, json};
 
-use crate::credential;
+use crate::context::Zones;
+use crate::{Result, credential};
+
+const ACCESS_REVIEW: Kind = kind(
+    "authorization.k8s.io/v1",
+    "SelfSubjectAccessReview",
+    "selfsubjectaccessreviews",
+);
+const RULES_REVIEW: Kind = kind(
+    "authorization.k8s.io/v1",
+    "SelfSubjectRulesReview",
+    "selfsubjectrulesreviews",
+);
+const SCC: Kind = kind(
+    "security.openshift.io/v1",
+    "SecurityContextConstraints",
+    "securitycontextconstraints",
+);
 
 /// Questions to one API server at the same time.
 const AT_ONCE: usize = 16;
 /// Time for all questions about permissions.
 const PERMISSIONS_LIMIT: Duration = Duration::from_secs(30);
-/// Time for a check that makes two requests in a row.
-const TWO_REQUESTS: Duration = LOOK_LIMIT.saturating_mul(2);
 
-/// Looks at a cluster. Returns what was found, and the client if there is one.
-pub async fn look(
-    secrets: &Api<Secret>,
-    clusters: &Clusters,
-    spec: &ZoneCluster,
-    namespace: &str,
-    namespace_uid: &str,
-    needed: &BTreeSet<Permission>,
-) -> Result<(Cluster, Option<Client>), kube::Error> {
-    let name = &spec.kubeconfig_secret_ref.name;
-    let secret = secrets.get_opt(name).await?;
-    let (credential, client) = connect(clusters, spec).await?;
-    let mut looked = Looked::new(credential);
-    if let Some(client) = &client {
-        ask(client, namespace_uid, needed, &mut looked).await;
+/// A cluster's kubeconfig, and the client that it gave.
+struct Connected {
+    secret_version: Option<String>,
+    kubeconfig: Vec<u8>,
+    results: ProbeResults,
+    client: Option<ClusterClient>,
+}
+
+async fn connect(zones: &Zones, zone: &ProtectionZone, spec: &ZoneCluster) -> Result<Connected> {
+    let at = &spec.kubeconfig_secret_ref;
+    let cluster = ClusterRef::stored(&spec.name, &zone.metadata, &at.name, &at.key);
+    let known = zone
+        .status
+        .iter()
+        .flat_map(|s| &s.clusters)
+        .find(|c| c.name == spec.name);
+    if let Some(uid) = known.and_then(|c| c.cluster_uid.as_ref()) {
+        zones.expect_identity(cluster.clone(), uid);
     }
-    let kubeconfig = secret
+    let secret: Option<Value> = zones
+        .local(SECRET, &zone.namespace().unwrap_or_default())
+        .get(&at.name)
+        .await?;
+    let kubeconfig = cluster
+        .kubeconfig
         .as_ref()
-        .and_then(|s| s.data.as_ref())
-        .and_then(|data| data.get(&spec.kubeconfig_secret_ref.key));
+        .map_or(Ok(Vec::new()), |key| key.kubeconfig(secret.as_ref()));
+    let (credential, client) = match &kubeconfig {
+        Err(cause) => (Credential::Missing(cause.to_string()), None),
+        Ok(kubeconfig) => match zones.cluster_with(cluster, kubeconfig.clone()).await {
+            Ok(client) => (Credential::Usable, Some(client)),
+            Err(cause) => (Credential::Invalid(cause.into()), None),
+        },
+    };
+    let secret_version = secret.map(|secret| text(&secret["metadata"]["resourceVersion"]).into());
+    Ok(Connected {
+        secret_version,
+        kubeconfig: kubeconfig.unwrap_or_default(),
+        results: ProbeResults::new(credential),
+        client,
+    })
+}
+
+/// Probes a cluster. Returns what was found, and the client if there is one.
+pub async fn look(
+    zones: &Zones,
+    zone: &ProtectionZone,
+    spec: &ZoneCluster,
+    namespace_uid: &str,
+) -> Result<(Cluster, Option<ClusterClient>)> {
+    let Connected {
+        secret_version,
+        kubeconfig,
+        mut results,
+        client,
+    } = connect(zones, zone, spec).await?;
+    if let Some(client) = &client {
+        ask(client, namespace_uid, &zones.state.needed, &mut results).await;
+    }
     let cluster = Cluster {
         name: spec.name.clone(),
-        secret_resource_version: secret
-            .as_ref()
-            .and_then(|s| s.metadata.resource_version.clone()),
-        not_after: kubeconfig.and_then(|k| credential::not_after(&k.0)),
-        user: kubeconfig.and_then(|k| credential::account(&k.0)),
-        uid: looked.told_uid(),
-        probe: judge(&spec.name, namespace, name, &looked),
+        secret_resource_version: secret_version,
+        not_after: credential::not_after(&kubeconfig),
+        user: credential::account(&kubeconfig),
+        uid: results.told_uid(),
+        probe: judge(
+            &spec.name,
+            &zone.namespace().unwrap_or_default(),
+            &spec.kubeconfig_secret_ref.name,
+            &results,
+        ),
     };
     Ok((cluster, client))
 }
 
-/// Looks only at the claim on a cluster and, if it is ours, whether what was installed may be removed.
+/// Reads only the claim on a cluster and, if it is ours, whether what was installed may be removed.
 pub async fn look_at_claim(
-    clusters: &Clusters,
+    zones: &Zones,
+    zone: &ProtectionZone,
     spec: &ZoneCluster,
-    namespace: &str,
     namespace_uid: &str,
-    needed: &BTreeSet<Permission>,
-) -> Result<(Result<Claim, Fault>, Option<Client>), kube::Error> {
-    let (credential, client) = connect(clusters, spec).await?;
-    let mut looked = Looked::new(credential);
+) -> Result<(Result<Claim, Fault>, Option<ClusterClient>)> {
+    let Connected {
+        results: mut looked,
+        client,
+        ..
+    } = connect(zones, zone, spec).await?;
     // What a removal does not depend on counts as passed.
     looked.version = Some(Answer::Given(String::new()));
     looked.denied = Some(Answer::Given(Vec::new()));
@@ -85,32 +145,16 @@ pub async fn look_at_claim(
     if let Some(client) = &client {
         looked.claim = Some(claim(client, namespace_uid).await);
         if looked.claim == Some(Answer::Given(Claim::Held)) {
-            looked.denied = Some(denied(client, needed).await);
+            looked.denied = Some(denied(client, &zones.state.needed).await);
         }
     }
     let judged = judge(
         &spec.name,
-        namespace,
+        &zone.namespace().unwrap_or_default(),
         &spec.kubeconfig_secret_ref.name,
         &looked,
     );
     Ok((judged.map(|facts| facts.claim), client))
-}
-
-async fn connect(
-    clusters: &Clusters,
-    spec: &ZoneCluster,
-) -> Result<(Credential, Option<Client>), kube::Error> {
-    match clusters.client_to_ask(spec).await {
-        Ok(client) => Ok((Credential::Usable, Some(client))),
-        Err(error @ (RemoteError::SecretNotFound { .. } | RemoteError::KeyMissing { .. })) => {
-            Ok((Credential::Missing(error.to_string()), None))
-        }
-        Err(error @ (RemoteError::Invalid { .. } | RemoteError::Unconfirmed { .. })) => {
-            Ok((Credential::Invalid(error.to_string()), None))
-        }
-        Err(RemoteError::Hub { source, .. }) => Err(*source),
-    }
 }
 
 fn passed<T>(answer: &Option<Answer<T>>) -> bool {
@@ -118,15 +162,14 @@ fn passed<T>(answer: &Option<Answer<T>>) -> bool {
 }
 
 async fn ask(
-    client: &Client,
+    client: &ClusterClient,
     namespace_uid: &str,
     needed: &BTreeSet<Permission>,
-    looked: &mut Looked,
+    looked: &mut ProbeResults,
 ) {
     looked.version = Some(
-        answer(client.apiserver_version())
-            .await
-            .map(|info| info.git_version),
+        answer(client.at("/version").await)
+            .map(|info| text(&info.unwrap_or_default()["gitVersion"]).into()),
     );
     if !passed(&looked.version) {
         return;
@@ -135,54 +178,51 @@ async fn ask(
     if !matches!(&looked.denied, Some(Answer::Given(denied)) if denied.is_empty()) {
         return;
     }
-    let apis = answer_within(apis(client), TWO_REQUESTS).await;
+    let apis = answer(apis(client).await);
     let openshift = matches!(&apis, Answer::Given(apis) if apis.openshift);
     looked.apis = Some(apis);
     if openshift {
-        looked.scc = Some(answer_within(scc(client), TWO_REQUESTS).await);
+        looked.scc = Some(answer(scc(client).await));
     }
-    let namespaces: Api<Namespace> = Api::all(client.clone());
-    let system = async { namespaces.get("kube-system").await };
-    looked.uid = Some(answer(system).await.map(|ns| ns.uid().unwrap_or_default()));
-    let nodes: Api<Node> = Api::all(client.clone());
-    looked.nodes = Some(
-        answer(async { nodes.list(&ListParams::default()).await })
-            .await
-            .map(|list| count(&list.items)),
-    );
+    let system = client.objects::<Namespace>("").require("kube-system").await;
+    looked.uid = Some(answer(system).map(|ns| ns.uid().unwrap_or_default()));
+    let is_ready = |node: Value| {
+        Some(
+            items(&node["status"]["conditions"])
+                .any(|c| c["type"] == "Ready" && c["status"] == "True"),
+        )
+    };
+    let nodes = client
+        .cached()
+        .json(NODE, "")
+        .wake_on(&["/metadata/uid"])
+        .filter_map("", is_ready)
+        .await;
+    let number = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
+    looked.nodes = Some(answer(nodes).map(|all| {
+        (
+            number(all.iter().filter(|ready| **ready).count()),
+            number(all.len()),
+        )
+    }));
     looked.claim = Some(claim(client, namespace_uid).await);
 }
 
-async fn claim(client: &Client, namespace_uid: &str) -> Answer<Claim> {
-    let namespaces: Api<Namespace> = Api::all(client.clone());
-    answer(async { namespaces.get_opt(WORKLOAD_NAMESPACE).await })
-        .await
-        .map(|found| {
-            found.map_or(Claim::Free, |ns| {
-                zone::claim(
-                    ns.annotations(),
-                    ns.metadata.deletion_timestamp.is_some(),
-                    namespace_uid,
-                )
-            })
-        })
-}
-
-fn count(nodes: &[Node]) -> (i32, i32) {
-    let ready = |node: &&Node| {
-        let conditions = node.status.as_ref().and_then(|s| s.conditions.as_ref());
-        conditions.is_some_and(|all| all.iter().any(|c| c.type_ == "Ready" && c.status == "True"))
+async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<Claim> {
+    let of = |ns: Namespace| {
+        zone::claim(
+            ns.annotations(),
+            ns.metadata.deletion_timestamp.is_some(),
+            namespace_uid,
+        )
     };
-    let number = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
-    (
-        number(nodes.iter().filter(ready).count()),
-        number(nodes.len()),
-    )
+    answer(client.objects("").get(WORKLOAD_NAMESPACE).await)
+        .map(|found| found.map_or(Claim::Free, of))
 }
 
 /// What of `needed` is not allowed. Who may do everything is asked only that; and what is among the rules that the
 /// server lists is not asked one by one, every minute.
-async fn denied(client: &Client, needed: &BTreeSet<Permission>) -> Answer<Vec<Permission>> {
+async fn denied(client: &ClusterClient, needed: &BTreeSet<Permission>) -> Answer<Vec<Permission>> {
     let everything = Permission::new("*", "*", "*");
     let ask = async {
         if allowed(client, &everything, None).await? {
@@ -195,111 +235,102 @@ async fn denied(client: &Client, needed: &BTreeSet<Permission>) -> Answer<Vec<Pe
         stream::iter(others)
             .map(|permission| async move {
                 let allowed = allowed(client, &permission, None).await?;
-                Ok::<_, kube::Error>((!allowed).then_some(permission))
+                Result::<_>::Ok((!allowed).then_some(permission))
             })
             .buffered(AT_ONCE)
             .try_filter_map(|denied| std::future::ready(Ok(denied)))
             .try_collect()
             .await
     };
-    answer_within(ask, PERMISSIONS_LIMIT).await
+    answer(
+        tokio::time::timeout(PERMISSIONS_LIMIT, ask)
+            .await
+            .unwrap_or_else(|_| Err(timed_out(PERMISSIONS_LIMIT).into())),
+    )
 }
 
 /// The rules that hold in every namespace, as far as the server can list them. It lists those of one namespace with
 /// them; no namespace is called `*`, so there are none.
-async fn rules(client: &Client) -> kube::Result<Vec<ResourceRule>> {
-    let review = SelfSubjectRulesReview {
-        spec: SelfSubjectRulesReviewSpec {
-            namespace: Some("*".into()),
-        },
-        ..SelfSubjectRulesReview::default()
-    };
-    let api: Api<SelfSubjectRulesReview> = Api::all(client.clone());
-    let answer = api.create(&PostParams::default(), &review).await?;
-    Ok(answer.status.map(|s| s.resource_rules).unwrap_or_default())
+async fn rules(client: &ClusterClient) -> Result<Vec<ResourceRule>> {
+    let mut status = review(client, RULES_REVIEW, json!({"namespace": "*"})).await?;
+    Ok(serde_json::from_value(status["resourceRules"].take()).unwrap_or_default())
 }
 
 async fn allowed(
-    client: &Client,
+    client: &ClusterClient,
     permission: &Permission,
     name: Option<&str>,
-) -> kube::Result<bool> {
-    let some = |text: &str| Some(text.to_owned()).filter(|t| !t.is_empty());
-    let review = SelfSubjectAccessReview {
-        spec: SelfSubjectAccessReviewSpec {
-            resource_attributes: Some(ResourceAttributes {
-                group: Some(permission.group.clone()),
-                resource: Some(permission.resource.clone()),
-                subresource: some(&permission.subresource),
-                verb: Some(permission.verb.clone()),
-                name: name.map(str::to_owned),
-                ..ResourceAttributes::default()
-            }),
-            ..SelfSubjectAccessReviewSpec::default()
-        },
-        ..SelfSubjectAccessReview::default()
-    };
-    let api: Api<SelfSubjectAccessReview> = Api::all(client.clone());
-    let answer = api.create(&PostParams::default(), &review).await?;
-    Ok(answer.status.is_some_and(|status| status.allowed))
+) -> Result<bool> {
+    let Permission {
+        group,
+        resource,
+        subresource,
+        verb,
+    } = permission;
+    let attributes = json!({"group": group, "resource": resource, "subresource": subresource, "verb": verb, "name": name.unwrap_or_default()});
+    Ok(review(
+        client,
+        ACCESS_REVIEW,
+        json!({"resourceAttributes": attributes}),
+    )
+    .await?["allowed"]
+        == true)
 }
 
-async fn apis(client: &Client) -> kube::Result<Apis> {
-    let groups = client.list_api_groups().await?.groups;
-    let find = |name: &str| groups.iter().find(|group| group.name == name);
+async fn review(client: &ClusterClient, kind: Kind, spec: Value) -> Result<Value> {
+    let review = json!({"apiVersion": kind.api_version, "kind": kind.kind, "spec": spec});
+    Ok(client.json(kind, "").create_new(&review).await?["status"].take())
+}
+
+async fn apis(client: &ClusterClient) -> Result<Apis> {
+    let groups = client.at("/apis").await?.unwrap_or_default();
+    let find = |name: &str| items(&groups["groups"]).find(|group| group["name"] == name);
     let openshift = find("security.openshift.io").is_some();
-    let Some(version) = find("kubevirt.io")
-        .and_then(|group| group.preferred_version.as_ref().or(group.versions.first()))
-    else {
+    let Some(kubevirt) = find("kubevirt.io") else {
         return Ok(Apis {
             kubevirt: None,
             openshift,
         });
     };
+    let version = text(
+        &kubevirt
+            .get("preferredVersion")
+            .unwrap_or(&kubevirt["versions"][0])["groupVersion"],
+    );
     let resources = client
-        .list_api_group_resources(&version.group_version)
+        .at(&format!("/apis/{version}"))
         .await?
-        .resources;
+        .unwrap_or_default();
     let served = ["virtualmachines", "virtualmachineinstances"]
         .iter()
-        .all(|plural| resources.iter().any(|r| r.name == *plural));
+        .all(|plural| items(&resources["resources"]).any(|r| r["name"] == *plural));
     Ok(Apis {
-        kubevirt: served.then(|| version.group_version.clone()),
+        kubevirt: served.then(|| version.into()),
         openshift,
     })
 }
 
-async fn scc(client: &Client) -> kube::Result<Scc> {
-    let gvk = GroupVersionKind::gvk("security.openshift.io", "v1", "SecurityContextConstraints");
-    let resource = ApiResource::from_gvk_with_plural(&gvk, "securitycontextconstraints");
-    let api: Api<DynamicObject> = Api::all_with(client.clone(), &resource);
-    let exists = api.get_opt("privileged").await?.is_some();
-    let usable = allowed(
-        client,
-        &Permission::new("security.openshift.io", "securitycontextconstraints", "use"),
-        Some("privileged"),
-    )
-    .await?;
-    Ok(Scc { exists, usable })
+async fn scc(client: &ClusterClient) -> Result<Scc> {
+    let exists = client
+        .json(SCC, "")
+        .get_if_served("privileged")
+        .await?
+        .is_some();
+    let permission = Permission::new("security.openshift.io", SCC.plural, "use");
+    Ok(Scc {
+        exists,
+        usable: allowed(client, &permission, Some("privileged")).await?,
+    })
 }
 
-async fn answer<T>(question: impl Future<Output = kube::Result<T>>) -> Answer<T> {
-    answer_within(question, LOOK_LIMIT).await
-}
-
-async fn answer_within<T>(
-    question: impl Future<Output = kube::Result<T>>,
-    limit: Duration,
-) -> Answer<T> {
-    match tokio::time::timeout(limit, question).await {
-        Err(_) => Answer::Silent(format!("timed out, no answer within {} s", limit.as_secs())),
-        Ok(Ok(value)) => Answer::Given(value),
-        Ok(Err(kube::Error::Api(status))) => match status.code {
-            401 => Answer::Unauthorized,
-            429 | 500.. => Answer::Silent(status.message.clone()),
-            _ => Answer::Refused(status.message.clone()),
+fn answer<T>(result: Result<T, impl Into<Cause>>) -> Answer<T> {
+    match result.map_err(Into::into) {
+        Ok(value) => Answer::Given(value),
+        Err(cause) => match cause.kind {
+            CauseKind::Unauthorized => Answer::Unauthorized,
+            CauseKind::Forbidden => Answer::Refused(cause.into()),
+            CauseKind::InvalidCertificate => Answer::Untrusted(cause.into()),
+            _ => Answer::Unreachable(cause.into()),
         },
-        Ok(Err(error)) if failure::is_certificate(&error) => Answer::Untrusted(in_words(&error)),
-        Ok(Err(error)) => Answer::Silent(in_words(&error)),
     }
 }

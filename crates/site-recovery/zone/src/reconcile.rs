@@ -1,35 +1,27 @@
-//! One look at a zone: observe, plan, act, conclude.
+//! One reconcile of a zone: observe, plan, act, conclude.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_chart::ChartError;
-use farshore_common::{Note, conditions};
-use farshore_runtime::controller::{During, ReconcileError, Reconciler, Requeue};
-use farshore_runtime::events::Recorder;
-use farshore_runtime::remote::Clusters;
-use farshore_runtime::{Process, ProcessError, apply, list};
+use farshore_common::conditions;
+use farshore_runtime::failure::timed_out;
+use farshore_runtime::frame::{ClusterClient, Pace, lock};
+use farshore_runtime::reconcile::Requeue;
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::finalizers;
-use farshore_site_recovery_api::zone::ProtectionZoneStatus;
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_core::zone::certificate::Certificate;
 use farshore_site_recovery_core::zone::conclude::{self, Conclusion, Crds, Outcomes, Stack};
-use farshore_site_recovery_core::zone::permissions::Permission;
 use farshore_site_recovery_core::zone::{self, Claim, Observed, Site, Step, protected_vms};
 use futures::future::{join_all, try_join_all};
-use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::api::ListParams;
-use kube::{Api, Client, ResourceExt};
+use kube::ResourceExt;
 
-use crate::certificate::{self, Trusted};
 use crate::claim::{self, Owner};
-use crate::values::StackValues;
+use crate::context::Zones;
 use crate::wanted::{self, Wanted, Webhooks};
-use crate::watches::Watches;
-use crate::{CONTROLLER, MANAGER, crds, policy, probe, stack};
+use crate::{Result, certificate, policy, probe, stack};
 
 /// Time for all that is done on one cluster: some 40 requests in a row, each perhaps seconds late. A cluster that
 /// becomes unreachable fails sooner, at the timeout of one request.
@@ -41,226 +33,108 @@ const PACE: Duration = Duration::from_secs(2);
 /// Whether stacks get admission webhooks: `true`, or not.
 const WEBHOOKS: &str = "WEBHOOKS";
 
-/// The reconciler of ProtectionZones.
-pub struct Zones {
-    pub(crate) process: Process,
-    pub(crate) recorder: Recorder,
-    pub(crate) watches: Watches,
-    definitions: crds::Definitions,
-    /// What the credential of a workload cluster must be allowed to do.
-    pub(crate) needed: BTreeSet<Permission>,
-    /// Clients by namespace of the zone.
-    clusters: Mutex<BTreeMap<String, Clusters>>,
-    pub(crate) values: StackValues,
-    /// What was rendered, with its webhooks.
-    stacks: Mutex<BTreeMap<StackOf, (Webhooks, Arc<Wanted>)>>,
-    /// What is remembered of certificates that are being renewed, by namespace of the zone.
-    trusted: Mutex<BTreeMap<(String, Site), Trusted>>,
-    /// For what reason and since when a zone fails, by its UID.
-    failing: Mutex<BTreeMap<String, (String, Timestamp)>>,
-}
-
-/// What a stack is rendered from: the zone's name and namespace, the site, and whether that is OpenShift.
-type StackOf = (String, String, Site, bool);
-
 /// A zone as it was seen, with the clients of those clusters that have one.
 struct Seen {
     observed: Observed,
-    clients: BTreeMap<String, Client>,
+    clients: BTreeMap<String, ClusterClient>,
+}
+
+/// Nothing waits for a zone that is ready, and its VMs may come by the hundred.
+pub fn pace(zone: &ProtectionZone) -> Pace {
+    let ready = zone
+        .status
+        .as_ref()
+        .is_some_and(|s| conditions::is_true(&s.conditions, types::READY));
+    Pace {
+        interval: if ready { PACE } else { Duration::ZERO },
+        members: 0,
+    }
+}
+
+pub async fn reconcile(zones: &Zones, mut zone: ProtectionZone) -> Result<Requeue> {
+    // Every cycle posts reviews and applies what differs, on live reads.
+    zones.confirm().await;
+    let namespace = zone.namespace().unwrap_or_default();
+    // Another zone in the namespace may be in the way.
+    zones
+        .beside(&zone)
+        .wake_on(&["/metadata/generation", "/metadata/deletionTimestamp"])
+        .subscribe("", "");
+    if zone.metadata.deletion_timestamp.is_some() && !zone.spec.paused {
+        return zones.remove(zone).await;
+    }
+    let blank = |zone| Observed {
+        zone,
+        namespace_uid: String::new(),
+        hub_uid: String::new(),
+        protected_vms: 0,
+        ports: 0,
+        clusters: Vec::new(),
+    };
+    if zone.spec.paused {
+        return zones
+            .finish(zone.clone(), conclude::paused(&blank(zone), zones.now()))
+            .await;
+    }
+    if zone::namespace_fault(&namespace, &zone.name_any()).is_some() {
+        return zones
+            .finish(
+                zone.clone(),
+                zone::conclude(&blank(zone), &Outcomes::default(), zones.now()),
+            )
+            .await;
+    }
+    zones
+        .add_finalizer(&mut zone, finalizers::ZONE_CLEANUP)
+        .await?;
+    if zone
+        .status
+        .as_ref()
+        .is_none_or(|status| status.phase.is_none())
+    {
+        let names: Vec<&str> = zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
+        let status = conclude::beginning(zone.metadata.generation, &names);
+        zones.report(&mut zone, &status, &[]).await?;
+    }
+    let mut seen = zones.observe(blank(zone)).await?;
+    let steps = zone::plan(&seen.observed);
+    if steps.iter().any(|step| matches!(step, Step::Claim(_))) {
+        let status = conclude::claiming(&seen.observed, zones.now());
+        zones.report(&mut seen.observed.zone, &status, &[]).await?;
+    }
+    let outcomes = zones.act(&seen, &steps).await;
+    let conclusion = zone::conclude(&seen.observed, &outcomes, zones.now());
+    zones.finish(seen.observed.zone, conclusion).await
 }
 
 impl Zones {
-    /// A reconciler that watches through `watches`.
-    pub fn new(
-        process: &Process,
-        watches: Watches,
-        definitions: crds::Definitions,
-    ) -> Result<Self, ProcessError> {
-        let needed =
-            crate::required_permissions().map_err(|error| ProcessError::new(error.to_string()))?;
-        Ok(Self {
-            process: process.clone(),
-            recorder: Recorder::new(
-                process.client.clone(),
-                CONTROLLER,
-                &process.identity,
-                process.clock.clone(),
-            ),
-            watches,
-            definitions,
-            needed,
-            clusters: Mutex::default(),
-            values: StackValues::read(process)?,
-            stacks: Mutex::default(),
-            trusted: Mutex::default(),
-            failing: Mutex::default(),
-        })
-    }
-
-    pub(crate) fn hub(&self) -> Client {
-        self.process.client.clone()
-    }
-
-    pub(crate) fn clusters(&self, namespace: &str) -> Clusters {
-        let mut all = self.clusters.lock().unwrap_or_else(PoisonError::into_inner);
-        all.entry(namespace.into())
-            .or_insert_with(|| Clusters::new(&self.process, namespace))
-            .clone()
-    }
-
-    pub(crate) fn api(&self, zone: &ProtectionZone) -> Api<ProtectionZone> {
-        Api::namespaced(self.hub(), &zone.namespace().unwrap_or_default())
-    }
-
-    /// Publishes and writes what was concluded.
-    pub(crate) async fn tell(
-        &self,
-        zone: &ProtectionZone,
-        status: &ProtectionZoneStatus,
-        notes: &[Note],
-    ) -> Result<(), ReconcileError> {
-        for note in notes {
-            self.recorder.publish(zone, note).await;
-        }
-        apply::status(
-            &self.api(zone),
-            &zone.name_any(),
-            MANAGER,
-            &zone.status,
-            status,
-        )
-        .await
-        .during("writing the zone's status")?;
-        Ok(())
-    }
-
-    pub(crate) async fn namespace_uid(&self, namespace: &str) -> Result<String, ReconcileError> {
-        let api: Api<Namespace> = Api::all(self.hub());
-        let found = api
-            .get(namespace)
-            .await
-            .during(format!("reading Namespace {namespace} of the hub"))?;
-        found.uid().ok_or_else(|| {
-            ReconcileError::new(format!("Namespace {namespace} of the hub has no UID"))
-        })
-    }
-
-    async fn reconcile(&self, zone: &ProtectionZone) -> Result<Requeue, ReconcileError> {
-        let namespace = zone.namespace().unwrap_or_default();
-        self.watches.know(zone);
-        if zone.metadata.deletion_timestamp.is_some() && !zone.spec.paused {
-            return self.remove(zone).await;
-        }
-        let blank = Observed {
-            zone: zone.clone(),
-            namespace_uid: String::new(),
-            hub_uid: String::new(),
-            protected_vms: 0,
-            ports: 0,
-            clusters: Vec::new(),
-        };
-        if zone.spec.paused {
-            return self
-                .finish(zone, conclude::paused(&blank, self.process.clock.now()))
-                .await;
-        }
-        if zone::namespace_fault(&namespace, &zone.name_any()).is_some() {
-            return self
-                .finish(
-                    zone,
-                    zone::conclude(&blank, &Outcomes::default(), self.process.clock.now()),
-                )
-                .await;
-        }
-        let zone = &self.begin(zone).await?;
-        self.watches.keep(zone, &self.clusters(&namespace));
-        let mut seen = self
-            .observe(Observed {
-                zone: zone.clone(),
-                ..blank
-            })
-            .await?;
-        let steps = zone::plan(&seen.observed);
-        if steps.iter().any(|step| matches!(step, Step::Claim(_))) {
-            let status = conclude::claiming(&seen.observed, self.process.clock.now());
-            self.tell(zone, &status, &[]).await?;
-            seen.observed.zone.status = Some(status);
-        }
-        let outcomes = self.act(&seen, &steps).await;
-        let conclusion = zone::conclude(&seen.observed, &outcomes, self.process.clock.now());
-        self.finish(&seen.observed.zone, conclusion).await
-    }
-
-    /// Marks a zone that nobody looked at yet, and makes sure that it is not deleted unnoticed.
-    async fn begin(&self, zone: &ProtectionZone) -> Result<ProtectionZone, ReconcileError> {
-        let api = self.api(zone);
-        let added = apply::add_finalizer(&api, MANAGER, zone, finalizers::ZONE_CLEANUP)
-            .await
-            .during("adding the zone's finalizer")?;
-        let mut zone = zone.clone();
-        if zone
-            .status
-            .as_ref()
-            .is_none_or(|status| status.phase.is_none())
-        {
-            let names: Vec<&str> = zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
-            let status = conclude::beginning(zone.metadata.generation, &names);
-            self.tell(&zone, &status, &[]).await?;
-            zone.status = Some(status);
-        }
-        if added {
-            zone.finalizers_mut().push(finalizers::ZONE_CLEANUP.into());
-        }
-        Ok(zone)
-    }
-
-    async fn observe(&self, blank: Observed) -> Result<Seen, ReconcileError> {
-        let zone = &blank.zone;
-        let namespace = zone.namespace().unwrap_or_default();
-        let namespace_uid = self.namespace_uid(&namespace).await?;
-        let hub_uid = self.namespace_uid("kube-system").await?;
-        let requests: Api<ProtectionRequest> = Api::namespaced(self.hub(), &namespace);
+    async fn observe(&self, mut observed: Observed) -> Result<Seen> {
+        let namespace = observed.zone.namespace().unwrap_or_default();
+        observed.namespace_uid = self.namespace_uid(&namespace).await?;
+        observed.hub_uid = self.namespace_uid("kube-system").await?;
         let count = |request: ProtectionRequest| {
             let ports = request.status.as_ref().map_or(0, |s| s.volumes.len());
             Some((protected_vms(&[request]), ports))
         };
-        let counts = list::filter_map(&requests, &ListParams::default(), count)
-            .await
-            .during("listing the zone's ProtectionRequests")?;
-        let secrets: Api<Secret> = Api::namespaced(self.hub(), &namespace);
-        let clusters = self.clusters(&namespace);
-        clusters.know(zone);
-        let looks = zone.spec.clusters.iter().map(|spec| {
-            probe::look(
-                &secrets,
-                &clusters,
-                spec,
-                &namespace,
-                &namespace_uid,
-                &self.needed,
-            )
-        });
-        let looks = try_join_all(looks)
-            .await
-            .during("reading the zone's kubeconfig Secrets")?;
+        let requests = self
+            .cached()
+            .own(&namespace)
+            .wake_on(&["/status/phase", "/status/volumes/0/port"]);
+        let counts = requests.filter_map("", count).await?;
+        observed.protected_vms = counts.iter().map(|(vms, _)| vms).sum();
+        observed.ports = counts.iter().map(|(_, ports)| ports).sum();
+        let zone = &observed.zone;
+        let probes = zone
+            .spec
+            .clusters
+            .iter()
+            .map(|spec| probe::look(self, zone, spec, &observed.namespace_uid));
         let mut clients = BTreeMap::new();
-        let mut seen = Vec::new();
-        for (cluster, client) in looks {
+        for (cluster, client) in try_join_all(probes).await? {
             clients.extend(client.map(|client| (cluster.name.clone(), client)));
-            seen.push(cluster);
+            observed.clusters.push(cluster);
         }
-
-        Ok(Seen {
-            observed: Observed {
-                namespace_uid,
-                hub_uid,
-                protected_vms: counts.iter().map(|(vms, _)| vms).sum(),
-                ports: counts.iter().map(|(_, ports)| ports).sum(),
-                clusters: seen,
-                ..blank
-            },
-            clients,
-        })
+        Ok(Seen { observed, clients })
     }
 
     async fn act(&self, seen: &Seen, steps: &[Step]) -> Outcomes {
@@ -317,7 +191,7 @@ impl Zones {
             outcomes.stacks.extend(stack.map(|stack| (site, stack)));
         }
         if steps.contains(&Step::CreatePolicy) {
-            outcomes.policy = Some(policy::ensure(&self.hub(), &seen.observed.zone).await);
+            outcomes.policy = Some(policy::ensure(&self.home(), &seen.observed.zone).await);
         }
         outcomes
     }
@@ -340,10 +214,7 @@ impl Zones {
             let (claim, new) = match result {
                 Ok(Ok((claim, new))) => (Ok(claim), new),
                 Ok(Err(error)) => (Err(error.to_string()), false),
-                Err(_) => (
-                    Err(format!("no answer within {} s", SITE_LIMIT.as_secs())),
-                    false,
-                ),
+                Err(_) => (Err(timed_out(SITE_LIMIT).into()), false),
             };
             let held = claim == Ok(Claim::Held);
             results.insert(name.clone(), claim);
@@ -372,22 +243,22 @@ impl Zones {
         site: &Site,
     ) -> (Site, Crds, Option<Certificate>, Option<Stack>) {
         let client = match site {
-            Site::Hub => Some(self.hub()),
+            Site::Hub => Some(self.home()),
             Site::Cluster(name) => seen.clients.get(name).cloned(),
         };
         let Some(client) = client else {
-            let why = Crds::Failed("there is no client for it".into());
+            let why = Crds::Failed("it has no usable kubeconfig".into());
             return (site.clone(), why, None, None);
         };
         let work = async {
-            let crds = self.definitions.outcome(&client).await;
+            let crds = self.state.definitions.outcome(&client).await;
             if matches!(crds, Crds::Failed(_)) {
                 return (crds, None, None);
             }
             let (certificate, bundle) = self.certify(&client, seen, site).await;
             let wanted = self.wanted(&seen.observed, site, bundle);
             let zone = seen.observed.zone.name_any();
-            let now = self.process.clock.now();
+            let now = self.now();
             let stack = stack::install(&client, wanted, &zone, now).await;
             (crds, Some(certificate), Some(stack))
         };
@@ -395,7 +266,7 @@ impl Zones {
             Ok((crds, certificate, stack)) => (site.clone(), crds, certificate, stack),
             Err(_) => (
                 site.clone(),
-                Crds::Failed(format!("not finished within {} s", SITE_LIMIT.as_secs())),
+                Crds::Failed(timed_out(SITE_LIMIT).into()),
                 None,
                 None,
             ),
@@ -405,7 +276,7 @@ impl Zones {
     /// The certificate of a site's webhooks, and what they are to be verified with.
     async fn certify(
         &self,
-        client: &Client,
+        client: &ClusterClient,
         seen: &Seen,
         site: &Site,
     ) -> (Certificate, Option<String>) {
@@ -416,10 +287,10 @@ impl Zones {
             namespace: &namespace,
         };
         let key = (namespace.clone(), site.clone());
-        let all = || self.trusted.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = || lock(&self.state.trusted);
         let mut trusted = all().remove(&key).flatten();
         let result =
-            certificate::ensure(client, site, &owner, &self.process.clock, &mut trusted).await;
+            certificate::ensure(client, site, &owner, &self.process().clock, &mut trusted).await;
         all().insert(key, trusted);
         result
     }
@@ -439,7 +310,7 @@ impl Zones {
         let facts = cluster.and_then(|c| c.probe.as_ref().ok());
         let openshift = facts.is_some_and(|facts| facts.openshift);
         let key = (zone, namespace, site.clone(), openshift);
-        let mut stacks = self.stacks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stacks = lock(&self.state.stacks);
         // A certificate that cannot be had keeps no stack from being put back: protection and failover do
         // without webhooks.
         let known = stacks.get(&key);
@@ -447,36 +318,36 @@ impl Zones {
             .or_else(|| known.map(|(webhooks, _)| webhooks.bundle.clone()))
             .unwrap_or_else(|| wanted::NO_BUNDLE.to_owned());
         let webhooks = Webhooks {
-            enabled: self.process.env.get(WEBHOOKS).is_some_and(|v| v == "true"),
+            enabled: self
+                .process()
+                .env
+                .get(WEBHOOKS)
+                .is_some_and(|v| v == "true"),
             bundle,
             trusts: match cluster {
                 Some(cluster) => cluster.user.clone(),
-                None => Some(self.process.namespace.clone()),
+                None => Some(self.process().namespace.clone()),
             },
         };
         if let Some((_, wanted)) = known.filter(|(known, _)| *known == webhooks) {
             return Ok(wanted.clone());
         }
         let wanted = Arc::new(match site {
-            Site::Hub => wanted::manager(&key.0, &key.1, &webhooks, &self.values)?,
+            Site::Hub => wanted::manager(&key.0, &key.1, &webhooks, &self.state.values)?,
             Site::Cluster(name) => {
-                wanted::workload(&key.0, name, openshift, &webhooks, &self.values)?
+                wanted::workload(&key.0, name, openshift, &webhooks, &self.state.values)?
             }
         });
         stacks.insert(key, (webhooks, wanted.clone()));
         Ok(wanted)
     }
 
-    async fn finish(
-        &self,
-        zone: &ProtectionZone,
-        conclusion: Conclusion,
-    ) -> Result<Requeue, ReconcileError> {
-        self.tell(zone, &conclusion.status, &conclusion.notes)
+    async fn finish(&self, mut zone: ProtectionZone, conclusion: Conclusion) -> Result<Requeue> {
+        self.report(&mut zone, &conclusion.status, &conclusion.notes)
             .await?;
         let uid = zone.uid().unwrap_or_default();
-        let now = self.process.clock.now();
-        let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = self.now();
+        let mut failing = lock(&self.state.failing);
         if let Some(again) = conclusion.again {
             failing.remove(&uid);
             return Ok(Requeue::After(again));
@@ -490,24 +361,5 @@ impl Zones {
         }
         let failing_for = Duration::try_from(now.duration_since(entry.1)).unwrap_or_default();
         Ok(Requeue::After(zone::backoff(failing_for)))
-    }
-}
-
-impl Reconciler<ProtectionZone> for Zones {
-    fn name(&self) -> &'static str {
-        CONTROLLER
-    }
-
-    /// Nobody waits for a zone that is ready, and its VMs may come by the hundred.
-    fn pace(&self, zone: &ProtectionZone) -> Duration {
-        let status = zone.status.as_ref();
-        match status.is_some_and(|s| conditions::is_true(&s.conditions, types::READY)) {
-            true => PACE,
-            false => Duration::ZERO,
-        }
-    }
-
-    async fn reconcile(&self, object: Arc<ProtectionZone>) -> Result<Requeue, ReconcileError> {
-        Zones::reconcile(self, &object).await
     }
 }

@@ -2,39 +2,29 @@
 //! what the controller installed, and an upgrade takes away what the new chart has no more.
 
 use farshore_chart::record::{Record, RecordError, Status};
-use farshore_runtime::apply;
+use farshore_common::kind::SECRET;
+use farshore_runtime::frame::{ClusterClient, Objects};
+use farshore_runtime::reconcile::ReconcileError;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client};
 use serde_json::Value;
 
 use crate::wanted::Wanted;
-use crate::{MANAGER, manifests};
+use crate::{Result, manifests};
 
-/// Why a release's record could not be kept.
-#[derive(Debug, thiserror::Error)]
-pub enum ReleaseError {
-    /// The cluster did not do what was asked.
-    #[error("the record of Helm release {release}: {source}")]
-    Api {
-        /// Name of the release.
-        release: String,
-        /// What the cluster said.
-        source: Box<kube::Error>,
-    },
-    /// A record is there that nobody can read.
-    #[error("{0}; delete it, and the release is recorded anew")]
-    Unreadable(#[from] RecordError),
+fn unreadable(error: RecordError) -> ReconcileError {
+    ReconcileError::new(format!(
+        "{error}; delete it, and the release is recorded again"
+    ))
 }
 
 /// Keeps the record of a release whose objects have been applied: a new revision where it differs from
 /// the last one, after the objects that only the last one has were deleted.
 pub async fn keep(
-    client: &Client,
+    client: &ClusterClient,
     wanted: &Wanted,
     zone: &str,
     now: Timestamp,
-) -> Result<(), ReleaseError> {
+) -> Result<()> {
     let mut revisions = revisions(client, wanted).await?;
     let new = Record::first(
         &wanted.chart,
@@ -43,18 +33,12 @@ pub async fn keep(
         &wanted.manifests,
         &now.to_string(),
     );
-    let failed = |source| ReleaseError::Api {
-        release: wanted.release.name.clone(),
-        source: Box::new(source),
-    };
     let last = revisions.last().map(|kept| &kept.record);
     if !last.is_some_and(|last| last.is_deployed() && last.installs_the_same_as(&new)) {
         let new = match last {
             Some(last) => {
-                let gone = gone(&last.manifests()?, &wanted.manifests);
-                manifests::uninstall(client, &gone, zone)
-                    .await
-                    .map_err(failed)?;
+                let gone = gone(&last.manifests().map_err(unreadable)?, &wanted.manifests);
+                manifests::uninstall(client, &gone, zone).await?;
                 new.after(last)
             }
             None => new,
@@ -72,9 +56,7 @@ pub async fn keep(
             _ => continue,
         };
         let secret = wanted.secret();
-        apply::ensure_value(&manifests::api(client, &secret), MANAGER, &secret)
-            .await
-            .map_err(failed)?;
+        client.of_manifest(&secret).ensure(&secret).await?;
     }
     Ok(())
 }
@@ -86,42 +68,30 @@ struct Kept {
 }
 
 /// Removes the record of a release, the last revision first: what is left is found by the next look.
-pub async fn forget(client: &Client, wanted: &Wanted) -> Result<(), ReleaseError> {
+pub async fn forget(client: &ClusterClient, wanted: &Wanted) -> Result<()> {
     let secrets = secrets(client, wanted);
     for kept in revisions(client, wanted).await?.iter().rev() {
-        apply::delete_if_present(&secrets, &kept.record.secret_name())
-            .await
-            .map_err(|source| ReleaseError::Api {
-                release: wanted.release.name.clone(),
-                source: Box::new(source),
-            })?;
+        secrets.delete(&kept.record.secret_name()).await?;
     }
     Ok(())
 }
 
-fn secrets(client: &Client, wanted: &Wanted) -> Api<Secret> {
-    Api::namespaced(client.clone(), &wanted.release.namespace)
+fn secrets(client: &ClusterClient, wanted: &Wanted) -> Objects<Value> {
+    client.json(SECRET, &wanted.release.namespace).unwatched()
 }
 
 /// All revisions, the first first. Asked for by name, one after the other: to list the Secrets of a
 /// namespace is a right that nothing else here needs.
-async fn revisions(client: &Client, wanted: &Wanted) -> Result<Vec<Kept>, ReleaseError> {
+async fn revisions(client: &ClusterClient, wanted: &Wanted) -> Result<Vec<Kept>> {
     let secrets = secrets(client, wanted);
     let mut all = Vec::new();
     loop {
         let name = Record::secret_name_of(&wanted.release.name, all.len() as u64 + 1);
-        let found = secrets
-            .get_opt(&name)
-            .await
-            .map_err(|source| ReleaseError::Api {
-                release: wanted.release.name.clone(),
-                source: Box::new(source),
-            })?;
+        let found = secrets.get(&name).await?;
         let Some(secret) = found else {
             return Ok(all);
         };
-        let secret = serde_json::to_value(secret).unwrap_or_default();
-        let record = Record::read(&secret)?;
+        let record = Record::read(&secret).map_err(unreadable)?;
         let labels = &secret["metadata"]["labels"];
         let wanted = record.labels();
         let found = wanted

@@ -1,41 +1,38 @@
 //! Taking a zone away again.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
-use farshore_runtime::apply;
-use farshore_runtime::controller::{During, ReconcileError, Requeue};
+use farshore_runtime::frame::{ClusterClient, Own};
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
 };
 use farshore_site_recovery_core::zone::Site;
-use farshore_site_recovery_core::zone::removal::{self, Cluster, Leaving, Step};
+use farshore_site_recovery_core::zone::removal::{self, Cluster, DeletedZone, Step};
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::ListParams;
-use kube::{Api, Client, Resource, ResourceExt};
-use serde::de::DeserializeOwned;
+use kube::ResourceExt;
 
 use crate::claim::{self, Owner};
-use crate::reconcile::Zones;
-use crate::{MANAGER, certificate, manifests, probe, release, wanted};
+use crate::context::Zones;
+use crate::{Result, certificate, manifests, probe, release, wanted};
 
 impl Zones {
-    /// One look at a zone that is being deleted.
-    pub(crate) async fn remove(&self, zone: &ProtectionZone) -> Result<Requeue, ReconcileError> {
+    /// One reconcile of a zone that is being deleted.
+    pub(crate) async fn remove(&self, mut zone: ProtectionZone) -> Result<Requeue> {
         if !zone
             .finalizers()
             .iter()
             .any(|f| f == finalizers::ZONE_CLEANUP)
         {
-            self.watches.forget(zone);
             return Ok(Requeue::Change);
         }
         let namespace = zone.namespace().unwrap_or_default();
         let namespace_uid = self.namespace_uid(&namespace).await?;
-        let (leaving, clients) = self.leaving(zone, &namespace, &namespace_uid).await?;
-        let removal = removal::remove(&leaving, self.process.clock.now());
-        self.tell(zone, &removal.status, &removal.notes).await?;
+        let (leaving, clients) = self.leaving(&zone, &namespace, &namespace_uid).await?;
+        let removal = removal::remove(&leaving, self.now());
+        self.report(&mut zone, &removal.status, &removal.notes)
+            .await?;
         let name = zone.name_any();
         let owner = Owner {
             zone: &name,
@@ -45,57 +42,31 @@ impl Zones {
             zone: &name,
             namespace: &namespace,
         };
+        let client = |cluster: &String| {
+            clients.get(cluster).ok_or_else(|| {
+                ReconcileError::new(format!("cluster {cluster} has no usable kubeconfig"))
+            })
+        };
+        let (hub, webhooks, values) = (self.home(), wanted::Webhooks::any(), &self.state.values);
         for step in &removal.steps {
             match step {
-                Step::Uninstall(Site::Hub) => {
-                    let wanted =
-                        wanted::manager(&name, &namespace, &wanted::Webhooks::any(), &self.values)
-                            .map_err(|e| ReconcileError::new(e.to_string()))?;
-                    manifests::uninstall(&self.hub(), &wanted.manifests, &name)
-                        .await
-                        .during("removing the manager's stack")?;
-                    certificate::remove(&self.hub(), &Site::Hub, &certified)
-                        .await
-                        .during("removing the manager's webhook certificate")?;
-                    release::forget(&self.hub(), &wanted)
-                        .await
-                        .map_err(|e| ReconcileError::new(e.to_string()))?;
+                Step::Uninstall(site) => {
+                    let (client, wanted) = match site {
+                        Site::Hub => (&hub, wanted::manager(&name, &namespace, &webhooks, values)),
+                        Site::Cluster(cluster) => (
+                            client(cluster)?,
+                            wanted::workload(&name, cluster, true, &webhooks, values),
+                        ),
+                    };
+                    let wanted = wanted.map_err(|e| ReconcileError::new(e.to_string()))?;
+                    manifests::uninstall(client, &wanted.manifests, &name).await?;
+                    certificate::remove(client, site, &certified).await?;
+                    release::forget(client, &wanted).await?;
                 }
-                Step::Uninstall(Site::Cluster(cluster)) => {
-                    let wanted = wanted::workload(
-                        &name,
-                        cluster,
-                        true,
-                        &wanted::Webhooks::any(),
-                        &self.values,
-                    )
-                    .map_err(|e| ReconcileError::new(e.to_string()))?;
-                    let client = client(&clients, cluster)?;
-                    manifests::uninstall(client, &wanted.manifests, &name)
-                        .await
-                        .during(format!("removing the stack of cluster {cluster}"))?;
-                    certificate::remove(client, &Site::Cluster(cluster.clone()), &certified)
-                        .await
-                        .during(format!(
-                            "removing the webhook certificate of cluster {cluster}"
-                        ))?;
-                    release::forget(client, &wanted)
-                        .await
-                        .map_err(|e| ReconcileError::new(e.to_string()))?;
-                }
-                Step::Release(cluster) => {
-                    claim::give_back(client(&clients, cluster)?, &owner)
-                        .await
-                        .during(format!("removing the claim on cluster {cluster}"))?;
-                }
+                Step::Release(cluster) => claim::give_back(client(cluster)?, &owner).await?,
                 Step::DropFinalizer => {
-                    let api = self.api(zone);
-                    if let Some(live) = api.get_opt(&name).await? {
-                        apply::remove_finalizer(&api, MANAGER, &live, finalizers::ZONE_CLEANUP)
-                            .await
-                            .during("removing the zone's finalizer")?;
-                    }
-                    self.watches.forget(zone);
+                    self.remove_finalizer(&mut zone, finalizers::ZONE_CLEANUP)
+                        .await?
                 }
             }
         }
@@ -107,19 +78,12 @@ impl Zones {
         zone: &ProtectionZone,
         namespace: &str,
         namespace_uid: &str,
-    ) -> Result<(Leaving, BTreeMap<String, Client>), ReconcileError> {
-        let requests: Api<ProtectionRequest> = Api::namespaced(self.hub(), namespace);
-        let requests = requests
-            .list(&ListParams::default())
-            .await
-            .during("listing the zone's ProtectionRequests")?
-            .items
-            .len();
-        let own: Api<Namespace> = Api::all(self.hub());
-        let own = own
-            .get(namespace)
-            .await
-            .during("reading the zone's Namespace")?;
+    ) -> Result<(DeletedZone, BTreeMap<String, ClusterClient>)> {
+        let requests = self
+            .own::<ProtectionRequest>(namespace)
+            .wake_on(&["/metadata/uid"]);
+        let requests = requests.filter_map("", |_| Some(())).await?.len();
+        let own: Namespace = self.own("").require(namespace).await?;
         let mut unfinished = Vec::new();
         unfinished.extend(self.unfinished::<FailoverRequest>(namespace).await?);
         unfinished.extend(self.unfinished::<TestFailover>(namespace).await?);
@@ -132,14 +96,10 @@ impl Zones {
                     .any(|c| c.name == name && c.cluster_uid.is_some())
             })
         };
-        let remote = self.clusters(namespace);
         let mut clusters = Vec::new();
         let mut clients = BTreeMap::new();
         for spec in zone.spec.clusters.iter().filter(|c| touched(&c.name)) {
-            let (claim, client) =
-                probe::look_at_claim(&remote, spec, namespace, namespace_uid, &self.needed)
-                    .await
-                    .during("reading the zone's kubeconfig Secrets")?;
+            let (claim, client) = probe::look_at_claim(self, zone, spec, namespace_uid).await?;
             clusters.push(Cluster {
                 name: spec.name.clone(),
                 claim,
@@ -147,7 +107,7 @@ impl Zones {
             clients.extend(client.map(|client| (spec.name.clone(), client)));
         }
         Ok((
-            Leaving {
+            DeletedZone {
                 zone: zone.clone(),
                 requests,
                 namespace_goes: own.metadata.deletion_timestamp.is_some(),
@@ -159,36 +119,13 @@ impl Zones {
     }
 
     /// Objects of a kind that somebody's finalizer holds, by plural and number.
-    async fn unfinished<K>(
-        &self,
-        namespace: &str,
-    ) -> Result<Option<(String, usize)>, ReconcileError>
-    where
-        K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>
-            + Clone
-            + DeserializeOwned
-            + Debug,
-    {
-        let plural = K::plural(&()).into_owned();
-        let api: Api<K> = Api::namespaced(self.hub(), namespace);
-        let all = api
-            .list_metadata(&ListParams::default())
-            .await
-            .during(format!("listing the zone's {plural}"))?;
-        let n = all
-            .items
-            .iter()
-            .filter(|object| !object.finalizers().is_empty())
-            .count();
-        Ok((n > 0).then_some((plural, n)))
+    async fn unfinished<K: Own>(&self, namespace: &str) -> Result<Option<(String, usize)>> {
+        let mut held = 0;
+        let mut count = |object: serde_json::Value| {
+            held += usize::from(object["metadata"]["finalizers"].get(0).is_some());
+            Ok(())
+        };
+        self.own::<K>(namespace).each("", &mut count).await?;
+        Ok((held > 0).then(|| (K::plural(&()).into_owned(), held)))
     }
-}
-
-fn client<'a>(
-    clients: &'a BTreeMap<String, Client>,
-    cluster: &str,
-) -> Result<&'a Client, ReconcileError> {
-    clients
-        .get(cluster)
-        .ok_or_else(|| ReconcileError::new(format!("there is no client for cluster {cluster}")))
 }

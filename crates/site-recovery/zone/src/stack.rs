@@ -3,21 +3,20 @@
 use std::sync::Arc;
 
 use farshore_chart::ChartError;
-use farshore_runtime::apply;
+use farshore_common::object::{name, path, text};
+use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_core::zone::conclude::Stack;
 use farshore_site_recovery_core::zone::rollout;
 use jiff::Timestamp;
-use kube::Client;
 use serde_json::Value;
 
-use crate::manifests::{api, name, title};
 use crate::wanted::Wanted;
-use crate::{MANAGER, release};
+use crate::{Result, release};
 
 /// Applies the manifests whose live object is not as wanted, keeps Helm's record of them, and looks how
 /// far the roll-out has come.
 pub async fn install(
-    client: &Client,
+    client: &ClusterClient,
     wanted: Result<Arc<Wanted>, ChartError>,
     zone: &str,
     now: Timestamp,
@@ -28,7 +27,7 @@ pub async fn install(
     };
     let pending = match try_install(client, &wanted.manifests).await {
         Ok(pending) => pending,
-        Err((object, error)) => return Stack::Failed(format!("{object}: {error}")),
+        Err(error) => return Stack::Failed(error.to_string()),
     };
     if let Err(error) = release::keep(client, &wanted, zone, now).await {
         return Stack::Failed(error.to_string());
@@ -40,32 +39,22 @@ pub async fn install(
     }
 }
 
-async fn try_install(
-    client: &Client,
-    manifests: &[Value],
-) -> Result<Vec<String>, (String, kube::Error)> {
+async fn try_install(client: &ClusterClient, manifests: &[Value]) -> Result<Vec<String>> {
     for manifest in manifests {
-        apply::ensure_value(&api(client, manifest), MANAGER, manifest)
-            .await
-            .map_err(|error| (title(manifest), error))?;
+        client.of_manifest(manifest).ensure(manifest).await?;
     }
     let mut pending = Vec::new();
     for manifest in manifests
         .iter()
         .filter(|m| m.pointer("/spec/template").is_some())
     {
-        let failed = |error| (title(manifest), error);
-        match api(client, manifest)
-            .get_opt(name(manifest))
-            .await
-            .map_err(failed)?
-        {
-            Some(live) => {
-                let live =
-                    serde_json::to_value(live).map_err(|e| failed(kube::Error::SerdeError(e)))?;
-                pending.extend(rollout::pending(&live));
-            }
-            None => pending.push(format!("{} was deleted", title(manifest))),
+        match client.of_manifest(manifest).get(name(manifest)).await? {
+            Some(live) => pending.extend(rollout::pending(&live)),
+            None => pending.push(format!(
+                "{} {} was deleted",
+                text(&manifest["kind"]),
+                path(manifest)
+            )),
         }
     }
     Ok(pending)

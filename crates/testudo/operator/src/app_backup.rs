@@ -15,7 +15,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::{Context, ReconcileError, ClusterClient, Requeue, Result, Velero, in_use};
+use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use};
 
 /// How long a deleted AppBackup waits for its backups to go. A lost cluster must not hold it for ever.
 const DELETION_LIMIT: SignedDuration = SignedDuration::from_mins(10);

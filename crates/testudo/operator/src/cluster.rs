@@ -18,7 +18,9 @@ use kube::ResourceExt;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use crate::{Context, ReconcileError, ClusterClient, Requeue, Result, Velero, in_use, probe, storage};
+use crate::{
+    ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use, probe, storage,
+};
 
 /// Longest time between probes while somebody waits for a change.
 const SOON: Duration = Duration::from_secs(10);

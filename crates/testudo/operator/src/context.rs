@@ -8,7 +8,9 @@ use bytes::Bytes;
 use farshore_common::kind::Kind;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::Process;
-use farshore_runtime::frame::{Engine, Frame, Objects, Own, ClusterClient, Watch, kubeconfig, lock};
+use farshore_runtime::frame::{
+    ClusterClient, Engine, Frame, Objects, Own, Watch, kubeconfig, lock,
+};
 use farshore_testudo_api::meta::MANAGER;
 use farshore_testudo_api::{API_VERSION, Cluster, GROUP, StorageRepository, velero};
 use farshore_testudo_core::settings::Settings;
@@ -52,13 +54,19 @@ impl Context {
                 watched.then(|| Watch::cache(read.clone()))
             }),
             kubeconfig: Some(|frame, name| {
-                Box::pin(async move { kubeconfig_of(&frame, &frame.own::<Cluster>("").require(&name).await?).await })
+                Box::pin(async move {
+                    kubeconfig_of(&frame, &frame.own::<Cluster>("").require(&name).await?).await
+                })
             }),
             remote_read_timeout: std::time::Duration::from_secs(10),
             // Else a misspelled hook would be dropped, and the backup taken without it.
             strict: true,
         };
-        Self { frame: Frame::new(process, engine), settings: Arc::default(), stores: Arc::default() }
+        Self {
+            frame: Frame::new(process, engine),
+            settings: Arc::default(),
+            stores: Arc::default(),
+        }
     }
 
     /// See [`Frame::unwatched`].

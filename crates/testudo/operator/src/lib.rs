@@ -24,9 +24,9 @@ mod store;
 mod sync;
 
 use context::{Context, Velero};
+use farshore_runtime::frame::{self, ClusterClient, Controller};
+use farshore_runtime::metrics::{Figures, Metrics};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
-use farshore_runtime::frame::{self, Controller, ClusterClient};
-use farshore_runtime::metrics::{self, Figures, Metrics};
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use farshore_testudo_api::{DataSync, ResourceSync};
 use futures::future::BoxFuture;
@@ -73,8 +73,11 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(async move {
         let cx = Context::new(&process);
         let mut asked = cx.clone();
- *asked.as_mut() = cx.cached();
-        let told = metrics::serve(&process, Metrics::new(move || read_metrics(asked.clone())));
+        *asked.as_mut() = cx.cached();
+        let told = farshore_runtime::serve::metrics(
+            &process,
+            Metrics::new(move || read_metrics(asked.clone())),
+        );
         let led = Box::pin(leader::lead(&process, LEASE, async {
             runtime_config::load(&cx).await;
             frame::run(&cx, controllers(&cx)).await;

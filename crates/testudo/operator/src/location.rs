@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::store::Access;
-use crate::{Context, ClusterClient, Result, Velero};
+use crate::{ClusterClient, Context, Result, Velero};
 
 impl Context {
     /// Makes the BackupStorageLocation on cluster `on` for the backups of `source`, with the current credential.
@@ -32,7 +32,12 @@ impl Context {
 }
 
 /// Returns why the location cannot be used yet.
-async fn ensure(cx: &Context, on: &ClusterClient, name: &str, source: &str) -> Result<Option<String>> {
+async fn ensure(
+    cx: &Context,
+    on: &ClusterClient,
+    name: &str,
+    source: &str,
+) -> Result<Option<String>> {
     let repository = cx.hub::<StorageRepository>().require(name).await?;
     let cluster = cx.hub::<Cluster>().require(&on.name).await?;
     let access = Access::read(cx, &repository).await?;

@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
-use crate::{Context, ReconcileError, ClusterClient, Requeue, Result, Velero, in_use, probe};
+use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use, probe};
 
 /// Time between two counts of what a bucket holds.
 const COUNT_EVERY: Duration = Duration::from_mins(10);

@@ -3,8 +3,8 @@
 use farshore_ramen_api::DRClusterConfig;
 use farshore_ramen_core::peer_classes::Classes;
 use farshore_ramen_core::{cluster, kinds};
-use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::frame::Frame;
+use farshore_runtime::reconcile::Requeue;
 
 use super::Context;
 use crate::Result;

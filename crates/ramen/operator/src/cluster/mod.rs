@@ -7,8 +7,8 @@ mod vrg;
 
 use std::sync::Arc;
 
+use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::config::{CLUSTER, RamenConfig};
-use farshore_ramen_api::{GROUP, VolumeReplicationGroup};
 use farshore_ramen_core::vrg::Sibling;
 use farshore_runtime::frame::{self, Controller, Frame};
 use farshore_runtime::{Process, ProcessError, leader};
@@ -67,7 +67,6 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             siblings,
             vgr_lock: ().into(),
             buckets: Buckets::default(),
-            
         });
         let cx = Context { frame, state };
         let controllers = vec![
@@ -83,6 +82,6 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             }
             Ok(())
         }));
- frame::with_watches(&cx.frame, led).await
+        frame::with_watches(&cx.frame, led).await
     })
 }

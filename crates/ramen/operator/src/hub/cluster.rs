@@ -9,8 +9,8 @@ use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::{self, Observed, decide};
 use farshore_ramen_core::kinds;
-use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::frame::{Frame, Own};
+use farshore_runtime::reconcile::Requeue;
 use kube::ResourceExt;
 use serde_json::json;
 

@@ -4,8 +4,8 @@ use farshore_common::meta;
 use farshore_ramen_api::global_group::DRGlobalGroupSpec;
 use farshore_ramen_api::{DRGlobalGroup, DRPlacementControl};
 use farshore_ramen_core::group;
-use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::frame::Frame;
+use farshore_runtime::reconcile::Requeue;
 
 use super::Context;
 use crate::Result;

@@ -11,11 +11,11 @@ mod transport;
 use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::config::{HUB, RamenConfig};
-use farshore_ramen_api::{DRPlacementControl, GROUP};
 use farshore_ramen_core::drpc::Peer;
 use farshore_runtime::frame::{self, Controller, Frame};
-use farshore_runtime::metrics::{Metrics, serve};
+use farshore_runtime::metrics::Metrics;
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
 use transport::Transport;
@@ -73,7 +73,11 @@ impl Context {
 pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(async move {
         let transport = Transport::of(&process)?;
-        let frame = shared::frame(&process, NAME, Some(|frame, name| Box::pin(async move { transport::kubeconfig(&frame, &name).await })));
+        let frame = shared::frame(
+            &process,
+            NAME,
+            Some(|frame, name| Box::pin(async move { transport::kubeconfig(&frame, &name).await })),
+        );
         let (peers, new_groups) = GroupMembers::new(|drpc: &DRPlacementControl| Peer::from(drpc));
         let cx = Context {
             frame,
@@ -81,7 +85,6 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             state: Arc::new(SharedState {
                 peers,
                 buckets: Buckets::default(),
-                
             }),
         };
         let controllers = vec![
@@ -93,7 +96,10 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
                 .paced(CLUSTER_PACE),
         ];
         let asked = cx.frame.cached();
-        let result = serve(&process, Metrics::new(move || metrics::read(asked.clone())));
+        let result = farshore_runtime::serve::metrics(
+            &process,
+            Metrics::new(move || metrics::read(asked.clone())),
+        );
         let led = Box::pin(leader::lead(&process, NAME, async {
             tokio::select! {
                 biased;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use farshore_common::meta::{self, path};
+use farshore_common::meta::{self};
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::drpc::{Observed, Placement, Site};

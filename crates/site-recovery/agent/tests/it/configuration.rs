@@ -111,7 +111,7 @@ fn a_bad_configuration_is_refused_before_drbdadm_sees_it() {
     let named = |name: &str| {
         (
             json!({"resource": {"metadata": {"name": name}}}),
-            "does not take the name",
+            "is not a valid DRBD resource name",
         )
     };
     let other = |owner: &str, port: i32, claim: &str| json!({"others": [{"owner": owner, "ports": [port], "claims": [claim]}]});
@@ -139,21 +139,21 @@ fn a_bad_configuration_is_refused_before_drbdadm_sees_it() {
             volumes(&[volume(0, "a", 7000), volume(1, "a", 7001)]),
             "share PVC",
         ),
-        (volumes(&[volume(0, "a", 0)]), "no TCP port"),
-        (volumes(&[volume(0, "a", 65536)]), "no TCP port"),
+        (volumes(&[volume(0, "a", 0)]), "not a TCP port"),
+        (volumes(&[volume(0, "a", 65536)]), "not a TCP port"),
         (
             volumes(&[volume(0, "a", 6000 + 1_048_576)]),
             "no minor number",
         ),
         (spec(json!({"peerCluster": "east"})), "are both east"),
-        (spec(json!({"peerCluster": "far west"})), "name of a side"),
+        (spec(json!({"peerCluster": "far west"})), "not a valid DRBD host name"),
         (
             spec(json!({"local": {"nodeName": "ghost"}})),
             "binds another node",
         ),
-        (peer(""), "no IP address"),
-        (peer("node-a"), "no IP address"),
-        (peer("[fd00::1]"), "no IP address"),
+        (peer(""), "not an IP address"),
+        (peer("node-a"), "not an IP address"),
+        (peer("[fd00::1]"), "not an IP address"),
         (peer("10.1.0.1"), "both sides have the address"),
         (peer("fd00::1"), "not both IPv4"),
         (

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::Seen;
-use farshore_runtime::controller::ReconcileError;
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::webhook::DEADLINE;
 use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_core::admission::failover_request::{Facts, judge};
@@ -32,9 +32,9 @@ pub(super) async fn answer(look: &Look, asked: Asked<FailoverRequest>) -> Verdic
                 "the API servers are too slow for a plan within the webhook's timeout",
             ))
         });
-        verdict
-            .warnings
-            .extend(lines.unwrap_or_else(|why| vec![format!("it cannot be planned now: {why}")]));
+        verdict.warnings.extend(
+            lines.unwrap_or_else(|why| vec![format!("the failover cannot be planned now: {why}")]),
+        );
     }
     match verdict.refusal {
         Some(refusal) if refusal.reason == Reason::Unavailable => Verdict {

@@ -9,28 +9,23 @@ mod protection_request;
 mod test_failover;
 mod zone;
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
 use farshore_common::Seen;
-use farshore_runtime::list;
-use farshore_runtime::remote::look;
+use farshore_runtime::frame::{Frame, Own};
 use farshore_runtime::webhook::{FACT_LIMIT, Webhooks};
 use farshore_site_recovery_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
 };
-use farshore_site_recovery_core::admission::{self, Asked, Ours, Verdict};
+use farshore_site_recovery_core::admission::{self, Asked, OwnIdentities, Verdict};
 use farshore_site_recovery_core::group;
-use k8s_openapi::NamespaceResourceScope;
+use farshore_site_recovery_core::kinds::VM;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::api::ListParams;
-use kube::{Resource, ResourceExt};
-use serde::de::DeserializeOwned;
+use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::hub::Hub;
-use crate::kubevirt;
-use crate::protection::failovers;
+use crate::reads::failovers;
 
 /// Namespace of the zone controller, whose default policy is not refused.
 const CONTROLLER_NAMESPACE: &str = "CONTROLLER_NAMESPACE";
@@ -38,12 +33,16 @@ const DEFAULT_CONTROLLER_NAMESPACE: &str = "site-recovery-system";
 
 /// What is asked at which path. The paths stand in the chart's ValidatingWebhookConfiguration.
 pub fn webhooks(hub: &Hub) -> Webhooks {
-    let told = hub.process.env.get(CONTROLLER_NAMESPACE).map(|n| n.trim());
+    let told = hub
+        .process()
+        .env
+        .get(CONTROLLER_NAMESPACE)
+        .map(|n| n.trim());
     let told = told.filter(|n| !n.is_empty());
     let controller = told.unwrap_or(DEFAULT_CONTROLLER_NAMESPACE);
     let look = Arc::new(Look {
-        hub: hub.clone(),
-        ours: Ours::on_hub(&hub.namespace, controller),
+        hub: hub.with(|frame: &Frame| frame.with_read_timeout(FACT_LIMIT)),
+        ours: OwnIdentities::on_hub(&hub.namespace, controller),
         moving: moving::Moving::default(),
     });
     macro_rules! with {
@@ -72,46 +71,30 @@ async fn rpo_event(asked: Asked<farshore_site_recovery_api::RPOEvent>) -> Verdic
 
 /// A fact that the verdict does not depend on.
 fn unasked<T>() -> Seen<T> {
-    Seen::Unknown("it was not looked at".into())
+    Seen::Unknown("it was not read".into())
 }
 
 /// Looks at the hub, and at the workload clusters through it.
 struct Look {
     hub: Hub,
-    ours: Ours,
+    ours: OwnIdentities,
     moving: moving::Moving,
 }
 
 impl Look {
-    async fn one<K>(&self, name: &str) -> Seen<K>
-    where
-        K: Resource<Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-        K::DynamicType: Default,
-    {
-        look(self.hub.api::<K>().get_opt(name), FACT_LIMIT).await
+    async fn one<K: Own>(&self, name: &str) -> Seen<K> {
+        self.hub.objects().look(name).await
     }
 
-    async fn all<K>(&self) -> Seen<Vec<K>>
-    where
-        K: Resource<Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-        K::DynamicType: Default,
-    {
-        self.some(|_| true).await
+    async fn all<K: Own>(&self) -> Seen<Vec<K>> {
+        self.hub.objects().look_all("").await
     }
 
-    async fn some<K>(&self, matters: impl Fn(&K) -> bool) -> Seen<Vec<K>>
-    where
-        K: Resource<Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-        K::DynamicType: Default,
-    {
-        let keep = |object| matters(&object).then_some(object);
-        list::look(
-            &self.hub.api::<K>(),
-            &ListParams::default(),
-            FACT_LIMIT,
-            keep,
-        )
-        .await
+    async fn some<K: Own>(&self, matters: impl Fn(&K) -> bool + Send + Sync) -> Seen<Vec<K>> {
+        self.hub
+            .objects()
+            .look_some("", |object| matters(&object).then_some(object))
+            .await
     }
 
     async fn zone(&self) -> Seen<ProtectionZone> {
@@ -126,14 +109,11 @@ impl Look {
             Seen::Absent => None,
             Seen::Unknown(why) => return Seen::Unknown(why),
         };
-        let failovers = match tokio::time::timeout(FACT_LIMIT, failovers(&self.hub, group)).await {
-            Ok(Ok(failovers)) => failovers,
-            Ok(Err(error)) => return Seen::Unknown(error.0),
-            Err(_) => {
-                return Seen::Unknown(format!("no answer within {} s", FACT_LIMIT.as_secs()).into());
-            }
+        let failovers = match failovers(&self.hub, group).await {
+            Ok(failovers) => failovers,
+            Err(error) => return Seen::Unknown(error.0),
         };
-        let now = self.hub.process.clock.now();
+        let now = self.hub.now();
         match group::hub::locked_by(lease.as_ref(), &failovers, now) {
             Some(failover) => Seen::Present(failover),
             None => Seen::Absent,
@@ -170,20 +150,11 @@ impl Look {
         let Some(cluster) = zone.spec.clusters.iter().find(|c| c.name == cluster) else {
             return Seen::Unknown(format!("the zone has no cluster {cluster}").into());
         };
-        // Two requests: the Secret, and the cluster's identity.
-        let limit = FACT_LIMIT * 2;
-        let reached = tokio::time::timeout(limit, self.hub.reach(cluster)).await;
-        let client = match reached {
-            Ok(Seen::Present(client)) => client,
-            Ok(Seen::Absent) => return Seen::Unknown("no client".into()),
-            Ok(Seen::Unknown(why)) => return Seen::Unknown(why),
-            Err(_) => {
-                return Seen::Unknown(format!("no answer within {} s", limit.as_secs()).into());
-            }
-        };
-        let vms = kubevirt::vms(&client, &vm.namespace);
-        look(vms.get_opt(&vm.name), FACT_LIMIT)
+        self.hub
+            .cluster(zone, cluster)
             .await
-            .map(|found| serde_json::to_value(found).unwrap_or_default())
+            .json(VM, &vm.namespace)
+            .look(&vm.name)
+            .await
     }
 }

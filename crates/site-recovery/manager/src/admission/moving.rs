@@ -53,5 +53,5 @@ impl Moving {
 /// Who is seen to hold the lock of a group.
 async fn holder(look: &Look, group: &str) -> Option<String> {
     let lease = look.one::<Lease>(&names::failover_lock(group)).await;
-    locked_by(lease.present(), &[], look.hub.process.clock.now())
+    locked_by(lease.present(), &[], look.hub.now())
 }

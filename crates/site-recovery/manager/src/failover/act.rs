@@ -1,75 +1,58 @@
-//! Runs the steps of a decision, in order. A step whose object changed since it was read ends the
-//! round: the next one looks again.
+//! Runs the steps of a failover, in order. A step whose object has changed since it was read ends the round.
 
-use std::collections::BTreeMap;
-
-use farshore_runtime::apply;
-use farshore_runtime::controller::in_words;
-use farshore_site_recovery_api::meta::{annotations, finalizers, labels, managers};
+use farshore_common::kind::{JOB, NODE};
+use farshore_runtime::frame::ClusterClient;
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest};
 use farshore_site_recovery_core::failover::{Observed, Step};
 use futures::{StreamExt, TryStreamExt, stream};
-use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
-use k8s_openapi::api::core::v1::Node;
-use kube::api::{ObjectMeta, PostParams};
-use kube::{Api, Client};
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::api::ObjectMeta;
 use serde_json::json;
 
-use super::{FailoverController, is_conflict};
+use crate::hub::Hub;
 
-/// Members flipped at the same time.
-const FLIPS: usize = 16;
+/// Members whose source cluster is set at the same time.
+const AT_ONCE: usize = 16;
 
-/// Why the steps were not run to the end.
-pub(super) enum Stopped {
-    /// Somebody else changed what the decision rests on.
-    Changed,
-    /// A write failed, as this sentence says.
-    Refused(String),
-}
-
-/// Runs the steps. `request` is the request as last written.
-pub(super) async fn run(
-    controller: &FailoverController,
+/// `request` is the request's metadata as last written.
+pub(super) async fn act(
+    hub: &Hub,
     seen: &Observed,
-    request: &FailoverRequest,
+    request: &ObjectMeta,
     steps: &[Step],
-) -> Result<(), Stopped> {
-    // Flips do not depend on each other; everything else is one after the other.
-    for chunk in steps.chunk_by(|a, b| matches!((a, b), (Step::Flip { .. }, Step::Flip { .. }))) {
-        let mut writes = Vec::with_capacity(chunk.len());
-        for step in chunk {
-            writes.push(one(controller, seen, request, step));
-        }
+) -> Result<(), ReconcileError> {
+    let independent = |step: &Step| matches!(step, Step::SetSourceCluster { .. });
+    for chunk in steps.chunk_by(|a, b| independent(a) && independent(b)) {
+        let writes = Vec::from_iter(
+            chunk
+                .iter()
+                .map(|step| run(hub, seen, request.clone(), step)),
+        );
         stream::iter(writes)
-            .buffered(FLIPS)
-            .try_collect::<Vec<()>>()
+            .buffered(AT_ONCE)
+            .try_collect::<()>()
             .await?;
     }
     Ok(())
 }
 
-async fn one(
-    controller: &FailoverController,
+async fn run(
+    hub: &Hub,
     seen: &Observed,
-    request: &FailoverRequest,
+    mut request: ObjectMeta,
     step: &Step,
-) -> Result<(), Stopped> {
-    let (hub, namespace) = (controller.hub.clone(), controller.namespace.as_str());
-    let manager = managers::FAILOVER;
+) -> Result<(), ReconcileError> {
     match step {
-        Step::AddFinalizer => {
-            let api: Api<FailoverRequest> = Api::namespaced(hub, namespace);
-            let written =
-                apply::add_finalizer(&api, manager, request, finalizers::FAILOVER_LOCK).await;
-            done(written, || "adding the finalizer of this request".into())
-        }
-        Step::RemoveFinalizer => {
-            let api: Api<FailoverRequest> = Api::namespaced(hub, namespace);
-            let written =
-                apply::remove_finalizer(&api, manager, request, finalizers::FAILOVER_LOCK).await;
-            done(written, || "removing the finalizer of this request".into())
+        Step::AddFinalizer | Step::RemoveFinalizer => {
+            let (requests, wanted) = (
+                hub.objects::<FailoverRequest>(),
+                matches!(step, Step::AddFinalizer),
+            );
+            requests
+                .set_finalizer(&mut request, finalizers::FAILOVER_LOCK, wanted)
+                .await
         }
         Step::WriteLock {
             resource_version,
@@ -77,56 +60,40 @@ async fn one(
             spec,
             ..
         } => {
-            let api: Api<Lease> = Api::namespaced(hub, namespace);
-            let metadata = ObjectMeta {
-                resource_version: resource_version.clone(),
-                owner_references: (!owners.is_empty()).then(|| owners.clone()),
-                ..ObjectMeta::default()
-            };
-            let written = write_lock(&api, controller, seen, metadata, spec).await;
-            done(written, || {
-                format!("writing Lease {namespace}/{}", seen.lease_name())
-            })
+            let lease = json!({
+                "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+                "metadata": {
+                    "name": seen.lease_name(), "namespace": hub.namespace, "resourceVersion": resource_version,
+                    "labels": {labels::ZONE: hub.zone, labels::PROTECTION_GROUP: seen.group_name()},
+                    "ownerReferences": Some(owners).filter(|owners| !owners.is_empty()),
+                },
+                "spec": spec,
+            });
+            match resource_version {
+                None => hub.objects::<Lease>().create_new(&lease).await.map(drop),
+                Some(_) => hub.objects::<Lease>().replace(&lease, None).await.map(drop),
+            }
         }
+        // It may exist from before this process was restarted.
         Step::CreateHookJob {
             cluster,
             namespace,
-            name,
             job,
+            ..
         } => {
-            let api: Api<Job> =
-                Api::namespaced(workload(controller, seen, cluster).await?, namespace);
-            let title = || format!("creating Job {namespace}/{name} on cluster {cluster}");
-            let job: Job = match serde_json::from_value(job.clone()) {
-                Ok(job) => job,
-                Err(error) => {
-                    return Err(Stopped::Refused(format!(
-                        "{}: the jobTemplate is no Job: {error}",
-                        title()
-                    )));
-                }
-            };
-            match api.create(&by(manager), &job).await {
-                // It was created before this process was restarted.
-                Err(error) if is_conflict(&error) => Ok(()),
-                result => done(result, title),
-            }
+            let jobs = workload(hub, seen, cluster).await?.json(JOB, namespace);
+            jobs.create(job).await.map(drop)
         }
         Step::SetDesiredState {
             cluster,
             desired,
             resource_version,
         } => {
-            let api: Api<ProtectionGroup> =
-                Api::namespaced(workload(controller, seen, cluster).await?, namespace);
-            let name = seen.group_name();
+            let mirrors = workload(hub, seen, cluster)
+                .await?
+                .objects::<ProtectionGroup>(&hub.namespace);
             let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"desiredState": desired}});
-            let written = apply::merge(&api, name, manager, &patch).await;
-            done(written, || {
-                format!(
-                    "setting desiredState {desired} on ProtectionGroup {namespace}/{name} on cluster {cluster}"
-                )
-            })
+            mirrors.merge(seen.group_name(), &patch).await
         }
         Step::SetTaints {
             cluster,
@@ -135,97 +102,29 @@ async fn one(
             resource_version,
             ..
         } => {
-            let api: Api<Node> = Api::all(workload(controller, seen, cluster).await?);
+            let nodes = workload(hub, seen, cluster).await?.json(NODE, "");
             let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"taints": taints}});
-            let written = apply::merge(&api, node, manager, &patch).await;
-            done(written, || {
-                format!("removing quorum taints from Node {node} on cluster {cluster}")
-            })
+            nodes.merge(node, &patch).await
         }
-        Step::Flip {
+        Step::SetSourceCluster {
             protection_request,
             to,
             answers_for,
         } => {
-            let api: Api<ProtectionRequest> = Api::namespaced(hub, namespace);
-            let epoch = answers_for.map(|e| e.to_string());
             let patch = json!({
-                "metadata": {"annotations": {annotations::FORCE_PRIMARY: epoch}},
+                "metadata": {"annotations": {annotations::FORCE_PRIMARY: answers_for.map(|e| e.to_string())}},
                 "spec": {"sourceCluster": to},
             });
-            let written = apply::merge(&api, protection_request, manager, &patch).await;
-            done(written, || {
-                format!(
-                    "setting sourceCluster {to} on ProtectionRequest {namespace}/{protection_request}"
-                )
-            })
+            hub.objects::<ProtectionRequest>()
+                .merge(protection_request, &patch)
+                .await
         }
     }
 }
 
-/// Creates the Lease, or replaces the version that was read.
-async fn write_lock(
-    api: &Api<Lease>,
-    controller: &FailoverController,
-    seen: &Observed,
-    metadata: ObjectMeta,
-    spec: &LeaseSpec,
-) -> kube::Result<Lease> {
-    let name = seen.lease_name();
-    let is_new = metadata.resource_version.is_none();
-    let lease = Lease {
-        metadata: ObjectMeta {
-            name: Some(name.clone()),
-            namespace: Some(controller.namespace.clone()),
-            labels: Some(BTreeMap::from([
-                (labels::ZONE.into(), controller.zone.clone()),
-                (labels::PROTECTION_GROUP.into(), seen.group_name().into()),
-            ])),
-            ..metadata
-        },
-        spec: Some(spec.clone()),
-    };
-    if is_new {
-        api.create(&by(managers::FAILOVER), &lease).await
-    } else {
-        api.replace(&name, &by(managers::FAILOVER), &lease).await
-    }
-}
-
-/// The client of a workload cluster.
-async fn workload(
-    controller: &FailoverController,
-    seen: &Observed,
-    cluster: &str,
-) -> Result<Client, Stopped> {
-    let mut all = seen.zone.spec.clusters.iter();
-    let Some(cluster) = all.find(|c| c.name == cluster) else {
-        return Err(Stopped::Refused(format!(
-            "cluster {cluster} is not in the zone"
-        )));
-    };
-    controller
-        .clusters
-        .client(cluster)
-        .await
-        .map_err(|error| Stopped::Refused(error.to_string()))
-}
-
-fn by(manager: &str) -> PostParams {
-    PostParams {
-        field_manager: Some(manager.into()),
-        ..PostParams::default()
-    }
-}
-
-fn done<T>(result: kube::Result<T>, doing: impl FnOnce() -> String) -> Result<(), Stopped> {
-    match result {
-        Ok(_) => Ok(()),
-        Err(error) if is_conflict(&error) => Err(Stopped::Changed),
-        Err(error) => Err(Stopped::Refused(format!(
-            "{}: {}",
-            doing(),
-            in_words(&error)
-        ))),
-    }
+async fn workload(hub: &Hub, seen: &Observed, name: &str) -> Result<ClusterClient, ReconcileError> {
+    let cluster = seen.zone.spec.clusters.iter().find(|c| c.name == name);
+    let cluster =
+        cluster.ok_or_else(|| ReconcileError::new(format!("cluster {name} is not in the zone")))?;
+    Ok(hub.cluster(&seen.zone, cluster).await)
 }

@@ -1,65 +1,60 @@
-//! Reads the world for one failover: fresh, and on each cluster in an order that makes what is
+//! Reads the world for one failover, on each cluster in an order that makes what is
 //! seen later still hold for what was seen before.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_common::Seen;
 use farshore_common::pod::is_ready;
-use farshore_runtime::controller::{During, ReconcileError};
-use farshore_runtime::list;
-use farshore_runtime::remote::{self, LOOK_LIMIT, look_list};
+use farshore_common::{Seen, object};
+use farshore_runtime::failure::timed_out;
+use farshore_runtime::frame::ClusterClient;
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::failover_request::FailoverState;
-use farshore_site_recovery_api::meta::{components, labels};
+use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::zone::{SafetyCheckScope, ZoneCluster};
 use farshore_site_recovery_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef, names,
 };
 use farshore_site_recovery_core::failover::{
-    Needs, Neighbour, Observed, Side, first_ahead, first_queued, hooks, last_move, lock, needs,
-    resolve_members, scheduling, terms, unplanned,
+    Needs, Neighbour, Observed, Side, accepted, first_ahead, first_queued, hooks, last_move, lock,
+    needs, resolve_members, scheduling, unplanned,
 };
+use farshore_site_recovery_core::kinds::{INSTANCE, VM};
 use farshore_site_recovery_core::placement::{self, Constraints, Placed};
 use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::api::ListParams;
-use kube::core::DynamicObject;
-use kube::{Api, Client, Resource, ResourceExt};
+use k8s_openapi::api::core::v1::Node;
+use kube::{Resource, ResourceExt};
+use serde_json::Value;
 use tokio::time::timeout;
 
-use super::FailoverController;
-use crate::{kubevirt, nodes};
+use crate::hub::Hub;
+use crate::reads::{self, vm_of};
 
-/// Everything that the decision needs. An error means that the hub did not answer; a workload
-/// cluster that does not answer, or shows itself for longer than `patience`, is Unknown.
-pub(super) async fn look(
-    controller: &FailoverController,
+/// Requests to one cluster at a time: a group may have a namespace for each VM.
+const AT_ONCE: usize = 16;
+
+/// Everything that the decision needs. An error is about the hub; a workload cluster that is
+/// unreachable, or takes longer than `limit`, is Unknown.
+pub(super) async fn observe(
+    hub: &Hub,
     request: FailoverRequest,
-    trouble: Option<String>,
-    patience: Duration,
+    limit: Duration,
 ) -> Result<Observed, ReconcileError> {
-    let (hub, namespace) = (&controller.hub, controller.namespace.as_str());
-    let (request, changed) = terms::hold(request);
+    let (request, changed) = accepted::hold(request);
     let needs = needs(
         request.status.as_ref().and_then(|s| s.state),
         request.spec.queue,
     );
     let group_name = request.spec.protection_group_ref.name.clone();
 
-    let zones: Api<ProtectionZone> = Api::namespaced(hub.clone(), namespace);
-    let zone = zones.get(&controller.zone).await.during(format!(
-        "reading ProtectionZone {namespace}/{}",
-        controller.zone
-    ))?;
-    let leases: Api<Lease> = Api::namespaced(hub.clone(), namespace);
-    let lease_name = names::failover_lock(&group_name);
-    let lease = leases
-        .get_opt(&lease_name)
-        .await
-        .during(format!("reading Lease {namespace}/{lease_name}"))?;
+    let zone = hub.objects().unwatched().require(&hub.zone).await?;
+    let lease = hub
+        .objects()
+        .wake_on(&["/spec/holderIdentity"])
+        .get(&names::failover_lock(&group_name))
+        .await?;
 
     let target_name = request.spec.target_cluster.clone();
     let mut seen = Observed {
@@ -71,38 +66,40 @@ pub(super) async fn look(
         ahead: None,
         queued_ahead: None,
         last_move: None,
-        source: Side::unknown("", "it was not looked at"),
-        target: Side::unknown(&target_name, "it was not looked at"),
+        source: Side::unknown("", "it was not read"),
+        target: Side::unknown(&target_name, "it was not read"),
         nodes: BTreeMap::new(),
-        agents: Seen::Unknown("they were not looked at".into()),
-        neighbours: Seen::Unknown("they were not looked at".into()),
-        standby: Seen::Unknown("it was not looked at".into()),
+        agents: Seen::Unknown("they were not read".into()),
+        neighbours: Seen::Unknown("they were not read".into()),
+        standby: Seen::Unknown("it was not read".into()),
         running: Seen::Absent,
         jobs: BTreeMap::new(),
         request,
         changed,
         zone,
         lease,
-        trouble,
+        trouble: hub.failed_steps().map(Into::into),
     };
     if !needs.clusters {
         return Ok(seen);
     }
-    let groups: Api<ProtectionGroup> = Api::namespaced(hub.clone(), namespace);
-    seen.group = groups
-        .get_opt(&group_name)
-        .await
-        .during(format!("reading ProtectionGroup {namespace}/{group_name}"))?;
-    let holder = lock::standing(seen.lease.as_ref(), seen.uid(), controller.clock.now());
+    seen.group = hub.objects().get(&group_name).await?;
+    // The end of one request is the beginning of the next on the same group.
+    let requests = hub.objects::<FailoverRequest>();
+    requests.subscribe("/spec/protectionGroupRef/name", &group_name);
+    let holder = lock::lock_state(seen.lease.as_ref(), seen.uid(), hub.now());
     let stored = seen.request.status.as_ref().and_then(|s| s.state);
     let of_another = matches!(
         holder,
-        lock::Standing::Held { .. } | lock::Standing::Expired { .. }
+        lock::LockState::Held { .. } | lock::LockState::Expired { .. }
     );
     let queues = stored == Some(FailoverState::Blocked);
     let mut arriving = BTreeSet::new();
     if needs.begins || of_another {
-        let all = others(hub, namespace).await?;
+        let all = requests
+            .unwatched()
+            .filter_map("", |r| Some(accepted::hold(r).0))
+            .await?;
         arriving = farshore_site_recovery_core::failover::arriving(&seen.request, &all);
         seen.queued_ahead = first_queued(&seen.request, &all).filter(|_| queues);
         seen.ahead = first_ahead(&seen.request, &all);
@@ -113,34 +110,37 @@ pub(super) async fn look(
             .collect();
     }
     if let Some(group) = &seen.group {
-        let requests: Api<ProtectionRequest> = Api::namespaced(hub.clone(), namespace);
-        let all = list::filter_map(&requests, &ListParams::default(), |r| Some(slim(r)))
-            .await
-            .during(format!("listing ProtectionRequests in {namespace}"))?;
+        let all = hub
+            .objects()
+            .unwatched()
+            .filter_map("", |r| Some(slim(r)))
+            .await?;
         (seen.members, seen.unresolved) = resolve_members(group, &all);
         seen.former = former_members(&seen, all);
+        let requests = hub.objects::<ProtectionRequest>();
+        seen.members
+            .iter()
+            .for_each(|member| requests.subscribe("/metadata/name", &member.name_any()));
     }
     let clusters = seen.zone.spec.clusters.clone();
     let target = clusters.iter().find(|c| c.name == target_name);
     let source = clusters.iter().find(|c| c.name != target_name);
     if let (Some(source), Some(target)) = (source, target) {
         seen.source.cluster = source.name.clone();
-        // A request that waits for somebody else's lock has no business on the clusters yet.
-        if !matches!(holder, lock::Standing::Held { .. }) {
-            let of_source = side(controller, source, &group_name);
-            let of_target = look_at_target(controller, &seen, needs, target, &arriving);
+        // A request that waits for another's lock has no business on the clusters yet.
+        if !matches!(holder, lock::LockState::Held { .. }) {
+            let of_source =
+                async { side(hub, &seen, &hub.cluster(&seen.zone, source).await).await };
+            let of_target = look_at_target(hub, &seen, needs, target, &arriving);
             let (of_source, of_target) =
-                futures::join!(timeout(patience, of_source), timeout(patience, of_target));
-            let late = |cluster: &ZoneCluster| {
-                let why = format!("no answer within {} s", patience.as_secs());
-                Side::unknown(&cluster.name, why)
-            };
+                futures::join!(timeout(limit, of_source), timeout(limit, of_target));
+            let late = |cluster: &ZoneCluster| Side::unknown(&cluster.name, timed_out(limit));
             let of_target = of_target.unwrap_or_else(|_| Target::of(late(target)));
             seen.source = of_source.unwrap_or_else(|_| late(source));
             of_target.put_into(&mut seen);
             if unplanned::is(&seen) {
-                let of_source = nodes_of(controller, &seen.members, &seen.source, source);
-                let of_target = nodes_of(controller, &seen.members, &seen.target, target);
+                let of_source = nodes_of(hub, &seen, &seen.source, source);
+                let of_target = nodes_of(hub, &seen, &seen.target, target);
                 (seen.source.nodes, seen.target.nodes) = futures::join!(of_source, of_target);
             }
         }
@@ -148,26 +148,38 @@ pub(super) async fn look(
     Ok(seen)
 }
 
-/// Whether the nodes of a side that hold members report.
+/// The nodes of a side that hold members.
+fn pinned(seen: &Observed, side: &Side) -> BTreeSet<String> {
+    let node_of = |vm: VmRef| side.resource(&vm).present()?.spec.node_name.clone();
+    seen.members
+        .iter()
+        .filter_map(|m| node_of(m.vm()))
+        .collect()
+}
+
+/// Whether each of these nodes is Ready.
 async fn nodes_of(
-    controller: &FailoverController,
-    members: &[ProtectionRequest],
+    hub: &Hub,
+    seen: &Observed,
     side: &Side,
     cluster: &ZoneCluster,
 ) -> BTreeMap<String, bool> {
-    let node_of = |vm: VmRef| side.resource(&vm).present()?.spec.node_name.clone();
-    let pinned: BTreeSet<String> = members.iter().filter_map(|m| node_of(m.vm())).collect();
-    // Asking a silent cluster once more only costs time.
+    let pinned = pinned(seen, side);
+    // Asking an unreachable cluster once more only costs time.
     if pinned.is_empty() {
         return BTreeMap::new();
     }
-    let Ok(client) = controller.clusters.client(cluster).await else {
-        return BTreeMap::new();
-    };
-    let looks = pinned.iter().map(|node| nodes::reports(&client, node));
-    let told = join_all(looks).await;
-    let told = pinned.into_iter().zip(told);
-    told.filter_map(|(node, told)| Some((node, told?)))
+    let cluster = hub.cluster(&seen.zone, cluster).await;
+    let ready = join_all(
+        pinned
+            .iter()
+            .map(|node| reads::is_node_ready(&cluster, node)),
+    )
+    .await;
+    pinned
+        .into_iter()
+        .zip(ready)
+        .filter_map(|(node, ready)| Some((node, ready?)))
         .collect()
 }
 
@@ -188,30 +200,24 @@ fn former_members(seen: &Observed, all: Vec<ProtectionRequest>) -> Vec<Protectio
         .collect()
 }
 
-/// All FailoverRequests of the namespace.
-async fn others(hub: &Client, namespace: &str) -> Result<Vec<FailoverRequest>, ReconcileError> {
-    let api: Api<FailoverRequest> = Api::namespaced(hub.clone(), namespace);
-    let all = list::filter_map(&api, &ListParams::default(), |r| Some(terms::hold(r).0)).await;
-    all.during(format!("listing FailoverRequests in {namespace}"))
-}
-
 /// The mirror, then the resources: resources that are seen equal after a mirror was seen stopped
 /// hold every write.
-async fn side(controller: &FailoverController, cluster: &ZoneCluster, group: &str) -> Side {
-    let client = match controller.clusters.client(cluster).await {
-        Ok(client) => client,
-        Err(why) => return Side::unknown(&cluster.name, why.to_string()),
-    };
-    let mirrors: Api<ProtectionGroup> = Api::namespaced(client.clone(), &controller.namespace);
-    let mirror = look_one(&mirrors, group).await;
-    if let Some(why) = mirror.unknown() {
-        // Asking a silent cluster twice only costs time.
-        return Side::unknown(&cluster.name, why);
+async fn side(hub: &Hub, seen: &Observed, cluster: &ClusterClient) -> Side {
+    let mirror = cluster
+        .objects(&hub.namespace)
+        .look(seen.group_name())
+        .await;
+    if let Some(cause) = mirror.unknown() {
+        return Side::unknown(&cluster.name, cause);
     }
-    let resources: Api<DRBDResource> = Api::all(client);
-    let of_zone = ListParams::default().labels(&format!("{}={}", labels::ZONE, controller.zone));
-    let by_vm = |r| Some((vm_of(&r), slim(r)));
-    let all = list::look(&resources, &of_zone, LOOK_LIMIT, by_vm).await;
+    let resources = cluster.objects::<DRBDResource>("");
+    seen.members
+        .iter()
+        .for_each(|member| resources.subscribe("/spec/vmRef/name", &member.spec.vm_name));
+    let all = resources
+        .unwatched()
+        .look_some(&hub.selector(), |r| Some((vm_of(&r), slim(r))))
+        .await;
     Side {
         cluster: cluster.name.clone(),
         mirror,
@@ -228,7 +234,7 @@ fn slim<K: Resource + Clone>(mut object: K) -> K {
     object.clone()
 }
 
-/// What is looked at on the target beside the group itself.
+/// What is read on the target beside the group itself.
 struct Target {
     side: Side,
     nodes: BTreeMap<String, Seen<Node>>,
@@ -270,52 +276,43 @@ impl Target {
 }
 
 async fn look_at_target(
-    controller: &FailoverController,
+    hub: &Hub,
     seen: &Observed,
     needs: Needs,
     cluster: &ZoneCluster,
     arriving: &BTreeSet<String>,
 ) -> Target {
-    let mut target = Target::of(side(controller, cluster, seen.group_name()).await);
+    let cluster = hub.cluster(&seen.zone, cluster).await;
+    let mut target = Target::of(side(hub, seen, &cluster).await);
     if target.side.mirror.unknown().is_some() {
         return target;
     }
-    let Ok(client) = controller.clusters.client(cluster).await else {
-        return target;
-    };
+    let cluster = cluster.unwatched();
     if needs.way_clear {
-        let pinned: BTreeSet<String> = seen
-            .members
-            .iter()
-            .filter_map(|m| {
-                target
-                    .side
-                    .resource(&m.vm())
-                    .present()?
-                    .spec
-                    .node_name
-                    .clone()
-            })
-            .collect();
-        let api: Api<Node> = Api::all(client.clone());
-        let looks = pinned.iter().map(|name| look_one(&api, name));
-        target.nodes = pinned.iter().cloned().zip(join_all(looks).await).collect();
-        target.neighbours = Some(neighbours(controller, seen, client.clone(), arriving).await);
+        let (pinned, nodes) = (pinned(seen, &target.side), cluster.objects(""));
+        let found = join_all(pinned.iter().map(|name| nodes.look(name))).await;
+        target.nodes = pinned.into_iter().zip(found).collect();
+        target.neighbours = Some(neighbours(seen, &cluster, arriving).await);
     }
     if needs.begins {
-        let standby = standby(seen, client.clone()).await;
+        let standby = standby(seen, &cluster).await;
         if let Some(standby) = standby.present().filter(|_| !unplanned::is(seen)) {
             let related = scheduling::related_vms(seen, &target.side, standby);
-            target.running = running(related, &client).await;
+            target.running = running(related, &cluster).await;
         }
         target.standby = Some(standby);
-        target.agents = Some(agents(&controller.zone, client.clone()).await);
+        let agents = reads::agents(hub, &cluster).await;
+        target.agents = Some(agents.map_into(|all| {
+            all.into_iter()
+                .filter(is_ready)
+                .filter_map(|pod| pod.spec?.node_name)
+                .collect()
+        }));
     }
     if let Some(when) = needs.hooks {
         for (index, hook) in hooks::of(seen, when).iter().enumerate() {
             let name = names::hook_job(seen.name(), seen.uid(), when.as_str(), index);
-            let api: Api<Job> = Api::namespaced(client.clone(), &hook.namespace);
-            let job = look_one(&api, &name).await;
+            let job = cluster.objects(&hook.namespace).look(&name).await;
             target.jobs.insert(name, job);
         }
     }
@@ -324,27 +321,29 @@ async fn look_at_target(
 
 /// Other groups on the target, in the scope of the safety check, by their mirrors.
 async fn neighbours(
-    controller: &FailoverController,
     seen: &Observed,
-    client: Client,
+    cluster: &ClusterClient,
     arriving: &BTreeSet<String>,
 ) -> Seen<Vec<Neighbour>> {
     let scope = seen.zone.spec.failover.safety_check_scope;
-    let api: Api<ProtectionGroup> = match scope {
-        SafetyCheckScope::Namespace => Api::namespaced(client.clone(), &controller.namespace),
-        SafetyCheckScope::Cluster | SafetyCheckScope::Node => Api::all(client.clone()),
+    let namespace = if scope == SafetyCheckScope::Namespace {
+        seen.namespace()
+    } else {
+        ""
     };
-    let mirrors = ListParams::default().labels(&format!("{}=true", labels::MIRROR));
-    let groups = match list::look(&api, &mirrors, LOOK_LIMIT, Some).await {
+    let groups: Vec<ProtectionGroup> = match cluster
+        .objects(namespace)
+        .look_all(&format!("{}=true", labels::MIRROR))
+        .await
+    {
         Seen::Present(groups) => groups,
         Seen::Absent => vec![],
         Seen::Unknown(why) => return Seen::Unknown(why),
     };
     let mut pinned = BTreeMap::new();
     if scope == SafetyCheckScope::Node {
-        let api: Api<DRBDResource> = Api::all(client);
         let node = |r: DRBDResource| Some((vm_of(&r), r.spec.node_name));
-        match list::look(&api, &ListParams::default(), LOOK_LIMIT, node).await {
+        match cluster.objects("").look_some("", node).await {
             Seen::Present(all) => pinned.extend(all),
             Seen::Absent => {}
             Seen::Unknown(why) => return Seen::Unknown(why),
@@ -373,24 +372,24 @@ async fn neighbours(
 }
 
 /// Which of the members' VirtualMachines exist on the target, and what they require of a node.
-async fn standby(seen: &Observed, client: Client) -> Seen<BTreeMap<VmRef, Constraints>> {
+async fn standby(seen: &Observed, cluster: &ClusterClient) -> Seen<BTreeMap<VmRef, Constraints>> {
     let wanted: BTreeSet<VmRef> = seen.members.iter().map(|m| m.vm()).collect();
     let namespaces: BTreeSet<&str> = wanted.iter().map(|vm| vm.namespace.as_str()).collect();
     let mut there = BTreeMap::new();
     let mut looks = Vec::new();
     for namespace in namespaces {
-        let api = kubevirt::vms(&client, namespace);
-        let named = move |vm: DynamicObject| {
-            let named = VmRef {
-                namespace: namespace.into(),
-                name: vm.name_any(),
-            };
-            Some((named, Constraints::of_vm(&vm.data)))
+        let named = move |vm: Value| {
+            Some((
+                VmRef {
+                    namespace: namespace.into(),
+                    name: object::name(&vm).into(),
+                },
+                Constraints::of_vm(&vm),
+            ))
         };
-        looks
-            .push(async move { list::look(&api, &ListParams::default(), LOOK_LIMIT, named).await });
+        looks.push(async move { cluster.json(VM, namespace).look_some("", named).await });
     }
-    let mut looks = futures::stream::iter(looks).buffered(list::NAMESPACES);
+    let mut looks = futures::stream::iter(looks).buffered(AT_ONCE);
     while let Some(look) = looks.next().await {
         match look {
             Seen::Present(all) => there.extend(all),
@@ -402,66 +401,29 @@ async fn standby(seen: &Observed, client: Client) -> Seen<BTreeMap<VmRef, Constr
 }
 
 /// Those of these VMs that have an instance, with their nodes.
-async fn running(vms: Vec<Placed>, client: &Client) -> Seen<Vec<(Placed, placement::Node)>> {
-    let looks: Vec<_> = vms
-        .into_iter()
-        .map(|vm| {
-            let instances = kubevirt::instances(client, &vm.namespace);
-            let nodes: Api<Node> = Api::all(client.clone());
-            async move {
-                let both =
-                    futures::join!(look_one(&instances, &vm.name), look_one(&nodes, &vm.node));
-                (vm, both)
-            }
-        })
-        .collect();
-    let mut looks = futures::stream::iter(looks).buffered(list::NAMESPACES);
+async fn running(
+    vms: Vec<Placed>,
+    cluster: &ClusterClient,
+) -> Seen<Vec<(Placed, placement::Node)>> {
+    let read = |vm: Placed| async move {
+        let (instances, nodes) = (
+            cluster.json(INSTANCE, &vm.namespace),
+            cluster.objects::<Node>(""),
+        );
+        let both = futures::join!(instances.look(&vm.name), nodes.look(&vm.node));
+        (vm, both)
+    };
+    let mut reads =
+        futures::stream::iter(Vec::from_iter(vms.into_iter().map(read))).buffered(AT_ONCE);
     let mut all = Vec::new();
-    while let Some((vm, both)) = looks.next().await {
+    while let Some((vm, both)) = reads.next().await {
         match both {
             (Seen::Unknown(why), _) | (_, Seen::Unknown(why)) => return Seen::Unknown(why),
-            (Seen::Present(instance), Seen::Present(node)) => {
-                let phase = instance.data["status"]["phase"].as_str();
-                if !matches!(phase, Some("Succeeded" | "Failed")) {
-                    all.push((vm, placement::Node::of(&node)));
-                }
+            (Seen::Present(instance), Seen::Present(node)) if !object::has_finished(&instance) => {
+                all.push((vm, placement::Node::of(&node)))
             }
             _ => {}
         }
     }
     Seen::Present(all)
-}
-
-/// The nodes whose agent is Ready.
-async fn agents(zone: &str, client: Client) -> Seen<BTreeSet<String>> {
-    let api: Api<Pod> = Api::all(client);
-    let of_zone = ListParams::default().labels(&format!(
-        "{}={},{}={zone}",
-        labels::COMPONENT,
-        components::DRBD_NODE_AGENT,
-        labels::ZONE
-    ));
-    let node = |p: &Pod| p.spec.as_ref()?.node_name.clone();
-    let all = look_list(api.list(&of_zone), LOOK_LIMIT).await;
-    all.map(|all| {
-        all.iter()
-            .filter(|p| is_ready(p))
-            .filter_map(node)
-            .collect()
-    })
-}
-
-async fn look_one<K>(api: &Api<K>, name: &str) -> Seen<K>
-where
-    K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
-{
-    remote::look(api.get_opt(name), LOOK_LIMIT).await
-}
-
-/// The VM of a resource.
-pub(crate) fn vm_of(resource: &DRBDResource) -> VmRef {
-    VmRef {
-        namespace: resource.namespace().unwrap_or_default(),
-        name: resource.spec.vm_ref.name.clone(),
-    }
 }

@@ -1,153 +1,60 @@
-//! Carries out the steps of a group, in order; each may be repeated. One cluster that does not take
-//! its step does not keep the other from taking its own.
-
-use std::collections::BTreeMap;
+//! Carries out a step of a group; each may be repeated.
 
 use farshore_common::Seen;
-use farshore_runtime::apply;
-use farshore_runtime::controller::{During, ReconcileError};
-use farshore_site_recovery_api::meta::{finalizers, labels, managers};
+use farshore_common::kind::NAMESPACE;
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::meta::{finalizers, labels};
 use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus, names};
 use farshore_site_recovery_core::group::hub::{Observed, Step};
-use k8s_openapi::api::core::v1::Namespace;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{DeleteParams, PostParams, Preconditions};
-use kube::{Api, Client, ResourceExt};
+use kube::ResourceExt;
+use kube::api::ObjectMeta;
+use serde_json::json;
 
-use crate::hub::Hub;
-use crate::protection::Remotes;
+use crate::hub::{Clusters, Hub, named};
 
-/// Runs the steps; the first error comes back.
-pub async fn act(
+/// `group` is the group's metadata as last written.
+pub async fn run(
     hub: &Hub,
-    remotes: &Remotes,
+    clusters: &Clusters,
     seen: &Observed,
-    steps: &[Step],
-) -> Result<(), ReconcileError> {
-    let mut first = Ok(());
-    for step in steps {
-        let result = run(hub, remotes, seen, step).await;
-        first = first.and(result);
-    }
-    first
-}
-
-fn created_by_us() -> PostParams {
-    PostParams {
-        field_manager: Some(managers::PG_SYNC.into()),
-        ..PostParams::default()
-    }
-}
-
-async fn run(
-    hub: &Hub,
-    remotes: &Remotes,
-    seen: &Observed,
+    group: &mut ObjectMeta,
     step: &Step,
 ) -> Result<(), ReconcileError> {
-    let groups = hub.api::<ProtectionGroup>();
-    let name = seen.group.name_any();
-    let client = |cluster: &str| -> Result<Client, ReconcileError> {
-        let missing = || ReconcileError::new(format!("cluster {cluster} cannot be reached"));
-        remotes.get(cluster).cloned().ok_or_else(missing)
-    };
-    let mirrors = |cluster: &str| -> Result<Api<ProtectionGroup>, ReconcileError> {
-        Ok(Api::namespaced(
-            client(cluster)?,
-            &names::zone_namespace(&hub.zone),
-        ))
-    };
-    let told = |doing: &str, cluster: &str| {
-        format!("{doing} the mirror of ProtectionGroup {name} on cluster {cluster}")
-    };
+    let (name, namespace) = (seen.group.name_any(), names::zone_namespace(&hub.zone));
+    let mirrors =
+        |cluster: &str| named(clusters, cluster).map(|c| c.objects::<ProtectionGroup>(&namespace));
+    let statuses = hub.objects::<ReplicationGroupStatus>();
     match step {
-        Step::AddFinalizer => {
-            // The status was written just now: read again what the finalizer is added to.
-            let live = groups.get(&name).await.during("reading the group")?;
-            apply::add_finalizer(&groups, managers::PG_SYNC, &live, finalizers::GROUP_CLEANUP)
+        Step::AddFinalizer | Step::RemoveFinalizer => {
+            let wanted = matches!(step, Step::AddFinalizer);
+            hub.beside(&seen.group)
+                .set_finalizer(group, finalizers::GROUP_CLEANUP, wanted)
                 .await
-                .during("adding the finalizer")?;
-        }
-        Step::RemoveFinalizer => {
-            let Some(live) = groups.get_opt(&name).await.during("reading the group")? else {
-                return Ok(());
-            };
-            apply::remove_finalizer(&groups, managers::PG_SYNC, &live, finalizers::GROUP_CLEANUP)
-                .await
-                .during("removing the finalizer")?;
         }
         Step::CreateMirror { cluster, mirror } => {
-            ensure_namespace(client(cluster)?, hub, cluster).await?;
-            mirrors(cluster)?
-                .create(&created_by_us(), mirror)
-                .await
-                .during(told("creating", cluster))?;
+            let namespaces = named(clusters, cluster)?.json(NAMESPACE, "");
+            if namespaces.get(&namespace).await?.is_none() {
+                let metadata = json!({"name": namespace, "labels": {labels::ZONE: hub.zone}});
+                namespaces
+                    .create(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}))
+                    .await?;
+            }
+            mirrors(cluster)?.create_new(mirror).await.map(drop)
         }
-        Step::PatchMirror { cluster, patch } => {
-            apply::merge(&mirrors(cluster)?, &name, managers::PG_SYNC, patch)
-                .await
-                .during(told("writing", cluster))?;
-        }
+        Step::PatchMirror { cluster, patch } => mirrors(cluster)?.merge(&name, patch).await,
         Step::DeleteMirror { cluster } => {
             let live = seen.mirrors.get(cluster).and_then(Seen::present);
-            let preconditions = live.map(|m| Preconditions {
-                uid: m.uid(),
-                resource_version: m.resource_version(),
-            });
-            let params = DeleteParams {
-                preconditions,
-                ..DeleteParams::background()
-            };
-            match mirrors(cluster)?.delete(&name, &params).await {
-                Err(kube::Error::Api(status)) if status.code == 404 => {}
-                result => {
-                    result.during(told("deleting", cluster))?;
-                }
-            }
+            let (uid, version) = (
+                live.and_then(|m| m.uid()),
+                live.and_then(|m| m.resource_version()),
+            );
+            mirrors(cluster)?.delete_exactly(&name, uid, version).await
         }
-        Step::CreateReplicationStatus { status } => {
-            let api = hub.api::<ReplicationGroupStatus>();
-            api.create(&created_by_us(), status).await.during(format!(
-                "creating ReplicationGroupStatus {}",
-                status.name_any()
-            ))?;
-        }
+        Step::CreateReplicationStatus { status } => statuses.create_new(status).await.map(drop),
         Step::PatchReplicationStatus { patch } => {
-            let health = names::replication_status(&name);
-            let api = hub.api::<ReplicationGroupStatus>();
-            apply::merge(&api, &health, managers::PG_SYNC, patch)
+            statuses
+                .merge(&names::replication_status(&name), patch)
                 .await
-                .during(format!("writing ReplicationGroupStatus {health}"))?;
         }
-    }
-    Ok(())
-}
-
-/// Makes the zone's namespace on a workload cluster, if it is absent.
-async fn ensure_namespace(client: Client, hub: &Hub, cluster: &str) -> Result<(), ReconcileError> {
-    let api: Api<Namespace> = Api::all(client);
-    let name = names::zone_namespace(&hub.zone);
-    let doing = format!("creating Namespace {name} on cluster {cluster}");
-    if api.get_opt(&name).await.during(&doing)?.is_some() {
-        return Ok(());
-    }
-    let labels = BTreeMap::from([(labels::ZONE.to_string(), hub.zone.clone())]);
-    let metadata = ObjectMeta {
-        name: Some(name),
-        labels: Some(labels),
-        ..ObjectMeta::default()
-    };
-    match api
-        .create(
-            &created_by_us(),
-            &Namespace {
-                metadata,
-                ..Namespace::default()
-            },
-        )
-        .await
-    {
-        Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
-        result => result.map(|_| ()).during(doing),
     }
 }

@@ -1,4 +1,4 @@
-//! What the manager tells Prometheus of its zone.
+//! The manager's metrics, computed from the caches at each scrape.
 
 mod ended;
 mod figures;
@@ -6,8 +6,9 @@ mod figures;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ended::Ended;
-use farshore_runtime::controller::ReconcileError;
-use farshore_runtime::metrics::{Figures, Metrics, all};
+use farshore_runtime::frame::{Frame, Own};
+use farshore_runtime::metrics::{Figures, Metrics};
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::webhook::Webhooks;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, RPOEvent,
@@ -31,14 +32,14 @@ struct Seen {
 
 /// The metrics of a zone, with what its webhooks refused.
 pub fn metrics(hub: &Hub, webhooks: &Webhooks) -> Metrics {
-    let ended = Arc::new(Mutex::new(Ended::since(hub.process.clock.now())));
-    let (hub, webhooks) = (hub.clone(), webhooks.clone());
+    let ended = Arc::new(Mutex::new(Ended::since(hub.now())));
+    let (hub, webhooks) = (hub.with(Frame::cached), webhooks.clone());
     Metrics::new(move || {
         let (hub, webhooks, ended) = (hub.clone(), webhooks.clone(), ended.clone());
         async move {
             let mut figures = Figures::default();
             if let Some(seen) = look(&hub).await? {
-                figures::add(&mut figures, &seen, hub.process.clock.now());
+                figures::add(&mut figures, &seen, hub.now());
                 let mut ended = ended.lock().unwrap_or_else(PoisonError::into_inner);
                 ended.count(&seen);
                 ended.add(&mut figures);
@@ -54,13 +55,13 @@ async fn look(hub: &Hub) -> Result<Option<Seen>, ReconcileError> {
         return Ok(None);
     };
     let (requests, groups, replication, failovers, tests, events, leases) = tokio::try_join!(
-        all(hub.api()),
-        all(hub.api()),
-        all(hub.api()),
-        all(hub.api()),
-        all(hub.api()),
-        all(hub.api()),
-        all(hub.api())
+        all(hub),
+        all(hub),
+        all(hub),
+        all(hub),
+        all(hub),
+        all(hub),
+        all(hub)
     )?;
     Ok(Some(Seen {
         zone,
@@ -72,4 +73,8 @@ async fn look(hub: &Hub) -> Result<Option<Seen>, ReconcileError> {
         events,
         leases,
     }))
+}
+
+async fn all<K: Own>(hub: &Hub) -> Result<Vec<K>, ReconcileError> {
+    hub.objects().list("").await
 }

@@ -1,471 +1,286 @@
 //! Carries out the steps of a protection, in order; each may be repeated.
 
-use std::collections::BTreeMap;
-
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use farshore_common::Seen;
-use farshore_runtime::controller::{During, ReconcileError};
-use farshore_runtime::{apply, secret};
-use farshore_site_recovery_api::meta::{annotations, finalizers, labels, managers};
-use farshore_site_recovery_api::{DRBDResource, DRBDVolume, ProtectionRequest, names};
+use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM, POD, SECRET};
+use farshore_common::object::{name, text};
+use farshore_runtime::frame::Objects;
+use farshore_runtime::reconcile::{During, ReconcileError};
+use farshore_runtime::secret;
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
+use farshore_site_recovery_api::{DRBDResource, DRBDVolume, names};
+use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::Need;
-use farshore_site_recovery_core::protection::{Observed, Step};
-use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod, Secret};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::{Api, Client, ResourceExt};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use farshore_site_recovery_core::protection::{Observed, Side, Step};
+use kube::ResourceExt;
+use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::observe::Remotes;
-use crate::hub::Hub;
-use crate::kubevirt;
-use crate::needs::{self, Copy};
+use crate::hub::{Clusters, Hub, named};
+use crate::needs;
 
 /// Key of the shared secret in its Secret.
 const SECRET_KEY: &str = "secret";
 
-/// Runs the steps until one fails.
+/// Runs the steps until one fails. `request` is the request's metadata as last written.
 pub async fn act(
     hub: &Hub,
-    remotes: &Remotes,
+    clusters: &Clusters,
     seen: &Observed,
+    mut request: ObjectMeta,
     steps: &[Step],
 ) -> Result<(), ReconcileError> {
     let actor = Actor {
         hub,
-        remotes,
+        clusters,
         seen,
         resource: names::drbd_resource(&seen.zone_namespace_uid, &seen.request.vm()),
     };
     for step in steps {
-        actor.run(step).await?;
+        actor.run(step, &mut request).await?;
     }
     Ok(())
 }
 
 struct Actor<'a> {
     hub: &'a Hub,
-    remotes: &'a Remotes,
+    clusters: &'a Clusters,
     seen: &'a Observed,
     resource: String,
 }
 
-fn created_by_us() -> PostParams {
-    PostParams {
-        field_manager: Some(managers::PROTECTION.into()),
-        ..PostParams::default()
-    }
-}
-
-async fn create<K: Clone + Serialize + DeserializeOwned + std::fmt::Debug>(
-    api: &Api<K>,
-    object: &K,
-) -> kube::Result<()> {
-    api.create(&created_by_us(), object).await.map(|_| ())
-}
-
-/// Creates what may have been created by a former life.
-async fn create_once<K: Clone + Serialize + DeserializeOwned + std::fmt::Debug>(
-    api: &Api<K>,
-    object: &K,
-) -> kube::Result<()> {
-    match create(api, object).await {
-        Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
-        result => result,
-    }
-}
-
-/// Deletes exactly the object that was seen.
-async fn delete<K>(api: &Api<K>, name: &str, uid: Option<String>) -> kube::Result<()>
-where
-    K: Clone + DeserializeOwned + std::fmt::Debug,
-{
-    let preconditions = uid.map(|uid| Preconditions {
-        uid: Some(uid),
-        resource_version: None,
-    });
-    let params = DeleteParams {
-        preconditions,
-        ..DeleteParams::background()
-    };
-    match api.delete(name, &params).await {
-        Ok(_) => Ok(()),
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
-        Err(error) => Err(error),
-    }
-}
-
 impl Actor<'_> {
-    fn client(&self, cluster: &str) -> Result<&Client, ReconcileError> {
-        let missing = || ReconcileError::new(format!("cluster {cluster} cannot be reached"));
-        self.remotes.get(cluster).ok_or_else(missing)
+    /// Objects in the VM's namespace.
+    fn json(&self, cluster: &str, kind: Kind) -> Result<Objects<Value>, ReconcileError> {
+        Ok(named(self.clusters, cluster)?.json(kind, &self.seen.request.spec.vm_namespace))
     }
 
-    fn namespace(&self) -> &str {
-        &self.seen.request.spec.vm_namespace
+    fn resources(&self, cluster: &str) -> Result<Objects<DRBDResource>, ReconcileError> {
+        Ok(named(self.clusters, cluster)?.objects(&self.seen.request.spec.vm_namespace))
     }
 
-    fn resources(&self, cluster: &str) -> Result<Api<DRBDResource>, ReconcileError> {
-        Ok(Api::namespaced(
-            self.client(cluster)?.clone(),
-            self.namespace(),
-        ))
+    fn side(&self, cluster: &str) -> Option<&Side> {
+        self.seen.sides.get(cluster)
     }
 
-    async fn run(&self, step: &Step) -> Result<(), ReconcileError> {
-        let requests = self.hub.api::<ProtectionRequest>();
-        let (request, vm) = (&self.seen.request, self.seen.request.vm());
+    async fn run(&self, step: &Step, request: &mut ObjectMeta) -> Result<(), ReconcileError> {
+        let (requests, volumes) = (
+            self.hub.beside(&self.seen.request),
+            self.hub.objects::<DRBDVolume>(),
+        );
+        let vm = self.seen.request.vm();
         match step {
             Step::AddFinalizer => {
-                // The status was written just now: read again what the finalizer is added to.
-                let live = requests
-                    .get(&request.name_any())
+                requests
+                    .set_finalizer(request, finalizers::UNPROTECT, true)
                     .await
-                    .during("reading the request")?;
-                apply::add_finalizer(
-                    &requests,
-                    managers::PROTECTION,
-                    &live,
-                    finalizers::UNPROTECT,
-                )
-                .await
-                .during("adding the finalizer")?;
             }
             Step::RemoveFinalizer => {
-                let Some(live) = requests
-                    .get_opt(&request.name_any())
+                requests
+                    .set_finalizer(request, finalizers::UNPROTECT, false)
                     .await
-                    .during("reading the request")?
-                else {
-                    return Ok(());
-                };
-                apply::remove_finalizer(
-                    &requests,
-                    managers::PROTECTION,
-                    &live,
-                    finalizers::UNPROTECT,
-                )
-                .await
-                .during("removing the finalizer")?;
             }
             Step::Forget { annotation } => {
-                let patch = json!({"metadata": {"annotations": {*annotation: null}}});
-                apply::merge(&requests, &request.name_any(), managers::PROTECTION, &patch)
+                requests
+                    .patch(
+                        request,
+                        json!({"metadata": {"annotations": {*annotation: null}}}),
+                    )
                     .await
-                    .during("taking a choice that is over off the request")?;
             }
-            Step::Abandon { cluster } => self.abandon(cluster).await?,
+            Step::Abandon { cluster } => self.abandon(cluster).await,
             Step::CreateNamespace { cluster } => {
-                let api: Api<Namespace> = Api::all(self.client(cluster)?.clone());
-                let labels = BTreeMap::from([(labels::ZONE.to_string(), self.hub.zone.clone())]);
-                let metadata = ObjectMeta {
-                    name: Some(self.namespace().into()),
-                    labels: Some(labels),
-                    ..ObjectMeta::default()
-                };
-                let namespace = Namespace {
-                    metadata,
-                    ..Namespace::default()
-                };
-                create_once(&api, &namespace).await.during(format!(
-                    "creating Namespace {} on cluster {cluster}",
-                    self.namespace()
-                ))?;
-            }
-            Step::ShareSecret => self.share_secret().await?,
-            Step::CreateDrbdVolume { volume } => {
-                create_once(&self.hub.api::<DRBDVolume>(), volume)
+                let metadata =
+                    json!({"name": vm.namespace, "labels": {labels::ZONE: self.hub.zone}});
+                let namespace =
+                    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
+                named(self.clusters, cluster)?
+                    .json(NAMESPACE, "")
+                    .create(&namespace)
                     .await
-                    .during(format!("creating DRBDVolume {}", volume.name_any()))?;
+                    .map(drop)
             }
+            Step::ShareSecret => self.share_secret().await,
+            Step::CreateDrbdVolume { volume } => volumes.create(volume).await.map(drop),
             Step::GrowDrbdVolume { name, size_bytes } => {
-                let api = self.hub.api::<DRBDVolume>();
-                let size = json!({"spec": {"sizeBytes": size_bytes}});
-                apply::merge(&api, name, managers::PROTECTION, &size)
+                volumes
+                    .merge(name, &json!({"spec": {"sizeBytes": size_bytes}}))
                     .await
-                    .during(format!("telling DRBDVolume {name} its new size"))?;
             }
-            Step::ReportDrbdVolume { name, status } => {
-                let old = self
-                    .seen
-                    .drbd_volumes
-                    .iter()
-                    .find(|v| v.name_any() == *name)
-                    .and_then(|v| v.status.clone());
-                let api = self.hub.api::<DRBDVolume>();
-                apply::status(&api, name, managers::PROTECTION, &old, status)
-                    .await
-                    .during(format!("writing the status of DRBDVolume {name}"))?;
-            }
-            Step::CreateResource { cluster, resource } => {
-                let doing = format!(
-                    "creating DRBDResource {}/{} on cluster {cluster}",
-                    self.namespace(),
-                    self.resource
-                );
-                create(&self.resources(cluster)?, resource)
-                    .await
-                    .during(doing)?;
-            }
-            Step::PatchResource { cluster, patch } => {
-                let doing = format!(
-                    "writing DRBDResource {}/{} on cluster {cluster}",
-                    self.namespace(),
-                    self.resource
-                );
-                apply::merge(
-                    &self.resources(cluster)?,
-                    &self.resource,
-                    managers::PROTECTION,
-                    patch,
-                )
+            Step::ReportDrbdVolume { name, status } => match self
+                .seen
+                .drbd_volumes
+                .iter()
+                .find(|v| v.name_any() == *name)
+            {
+                // It may just have been grown, and has one writer.
+                Some(old) => {
+                    volumes
+                        .patch_status(
+                            &mut ObjectMeta {
+                                resource_version: None,
+                                ..old.metadata.clone()
+                            },
+                            &old.status,
+                            status,
+                        )
+                        .await
+                }
+                None => volumes.merge_status(name, &json!({"status": status})).await,
+            },
+            Step::CreateResource { cluster, resource } => self
+                .resources(cluster)?
+                .create_new(resource)
                 .await
-                .during(doing)?;
+                .map(drop),
+            Step::PatchResource { cluster, patch } => {
+                self.resources(cluster)?.merge(&self.resource, patch).await
             }
             Step::DeleteResource { cluster } => {
-                let uid = self
-                    .seen
-                    .sides
-                    .get(cluster)
-                    .and_then(|s| s.resource.present()?.metadata.uid.clone());
-                let doing = format!(
-                    "deleting DRBDResource {}/{} on cluster {cluster}",
-                    self.namespace(),
-                    self.resource
-                );
-                delete(&self.resources(cluster)?, &self.resource, uid)
+                let uid = self.side(cluster).and_then(|s| s.resource.present()?.uid());
+                self.resources(cluster)?
+                    .delete_exactly(&self.resource, uid, None)
                     .await
-                    .during(doing)?;
             }
-            Step::CreateVm {
-                cluster,
-                vm: object,
-            } => {
-                let api = kubevirt::vms(self.client(cluster)?, self.namespace());
-                let object = serde_json::from_value(object.clone())
-                    .map_err(|e| ReconcileError::new(e.to_string()))?;
-                create(&api, &object).await.during(format!(
-                    "creating the standby VirtualMachine {vm} on cluster {cluster}"
-                ))?;
+            Step::CreateVm { cluster, vm } => {
+                self.json(cluster, VM)?.create_new(vm).await.map(drop)
             }
             Step::PatchVm {
                 cluster,
                 purpose,
                 patch,
-            } => {
-                let api = kubevirt::vms(self.client(cluster)?, self.namespace());
-                let doing =
-                    format!("writing VirtualMachine {vm} on cluster {cluster} to {purpose}");
-                apply::merge(&api, &vm.name, managers::PROTECTION, patch)
-                    .await
-                    .during(doing)?;
-            }
+            } => self
+                .json(cluster, VM)?
+                .merge(&vm.name, patch)
+                .await
+                .during(format!("cannot {purpose}")),
             Step::CopyNeed {
                 cluster,
                 need,
                 origin,
-            } => self.copy(cluster, need, origin).await?,
-            Step::CancelStart { cluster, patch } => {
-                let api = kubevirt::vms(self.client(cluster)?, self.namespace());
-                let params = PatchParams::apply(managers::PROTECTION);
-                api.patch_status(&vm.name, &params, &Patch::Merge(patch))
-                    .await
-                    .during(format!(
-                        "cancelling the pending start of the standby VirtualMachine {vm} on cluster {cluster}"
-                    ))?;
-            }
+            } => self.copy(cluster, need, origin).await,
+            Step::CancelStart { cluster, patch } => self
+                .json(cluster, VM)?
+                .merge_status(&vm.name, patch)
+                .await
+                .during("cannot cancel the standby's pending start"),
             Step::DeleteVm { cluster } => {
-                let live = self.seen.sides.get(cluster).and_then(|s| s.vm.present());
-                let uid = live
-                    .and_then(|v| v.pointer("/metadata/uid"))
-                    .and_then(Value::as_str)
-                    .map(Into::into);
-                let api = kubevirt::vms(self.client(cluster)?, self.namespace());
-                delete(&api, &vm.name, uid).await.during(format!(
-                    "deleting the standby VirtualMachine {vm} on cluster {cluster}"
-                ))?;
+                let uid = self
+                    .side(cluster)
+                    .and_then(|s| s.vm.present()?["metadata"]["uid"].as_str());
+                self.json(cluster, VM)?
+                    .delete_exactly(&vm.name, uid.map(Into::into), None)
+                    .await
             }
             Step::DeletePvc { cluster, name } => {
-                let live = self
-                    .seen
-                    .sides
-                    .get(cluster)
-                    .and_then(|s| s.pvcs.get(name))
-                    .and_then(Seen::present);
-                let api: Api<PersistentVolumeClaim> =
-                    Api::namespaced(self.client(cluster)?.clone(), self.namespace());
-                let doing = format!(
-                    "deleting PersistentVolumeClaim {}/{name} on cluster {cluster}",
-                    self.namespace()
-                );
-                delete(&api, name, live.and_then(|p| p.metadata.uid.clone()))
+                let uid = self
+                    .side(cluster)
+                    .and_then(|s| s.pvcs.get(name)?.present()?.uid());
+                self.json(cluster, PERSISTENT_VOLUME_CLAIM)?
+                    .delete_exactly(name, uid, None)
                     .await
-                    .during(doing)?;
             }
             Step::DeleteSecret { cluster } => {
-                let name = names::shared_secret(&self.resource);
-                let api: Api<Secret> =
-                    Api::namespaced(self.client(cluster)?.clone(), self.namespace());
-                delete(&api, &name, None).await.during(format!(
-                    "deleting Secret {}/{name} on cluster {cluster}",
-                    self.namespace()
-                ))?;
+                self.json(cluster, SECRET)?
+                    .delete(&names::shared_secret(&self.resource))
+                    .await
             }
         }
-        Ok(())
     }
 
-    /// Copies what the VM refers to. What somebody made there meanwhile is theirs.
+    /// Copies what the VM refers to, unless another owner has created it there meanwhile.
     async fn copy(&self, to: &str, need: &Need, origin: &str) -> Result<(), ReconcileError> {
-        let from = self.seen.sides.keys().find(|cluster| *cluster != to);
-        let (from, client) = (
-            self.client(from.map_or("", String::as_str))?,
-            self.client(to)?,
-        );
-        match needs::look_at(client, need).await {
+        let from = self
+            .clusters
+            .keys()
+            .find(|cluster| *cluster != to)
+            .map_or("", String::as_str);
+        let (from, to) = (named(self.clusters, from)?, named(self.clusters, to)?);
+        match needs::look_at(to, need).await {
             Seen::Present(found) if found.copied_from.is_none() => return Ok(()),
-            Seen::Unknown(why) => {
-                return Err(ReconcileError::new(format!(
-                    "reading {} on cluster {to}: {why}",
-                    need.title()
-                )));
+            Seen::Unknown(cause) => {
+                return Err(cause).during(format!(
+                    "reading {} on cluster {}",
+                    need.title(),
+                    to.name
+                ));
             }
             Seen::Present(_) | Seen::Absent => {}
         }
-        let copy = Copy {
-            client,
-            namespace: &need.namespace,
-            manager: managers::PROTECTION,
-            labels: BTreeMap::from([(labels::ZONE.to_string(), self.hub.zone.clone())]),
-            annotations: BTreeMap::from([(annotations::COPIED_FROM.to_string(), origin.into())]),
-        };
-        needs::copy(from, need, copy).await
+        let metadata = json!({"namespace": need.namespace, "labels": {labels::ZONE: self.hub.zone}, "annotations": {annotations::COPIED_FROM: origin}});
+        needs::copy(from, need, to, metadata).await
     }
 
-    /// Removes what a lost node holds of the pair, and what only that node could let go of.
+    /// Removes what a lost node holds of the pair, and what only that node could release.
     async fn abandon(&self, cluster: &str) -> Result<(), ReconcileError> {
-        let (client, namespace) = (self.client(cluster)?, self.namespace());
-        let seen = self
-            .seen
-            .sides
-            .get(cluster)
-            .and_then(|s| s.resource.present());
-        let Some(seen) = seen else { return Ok(()) };
-        let title = format!(
-            "DRBDResource {namespace}/{} on cluster {cluster}",
-            self.resource
-        );
-        let resources = self.resources(cluster)?;
-        delete(&resources, &self.resource, seen.metadata.uid.clone())
-            .await
-            .during(format!("deleting {title}"))?;
-        let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
-        // No kubelet is there to confirm it.
-        let now = DeleteParams {
-            grace_period_seconds: Some(0),
-            ..DeleteParams::default()
+        let Some(seen) = self.side(cluster).and_then(|s| s.resource.present()) else {
+            return Ok(());
         };
-        let first = names::anchor_pod(&self.resource);
-        let own = seen.spec.all_volumes();
-        let own = own.map(|v| names::added_anchor_pod(&self.resource, v.index));
-        for anchor in own.chain([first]) {
-            match pods.delete(&anchor, &now).await {
-                Err(kube::Error::Api(status)) if status.code == 404 => {}
-                result => {
-                    result.during(format!(
-                        "deleting Pod {namespace}/{anchor} on cluster {cluster}"
-                    ))?;
-                }
+        let resources = self.resources(cluster)?;
+        resources
+            .delete_exactly(&self.resource, seen.uid(), None)
+            .await?;
+        let pods = self.json(cluster, POD)?;
+        let added = seen
+            .spec
+            .all_volumes()
+            .map(|v| names::added_anchor_pod(&self.resource, v.index));
+        for anchor in added.chain([names::anchor_pod(&self.resource)]) {
+            // No kubelet is there to confirm it.
+            pods.delete_now(&anchor).await?;
+        }
+        let claims = self.json(cluster, PERSISTENT_VOLUME_CLAIM)?;
+        let ours = format!(
+            "{}={}",
+            labels::PROTECTION_REQUEST_UID,
+            self.seen.request.uid().unwrap_or_default()
+        );
+        for claim in claims.list(&ours).await? {
+            claims
+                .delete_exactly(
+                    name(&claim),
+                    Some(text(&claim["metadata"]["uid"]).into()),
+                    None,
+                )
+                .await?;
+        }
+        match resources.get(&self.resource).await? {
+            Some(mut live) => {
+                resources
+                    .set_finalizer(&mut live.metadata, finalizers::DRBD_TEARDOWN, false)
+                    .await
             }
+            None => Ok(()),
         }
-        let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
-        let uid = self
-            .seen
-            .request
-            .metadata
-            .uid
-            .as_deref()
-            .unwrap_or_default();
-        let made =
-            ListParams::default().labels(&format!("{}={uid}", labels::PROTECTION_REQUEST_UID));
-        let doing = format!("listing PersistentVolumeClaims of {namespace} on cluster {cluster}");
-        for claim in claims.list(&made).await.during(doing)? {
-            let name = claim.name_any();
-            delete(&claims, &name, claim.metadata.uid)
-                .await
-                .during(format!(
-                    "deleting PersistentVolumeClaim {namespace}/{name} on cluster {cluster}"
-                ))?;
-        }
-        if let Some(live) = resources
-            .get_opt(&self.resource)
-            .await
-            .during(format!("reading {title}"))?
-        {
-            apply::remove_finalizer(
-                &resources,
-                managers::PROTECTION,
-                &live,
-                finalizers::DRBD_TEARDOWN,
-            )
-            .await
-            .during(format!("letting {title} go"))?;
-        }
-        Ok(())
     }
 
     /// Gives both clusters the same shared secret: the one that either has, else a new one. Its
     /// content goes nowhere else.
     async fn share_secret(&self) -> Result<(), ReconcileError> {
         let name = names::shared_secret(&self.resource);
-        let mut lacking = Vec::new();
-        let mut content = None;
+        let (mut lacking, mut content) = (Vec::new(), None);
         for cluster in self.seen.sides.keys() {
-            let api: Api<Secret> = Api::namespaced(self.client(cluster)?.clone(), self.namespace());
-            let doing = format!(
-                "reading Secret {}/{name} on cluster {cluster}",
-                self.namespace()
-            );
-            match api.get_opt(&name).await.during(doing)? {
+            let secrets = self.json(cluster, SECRET)?;
+            match secrets.get(&name).await? {
                 Some(found) => {
-                    content = content.or(found.data.and_then(|mut d| d.remove(SECRET_KEY)))
+                    content = content.or(found["data"][SECRET_KEY].as_str().map(str::to_owned))
                 }
-                None => lacking.push((cluster, api)),
+                None => lacking.push(secrets),
             }
         }
         let content = match content {
             Some(content) => content,
             None => {
-                let fresh = secret::generate(&self.hub.process.clock, &self.resource);
-                let fresh = fresh.map_err(|e| {
+                let fresh = secret::generate(&self.hub.process().clock, &self.resource);
+                BASE64_STANDARD.encode(fresh.map_err(|e| {
                     ReconcileError::new(format!("reading randomness for Secret {name}: {e}"))
-                })?;
-                ByteString(fresh.into_bytes())
+                })?)
             }
         };
-        for (cluster, api) in lacking {
-            let labels = BTreeMap::from([
-                (labels::ZONE.to_string(), self.hub.zone.clone()),
-                (
-                    labels::PROTECTION_REQUEST.to_string(),
-                    self.seen.request.name_any(),
-                ),
-            ]);
-            let shared = Secret {
-                metadata: ObjectMeta {
-                    name: Some(name.clone()),
-                    labels: Some(labels),
-                    ..ObjectMeta::default()
-                },
-                data: Some(BTreeMap::from([(SECRET_KEY.to_string(), content.clone())])),
-                ..Secret::default()
-            };
-            create(&api, &shared).await.during(format!(
-                "creating Secret {}/{name} on cluster {cluster}",
-                self.namespace()
-            ))?;
+        let labels = json!({labels::ZONE: self.hub.zone, labels::PROTECTION_REQUEST: self.seen.request.name_any()});
+        let shared = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "labels": labels}, "data": {SECRET_KEY: content}});
+        for secrets in lacking {
+            secrets.create_new(&shared).await?;
         }
         Ok(())
     }

@@ -180,7 +180,7 @@ async fn a_request_is_judged_by_its_vm_on_the_source_and_unknown_is_not_absent()
     let (code, said) = refused(create::<ProtectionRequest>(&world, request("big", "big")).await);
     assert_eq!(code, 503);
     assert!(
-        said.starts_with("VirtualMachine shop/big (cluster east) could not be read ("),
+        said.starts_with("cannot read VirtualMachine shop/big (cluster east) ("),
         "{said}"
     );
     world.east.set_down(false);
@@ -422,7 +422,7 @@ async fn a_failover_is_accepted_when_the_facts_cannot_be_read_and_a_request_is_n
     assert_eq!(failover["allowed"], true);
     let warning = failover["warnings"][0].as_str().unwrap();
     assert!(
-        warning.starts_with("accepted unchecked: ProtectionGroup shop could not be read ("),
+        warning.starts_with("accepted unchecked: cannot read ProtectionGroup shop ("),
         "{warning}"
     );
     let request = answer("/protectionrequests", request("db", "db")).await;

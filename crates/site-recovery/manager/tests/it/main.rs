@@ -5,7 +5,6 @@
 mod admission;
 mod failover;
 mod group;
-mod hub;
 mod kill;
 mod policy;
 mod protection;

@@ -2,123 +2,135 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_runtime::controller::{During, ReconcileError};
-use farshore_runtime::list;
+use farshore_common::kind::Kind;
+use farshore_common::object::{is_deleted, items, name};
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::group::local::{self, Instance, Observed};
+use farshore_site_recovery_core::kinds::{INSTANCE, VM};
 use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
-use kube::api::{DynamicObject, ListParams};
-use kube::{Api, Client, ResourceExt};
-use serde_json::{Value, json};
+use kube::ResourceExt;
+use serde_json::Value;
 
-use crate::{Config, kubevirt};
+use crate::context::Context;
+
+/// Namespaces that are read at a time: a group may have one for each VM.
+const AT_ONCE: usize = 16;
+
+const OF_VM: &[&str] = &[
+    "/spec/running",
+    "/spec/runStrategy",
+    "/metadata/deletionTimestamp",
+];
+const OF_INSTANCE: &[&str] = &[
+    "/status/phase",
+    "/status/nodeName",
+    "/status/conditions",
+    "/metadata/deletionTimestamp",
+];
+/// Not the bytes that differ: they change with every write of the VM.
+const OF_RESOURCE: &[&str] = &[
+    "/spec",
+    "/status/role",
+    "/status/roleEpoch",
+    "/status/connectionState",
+    "/status/diskState",
+    "/status/splitBrain",
+    "/metadata/deletionTimestamp",
+];
 
 /// Reads the VMs of a mirror. Three lists for each namespace, however many members it has.
-pub async fn observe(
-    client: &Client,
-    config: &Config,
-    group: ProtectionGroup,
-) -> Result<Observed, ReconcileError> {
+pub async fn observe(cx: &Context, group: ProtectionGroup) -> Result<Observed, ReconcileError> {
     let mut members = local::members(&group);
-    let zone = group.labels().get(labels::ZONE).cloned();
-    let namespaces: BTreeSet<String> = members.iter().map(|m| m.vm.namespace.clone()).collect();
-    let (zone, mut looks) = (&zone, Vec::new());
-    for namespace in namespaces {
-        let here = members.iter().filter(|m| m.vm.namespace == namespace);
-        let names: BTreeSet<String> = here.map(|m| m.vm.name.clone()).collect();
-        looks.push(async move {
-            let doing = |what: &str| format!("listing {what} of namespace {namespace}");
-            // VMs before instances: see Member::object.
-            let vms = named(kubevirt::vms(client, &namespace), &names, |vm| json!(vm));
-            let vms = vms.await.during(doing("VirtualMachines"))?;
-            let instances = named(kubevirt::instances(client, &namespace), &names, instance);
-            let instances = instances.await.during(doing("VirtualMachineInstances"))?;
-            let api: Api<DRBDResource> = Api::namespaced(client.clone(), &namespace);
-            let ours = |r: DRBDResource| {
-                let vm = r.spec.vm_ref.name.clone();
-                (names.contains(&vm) && zone.as_ref().is_none_or(|z| r.spec.zone == *z))
-                    .then_some((vm, r))
-            };
-            let resources = list::filter_map(&api, &ListParams::default(), ours).await;
-            let resources = BTreeMap::from_iter(resources.during(doing("DRBDResources"))?);
-            Ok::<_, ReconcileError>((namespace, vms, instances, resources))
-        });
+    let zone = group.labels().get(labels::ZONE);
+    let mut namespaces = BTreeMap::<String, BTreeSet<String>>::new();
+    for member in &members {
+        namespaces
+            .entry(member.vm.namespace.clone())
+            .or_default()
+            .insert(member.vm.name.clone());
     }
-    let mut looks = futures::stream::iter(looks).buffered(list::NAMESPACES);
-    while let Some((namespace, mut vms, mut instances, mut resources)) = looks.try_next().await? {
-        for member in members.iter_mut().filter(|m| m.vm.namespace == namespace) {
+    let reads = Vec::from_iter(namespaces.iter().map(|(namespace, names)| async move {
+        // VMs before instances: see Member::object.
+        let vms = named(cx, VM, OF_VM, namespace, names).await?;
+        let instances = named(cx, INSTANCE, OF_INSTANCE, namespace, names).await?;
+        let resources = cx.own::<DRBDResource>(namespace).wake_on(OF_RESOURCE);
+        names
+            .iter()
+            .for_each(|name| resources.subscribe("/spec/vmRef/name", name));
+        let ours = |r: DRBDResource| {
+            let vm = r.spec.vm_ref.name.clone();
+            (names.contains(&vm) && zone.is_none_or(|z| r.spec.zone == *z)).then_some((vm, r))
+        };
+        let resources = BTreeMap::from_iter(resources.unwatched().filter_map("", ours).await?);
+        Ok::<_, ReconcileError>((namespace, vms, instances, resources))
+    }));
+    let mut reads = futures::stream::iter(reads).buffered(AT_ONCE);
+    while let Some((namespace, mut vms, instances, mut resources)) = reads.try_next().await? {
+        for member in members.iter_mut().filter(|m| m.vm.namespace == *namespace) {
             member.object = vms.remove(&member.vm.name);
-            member.instance = instances.remove(&member.vm.name);
+            member.instance = instances.get(&member.vm.name).map(instance);
             member.resource = resources.remove(&member.vm.name);
         }
     }
+    drop(reads);
     Ok(Observed {
         group,
-        cluster: config.cluster.clone(),
+        cluster: cx.config.cluster.clone(),
         members,
     })
 }
 
-/// A part of each object with one of these names; none while the cluster does not know the kind.
-async fn named<T>(
-    api: Api<DynamicObject>,
+/// The objects with one of these names; none while the cluster does not serve the kind.
+async fn named(
+    cx: &Context,
+    kind: Kind,
+    wake_on: &'static [&'static str],
+    namespace: &str,
     names: &BTreeSet<String>,
-    part: fn(&DynamicObject) -> T,
-) -> kube::Result<BTreeMap<String, T>> {
-    let keep =
-        |object: DynamicObject| Some((names.get(&object.name_any())?.clone(), part(&object)));
-    match list::filter_map(&api, &ListParams::default(), keep).await {
-        Err(kube::Error::Api(status)) if status.code == 404 => Ok(BTreeMap::new()),
-        found => found.map(BTreeMap::from_iter),
-    }
-}
-
-fn instance(object: &DynamicObject) -> Instance {
-    let text = |path: &str| {
-        object
-            .data
-            .pointer(path)
-            .and_then(Value::as_str)
-            .map(str::to_owned)
-    };
-    let phase = text("/status/phase").unwrap_or_else(|| "Pending".into());
-    let ready = ready(&object.data);
-    let is_ready = ready.map(|r| r["status"] == "True");
-    let turned = ready
-        .filter(|_| is_ready == Some(true))
-        .and_then(|r| moment(&r["lastTransitionTime"]));
-    let phases = object
-        .data
-        .pointer("/status/phaseTransitionTimestamps")
-        .and_then(Value::as_array);
-    let running = phases
-        .into_iter()
-        .flatten()
-        .find(|p| p["phase"] == "Running")
-        .and_then(|p| moment(&p["phaseTransitionTimestamp"]));
-    Instance {
-        phase,
-        node: text("/status/nodeName").filter(|n| !n.is_empty()),
-        ready: is_ready,
-        since: turned
-            .or(running)
-            .or(object.metadata.creation_timestamp.as_ref().map(|t| t.0)),
-        deleting: object.metadata.deletion_timestamp.is_some(),
-        message: local::complaint(&object.data),
-    }
-}
-
-/// The condition Ready of an instance.
-pub(super) fn ready(instance: &Value) -> Option<&Value> {
-    instance
-        .pointer("/status/conditions")?
-        .as_array()?
+) -> Result<BTreeMap<String, Value>, ReconcileError> {
+    let objects = cx.local::<Value>(kind, namespace).wake_on(wake_on);
+    names
         .iter()
-        .find(|c| c["type"] == "Ready")
+        .for_each(|name| objects.subscribe("/metadata/name", name));
+    let keep = |mut object: Value| {
+        // The largest part of a VM; see the cache's fields in `context`.
+        object["spec"]
+            .as_object_mut()
+            .and_then(|spec| spec.remove("template"));
+        Some((names.get(name(&object))?.clone(), object))
+    };
+    Ok(BTreeMap::from_iter(
+        objects.unwatched().filter_map_if_served("", keep).await?,
+    ))
 }
 
-fn moment(value: &Value) -> Option<Timestamp> {
+fn instance(object: &Value) -> Instance {
+    let status = &object["status"];
+    let ready = items(&status["conditions"]).find(|c| c["type"] == "Ready");
+    let is_ready = ready.map(|r| r["status"] == "True");
+    let ready_since = ready
+        .filter(|_| is_ready == Some(true))
+        .and_then(|r| time(&r["lastTransitionTime"]));
+    let running = items(&status["phaseTransitionTimestamps"]).find(|p| p["phase"] == "Running");
+    let running_since = running.and_then(|p| time(&p["phaseTransitionTimestamp"]));
+    Instance {
+        phase: status["phase"].as_str().unwrap_or("Pending").into(),
+        node: status["nodeName"]
+            .as_str()
+            .filter(|n| !n.is_empty())
+            .map(Into::into),
+        ready: is_ready,
+        since: ready_since
+            .or(running_since)
+            .or(time(&object["metadata"]["creationTimestamp"])),
+        deleting: is_deleted(object),
+        message: local::complaint(object),
+    }
+}
+
+fn time(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()
 }

@@ -1,137 +1,71 @@
 //! Carries placement's steps out.
 
+use farshore_common::kind::{PERSISTENT_VOLUME_CLAIM, POD};
 use farshore_common::quantity;
-use farshore_runtime::apply;
-use farshore_runtime::controller::{During, ReconcileError};
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::meta::{annotations, components, finalizers, labels, managers};
+use farshore_site_recovery_api::meta::{annotations, components, finalizers, labels};
 use farshore_site_recovery_core::placement::{
     NewAnchor, NewClaim, SELECTED_NODE, Step, inherited_labels,
 };
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{DeleteParams, PostParams, Preconditions};
-use kube::{Api, Client, Resource, ResourceExt};
-use serde::de::DeserializeOwned;
+use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::Config;
+use crate::context::Context;
 
-/// Runs the steps in order; stops at the first that fails.
+/// Runs the steps in order; stops at the first that fails. An object that exists already is read by the next reconcile.
 pub async fn act(
-    client: &Client,
-    config: &Config,
+    cx: &Context,
     resource: &DRBDResource,
     steps: &[Step],
 ) -> Result<(), ReconcileError> {
-    let namespace = resource.namespace().unwrap_or_default();
-    let name = resource.name_any();
-    let resources: Api<DRBDResource> = Api::namespaced(client.clone(), &namespace);
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &namespace);
-    let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+    let (namespace, mut metadata) = (
+        resource.namespace().unwrap_or_default(),
+        resource.metadata.clone(),
+    );
+    let (resources, claims) = (
+        cx.beside(resource),
+        cx.local::<Value>(PERSISTENT_VOLUME_CLAIM, &namespace),
+    );
+    let pods = cx.local::<Value>(POD, &namespace);
     for step in steps {
         match step {
             Step::AddFinalizer => {
-                apply::add_finalizer(
-                    &resources,
-                    managers::PLACEMENT,
-                    resource,
-                    finalizers::PLACEMENT,
-                )
-                .await
-                .during(format!(
-                    "adding a finalizer to DRBDResource {namespace}/{name}"
-                ))?;
+                resources
+                    .set_finalizer(&mut metadata, finalizers::PLACEMENT, true)
+                    .await?
+            }
+            Step::RemoveFinalizer => {
+                resources
+                    .set_finalizer(&mut metadata, finalizers::PLACEMENT, false)
+                    .await?
             }
             Step::Bind {
                 node,
                 address,
                 hostname,
             } => {
-                // The uid keeps it from another resource of the name; the API server refuses a second node.
-                let mut patch = json!({
-                    "metadata": {"uid": resource.uid()},
-                    "spec": {"nodeName": node, "local": {"nodeName": node, "address": address}},
-                });
+                let mut patch = json!({"spec": {"nodeName": node, "local": {"nodeName": node, "address": address}}});
                 if let Some(hostname) = hostname {
                     patch["metadata"]["annotations"] =
                         json!({annotations::NODE_HOSTNAME: hostname});
                 }
-                apply::merge(&resources, &name, managers::PLACEMENT, &patch)
-                    .await
-                    .during(format!(
-                        "binding DRBDResource {namespace}/{name} to node {node}"
-                    ))?;
+                resources.patch(&mut metadata, patch).await?;
             }
-            Step::CreateClaim(new) => {
-                create(&claims, claim(resource, new))
-                    .await
-                    .during(format!("creating PVC {namespace}/{}", new.name))?;
-            }
+            Step::CreateClaim(new) => _ = claims.create(&claim(resource, new)).await?,
             Step::GrowClaim { name, bytes } => {
                 let size = json!({"spec": {"resources": {"requests": {"storage": quantity::text(*bytes)}}}});
-                apply::merge(&claims, name, managers::PLACEMENT, &size)
-                    .await
-                    .during(format!("enlarging PVC {namespace}/{name}"))?;
+                claims.merge(name, &size).await?;
             }
             Step::CreateAnchor(new) => {
-                create(&pods, anchor(resource, new, &config.anchor_image))
-                    .await
-                    .during(format!("creating pod {namespace}/{}", new.name))?;
+                _ = pods
+                    .create(&anchor(resource, new, &cx.config.anchor_image))
+                    .await?
             }
-            Step::DeleteAnchor { name, uid } => delete(&pods, name, uid)
-                .await
-                .during(format!("deleting pod {namespace}/{name}"))?,
-            Step::RemoveFinalizer => {
-                apply::remove_finalizer(
-                    &resources,
-                    managers::PLACEMENT,
-                    resource,
-                    finalizers::PLACEMENT,
-                )
-                .await
-                .during(format!(
-                    "removing the finalizer of DRBDResource {namespace}/{name}"
-                ))?;
-            }
+            Step::DeleteAnchor { name, uid } => pods.delete_uid(name, uid).await?,
         }
     }
     Ok(())
-}
-
-/// Creates an object; one that exists already is looked at by the next reconcile.
-async fn create<K>(api: &Api<K>, object: Value) -> Result<(), ReconcileError>
-where
-    K: Resource + serde::Serialize + DeserializeOwned + Clone + std::fmt::Debug,
-{
-    let object: K =
-        serde_json::from_value(object).map_err(|e| ReconcileError::new(e.to_string()))?;
-    let params = PostParams {
-        field_manager: Some(managers::PLACEMENT.into()),
-        ..PostParams::default()
-    };
-    match api.create(&params, &object).await {
-        Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => Ok(()),
-        result => result.map(|_| ()).map_err(Into::into),
-    }
-}
-
-/// Deletes this very object.
-async fn delete<K>(api: &Api<K>, name: &str, uid: &str) -> Result<(), ReconcileError>
-where
-    K: Clone + DeserializeOwned + std::fmt::Debug,
-{
-    let params = DeleteParams {
-        preconditions: Some(Preconditions {
-            uid: Some(uid.into()),
-            resource_version: None,
-        }),
-        ..DeleteParams::background()
-    };
-    match api.delete(name, &params).await {
-        // Gone, or another object by now.
-        Err(kube::Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(()),
-        result => result.map(|_| ()).map_err(Into::into),
-    }
 }
 
 fn owner(resource: &DRBDResource) -> Value {

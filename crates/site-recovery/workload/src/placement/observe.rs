@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::quantity;
-use farshore_runtime::controller::{During, ReconcileError};
-use farshore_runtime::list;
+use farshore_runtime::frame::Objects;
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::{components, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::kinds::INSTANCE;
 use farshore_site_recovery_core::placement::{
     Anchor, Claim, HOSTNAME, Node, Observed, Placed, Topology, VolumeClaims,
 };
@@ -15,31 +16,20 @@ use k8s_openapi::api::core::v1::{self as core, PersistentVolume, PersistentVolum
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::ListParams;
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
+use serde_json::Value;
 
-use crate::{Config, kubevirt};
+use crate::context::Context;
 
-/// Reads the world around a DRBDResource; none when it is gone.
-pub async fn observe(
-    client: &Client,
-    config: &Config,
-    object: &DRBDResource,
-) -> Result<Option<Observed>, ReconcileError> {
-    let (namespace, name) = (object.namespace().unwrap_or_default(), object.name_any());
-    // Read anew: the watch may lag behind what was just written.
-    let api: Api<DRBDResource> = Api::namespaced(client.clone(), &namespace);
-    let Some(resource) = api
-        .get_opt(&name)
-        .await
-        .during(format!("reading DRBDResource {namespace}/{name}"))?
-    else {
-        return Ok(None);
-    };
-
+/// Reads the world around a DRBDResource.
+pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, ReconcileError> {
+    let (namespace, name) = (
+        resource.namespace().unwrap_or_default(),
+        resource.name_any(),
+    );
     let mut seen = Observed {
         resource,
-        cluster: config.cluster.clone(),
+        cluster: cx.config.cluster.clone(),
         nodes: Vec::new(),
         placed: Vec::new(),
         topologies: Vec::new(),
@@ -51,93 +41,79 @@ pub async fn observe(
         added: BTreeMap::new(),
         left: None,
     };
-    if seen.resource.spec.cluster != config.cluster {
-        return Ok(Some(seen));
+    if seen.resource.spec.cluster != cx.config.cluster {
+        return Ok(seen);
     }
     let spec = &seen.resource.spec;
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &namespace);
+    let claims = cx.own::<PersistentVolumeClaim>(&namespace);
     let mut existing = Vec::new();
     for volume in spec.all_volumes() {
-        let backing = get_claim(&claims, &volume.pvc_name).await?;
-        let metadata = get_claim(&claims, &names::metadata_pvc(&name, volume.index)).await?;
+        let backing = claims.get(&volume.pvc_name).await?;
+        let metadata = claims
+            .get(&names::metadata_pvc(&name, volume.index))
+            .await?;
         seen.volumes.push(VolumeClaims {
             backing: backing.as_ref().map(claim),
             metadata: metadata.as_ref().map(claim),
         });
         existing.extend(backing);
     }
-    let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+    let pods = cx.own::<Pod>(&namespace);
     let anchor_name = names::anchor_pod(&name);
-    seen.anchor = pods
-        .get_opt(&anchor_name)
-        .await
-        .during(format!("reading pod {namespace}/{anchor_name}"))?
-        .map(|p| anchor(&p));
+    seen.anchor = pods.get(&anchor_name).await?.map(|p| anchor(&p));
     let first = seen.anchor.as_ref().and_then(|a| a.claims.clone());
     let later = |v: &&DRBDVolumeSpec| first.as_ref().is_some_and(|c| !c.contains(&v.pvc_name));
     for volume in spec.all_volumes().filter(later) {
         let own = names::added_anchor_pod(&name, volume.index);
-        let pod = pods.get_opt(&own).await;
-        let pod = pod.during(format!("reading pod {namespace}/{own}"))?;
+        let pod = pods.get(&own).await?;
         seen.added.extend(pod.map(|p| (volume.index, anchor(&p))));
     }
     let told = seen.resource.status.as_ref();
     if first.is_some() && spec.joining.is_none() && told.is_some_and(|s| s.joining.is_none()) {
         let last = names::added_anchor_pod(&name, seen.next_index());
-        let pod = pods.get_opt(&last).await;
-        let pod = pod.during(format!("reading pod {namespace}/{last}"))?;
+        let pod = pods.get(&last).await?;
         seen.left = pod.map(|p| anchor(&p));
     }
     if seen.resource.metadata.deletion_timestamp.is_some() {
-        return Ok(Some(seen));
+        return Ok(seen);
     }
     if spec.node_name.is_none() || seen.anchor.is_none() {
-        seen.vm_node = vm_node(client, &namespace, &spec.vm_ref.name).await?;
+        seen.vm_node = vm_node(cx, &namespace, &spec.vm_ref.name).await?;
     }
     let incomplete = |v: &VolumeClaims| v.backing.is_none() || v.metadata.is_none();
     let mut classes = Vec::new();
     if spec.node_name.is_none() || seen.volumes.iter().any(incomplete) {
-        classes = classes_of(client, &seen.resource).await?;
+        classes = classes_of(cx, &seen.resource).await?;
     }
     let waits = |c: &StorageClass| c.volume_binding_mode.as_deref() == Some("WaitForFirstConsumer");
     let immediate = classes.iter().filter(|c| !waits(c));
     seen.immediate_classes = immediate.map(ResourceExt::name_any).collect();
     match &spec.node_name {
         Some(bound) => {
-            let node = Api::<core::Node>::all(client.clone())
-                .get_opt(bound)
-                .await
-                .during(format!("reading node {bound}"))?;
+            let node = cx.own::<core::Node>("").get(bound).await?;
             seen.nodes.extend(node.as_ref().map(Node::of));
         }
         None => {
             // No pod uses claims that are still to be made, as those of a standby are.
             if seen.vm_node.is_none() && seen.volumes.iter().any(|v| v.backing.is_some()) {
-                seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor_name).await?;
+                seen.consumer_node =
+                    consumer_node(&pods.unwatched(), &seen.resource, &anchor_name).await?;
             }
             if seen.vm_node.is_none() && seen.consumer_node.is_none() {
-                seen.placed = placed(client).await?;
+                seen.placed = placed(cx).await?;
             }
-            seen.nodes = nodes(client, &spec.zone).await?;
+            seen.nodes = nodes(cx, &spec.zone).await?;
             for node in &mut seen.nodes {
                 node.bound = seen.placed.iter().filter(|p| p.node == node.name).count();
             }
             for claim in &existing {
-                seen.topologies.extend(topology(client, claim).await?);
+                seen.topologies.extend(topology(cx, claim).await?);
             }
             let allowed = classes.iter().filter_map(Topology::of_class);
             seen.topologies.extend(allowed);
         }
     }
-    Ok(Some(seen))
-}
-
-async fn get_claim(
-    api: &Api<PersistentVolumeClaim>,
-    name: &str,
-) -> Result<Option<PersistentVolumeClaim>, ReconcileError> {
-    let found = api.get_opt(name).await;
-    found.during(format!("reading PVC {name}"))
+    Ok(seen)
 }
 
 fn claim(pvc: &PersistentVolumeClaim) -> Claim {
@@ -169,15 +145,12 @@ fn claim(pvc: &PersistentVolumeClaim) -> Claim {
 
 /// The nodes from which a claim can be used, if not all.
 async fn topology(
-    client: &Client,
+    cx: &Context,
     claim: &PersistentVolumeClaim,
 ) -> Result<Option<Topology>, ReconcileError> {
     let name = claim.spec.as_ref().and_then(|s| s.volume_name.as_deref());
     let volume = match name.filter(|name| !name.is_empty()) {
-        Some(name) => Api::<PersistentVolume>::all(client.clone())
-            .get_opt(name)
-            .await
-            .during(format!("reading PV {name}"))?,
+        Some(name) => cx.own::<PersistentVolume>("").get(name).await?,
         None => None,
     };
     Ok(Topology::of_claim(claim, volume.as_ref()))
@@ -185,7 +158,7 @@ async fn topology(
 
 /// The classes of a resource's volumes. They are listed because a zone's credential can grant that verb alone.
 async fn classes_of(
-    client: &Client,
+    cx: &Context,
     resource: &DRBDResource,
 ) -> Result<Vec<StorageClass>, ReconcileError> {
     let used = |class: StorageClass| {
@@ -193,9 +166,7 @@ async fn classes_of(
         let is_used = volumes.any(|v| v.storage_class == class.name_any());
         is_used.then_some(class)
     };
-    list::filter_map(&Api::all(client.clone()), &ListParams::default(), used)
-        .await
-        .during("listing StorageClasses")
+    cx.own("").filter_map("", used).await
 }
 
 /// UID of the DRBDResource that owns an object.
@@ -251,27 +222,23 @@ fn anchor(pod: &Pod) -> Anchor {
 
 /// Node where the VM runs, if it does. Without KubeVirt there is no such kind, and no VM.
 async fn vm_node(
-    client: &Client,
+    cx: &Context,
     namespace: &str,
     vm: &str,
 ) -> Result<Option<String>, ReconcileError> {
-    let instance = kubevirt::instances(client, namespace)
-        .get_opt(vm)
-        .await
-        .during(format!("reading VirtualMachineInstance {namespace}/{vm}"))?;
-    Ok(instance
-        .and_then(|i| {
-            i.data
-                .pointer("/status/nodeName")?
-                .as_str()
-                .map(str::to_owned)
-        })
-        .filter(|n| !n.is_empty()))
+    let instances = cx
+        .local::<Value>(INSTANCE, namespace)
+        .wake_on(&["/status/nodeName"]);
+    let instance = instances.get_if_served(vm).await?.unwrap_or_default();
+    Ok(instance["status"]["nodeName"]
+        .as_str()
+        .filter(|n| !n.is_empty())
+        .map(Into::into))
 }
 
 /// Node of a pod that uses one of the VM's PVCs.
 async fn consumer_node(
-    pods: &Api<Pod>,
+    pods: &Objects<Pod>,
     resource: &DRBDResource,
     anchor: &str,
 ) -> Result<Option<String>, ReconcileError> {
@@ -290,34 +257,25 @@ async fn consumer_node(
         pod.name_any() != anchor && !["Succeeded", "Failed"].contains(&phase)
     };
     let node = |pod: Pod| Some(pod).filter(lives).filter(uses)?.spec?.node_name;
-    let nodes = list::filter_map(pods, &ListParams::default(), node)
-        .await
-        .during("listing pods")?;
+    let nodes = pods.filter_map("", node).await?;
     Ok(nodes.into_iter().find(|n| !n.is_empty()))
 }
 
-async fn nodes(client: &Client, zone: &str) -> Result<Vec<Node>, ReconcileError> {
-    let all = Api::<core::Node>::all(client.clone())
-        .list(&ListParams::default())
-        .await
-        .during("listing nodes")?;
-    let of_agents = ListParams::default().labels(&format!(
+async fn nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError> {
+    let of_agents = format!(
         "{}={},{}={zone}",
         labels::COMPONENT,
         components::DRBD_NODE_AGENT,
         labels::ZONE
-    ));
-    let agents = Api::<Pod>::all(client.clone())
-        .list(&of_agents)
-        .await
-        .during("listing the pods of node agents")?;
-    Ok(Node::all(&all.items, &agents.items))
+    );
+    Ok(Node::all(
+        &cx.own("").list("").await?,
+        &cx.own("").unwatched().list(&of_agents).await?,
+    ))
 }
 
 /// The VMs of all DRBDResources that are bound.
-async fn placed(client: &Client) -> Result<Vec<Placed>, ReconcileError> {
+async fn placed(cx: &Context) -> Result<Vec<Placed>, ReconcileError> {
     let bound = |resource: DRBDResource| Placed::of(&resource);
-    list::filter_map(&Api::all(client.clone()), &ListParams::default(), bound)
-        .await
-        .during("listing DRBDResources")
+    cx.own("").unwatched().filter_map("", bound).await
 }

@@ -26,7 +26,7 @@ async fn asking(manager: &str) -> Cluster {
         .process
         .env
         .insert("MANAGER_USERS".into(), manager.into());
-    let webhooks = admission::webhooks(&cluster.process);
+    let webhooks = admission::webhooks(&cluster.context());
     let service = tower::service_fn(move |request: http::Request<Full<bytes::Bytes>>| {
         let webhooks = webhooks.clone();
         async move { Ok::<_, Infallible>(webhooks.answer(request).await) }
@@ -139,7 +139,7 @@ async fn a_protected_vm_is_started_by_a_failover_alone_and_stays_where_it_is() {
         refused(change(&vms, "db01", start.clone()).await),
         is(
             403,
-            "VirtualMachine shop/db01 is the standby copy; it can only be started by a failover"
+            "VirtualMachine shop/db01 is a standby; it can only be started by a failover"
         )
     );
     let pin =

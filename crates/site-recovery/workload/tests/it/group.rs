@@ -1,19 +1,18 @@
-use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_runtime::controller::{Reconciler, Requeue};
+use farshore_runtime::reconcile::Requeue;
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::protection_group::{CurrentState, ProtectionGroupStatus};
-use farshore_workload::group::LocalGroups;
+use farshore_workload::group;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use crate::support::Cluster;
 
 async fn reconcile(cluster: &Cluster) -> Requeue {
-    let object = cluster.mirrors().get("shop").await.unwrap();
-    LocalGroups::new(&cluster.process, &cluster.config())
-        .reconcile(Arc::new(object))
+    let cx = cluster.context();
+    group::controller(&cx)
+        .reconcile(&cx, crate::support::ZONE_NAMESPACE, "shop")
         .await
         .unwrap()
 }
@@ -157,13 +156,12 @@ async fn a_group_stops_backwards_and_starts_forwards_on_the_primary_only() {
 async fn a_deleted_mirror_and_a_group_that_is_no_mirror_leave_the_vms_alone() {
     let cluster = Cluster::new().await;
     cluster.vm("db", true, "Primary").await;
-    let mirror = cluster
+    cluster
         .mirror(
             "stopped",
             json!([{"vmRef": {"namespace": "shop", "name": "db"}}]),
         )
         .await;
-    let groups = LocalGroups::new(&cluster.process, &cluster.config());
     let unlabel = json!({"metadata": {"labels": {"siterecovery.trilio.io/mirror": null}}});
     cluster
         .mirrors()
@@ -171,20 +169,17 @@ async fn a_deleted_mirror_and_a_group_that_is_no_mirror_leave_the_vms_alone() {
         .await
         .unwrap();
     let mark = cluster.server.request_log().mark();
-    assert_eq!(
-        groups.reconcile(Arc::new(mirror.clone())).await.unwrap(),
-        Requeue::Change
-    );
+    assert_eq!(reconcile(&cluster).await, Requeue::Change);
     let told = status(&cluster).await.conditions;
     let told = told.iter().find(|c| c.type_ == "Ready").unwrap();
-    assert!(told.message.contains("made on the hub"), "{}", told.message);
+    assert!(told.message.contains("Create it on the hub"), "{}", told.message);
     let writes = cluster.server.request_log().writes_since(mark);
     assert!(
         writes.iter().all(|w| w.resource == "protectiongroups"),
         "{writes:?}"
     );
     let mark = cluster.server.request_log().mark();
-    groups.reconcile(Arc::new(mirror.clone())).await.unwrap();
+    reconcile(&cluster).await;
     assert_eq!(cluster.server.request_log().writes_since(mark), []);
     cluster
         .mirrors()
@@ -192,10 +187,7 @@ async fn a_deleted_mirror_and_a_group_that_is_no_mirror_leave_the_vms_alone() {
         .await
         .unwrap();
     let mark = cluster.server.request_log().mark();
-    assert_eq!(
-        groups.reconcile(Arc::new(mirror)).await.unwrap(),
-        Requeue::Change
-    );
+    assert_eq!(reconcile(&cluster).await, Requeue::Change);
     assert_eq!(cluster.server.request_log().writes_since(mark), []);
 }
 
@@ -204,14 +196,13 @@ async fn a_vm_that_is_missing_does_not_hold_up_the_stop_of_the_others() {
     let cluster = Cluster::new().await;
     cluster.vm("db", true, "Primary").await;
     cluster.vm("web", true, "Primary").await;
-    let mirror = cluster.mirror("stopped", json!([{"vmRef": {"namespace": "shop", "name": "db"}}, {"vmRef": {"namespace": "shop", "name": "web"}}])).await;
-    let groups = LocalGroups::new(&cluster.process, &cluster.config());
+    cluster.mirror("stopped", json!([{"vmRef": {"namespace": "shop", "name": "db"}}, {"vmRef": {"namespace": "shop", "name": "web"}}])).await;
     cluster
         .vms()
         .delete("db", &DeleteParams::default())
         .await
         .unwrap();
-    groups.reconcile(Arc::new(mirror)).await.unwrap();
+    reconcile(&cluster).await;
     assert_eq!(running(&cluster, "web").await, json!(false));
     let now = status(&cluster).await;
     assert_eq!(now.current_state, Some(CurrentState::Mixed));
@@ -220,6 +211,6 @@ async fn a_vm_that_is_missing_does_not_hold_up_the_stop_of_the_others() {
             .message
             .as_ref()
             .unwrap()
-            .contains("its instance runs on though its VirtualMachine was deleted")
+            .contains("its instance is still running, but its VirtualMachine was deleted")
     );
 }

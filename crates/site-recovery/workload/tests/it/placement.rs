@@ -1,10 +1,9 @@
-use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::conditions;
-use farshore_runtime::controller::{Reconciler, Requeue};
+use farshore_runtime::reconcile::Requeue;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_workload::placement::Placement;
+use farshore_workload::placement;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
@@ -13,10 +12,9 @@ use serde_json::json;
 use crate::support::{self, Cluster, RESOURCE};
 
 async fn reconcile(cluster: &Cluster) -> Requeue {
-    let api: Api<DRBDResource> = cluster.api();
-    let object = api.get(RESOURCE).await.unwrap();
-    Placement::new(&cluster.process, &cluster.config())
-        .reconcile(Arc::new(object))
+    let cx = cluster.context();
+    placement::controller(&cx)
+        .reconcile(&cx, support::NAMESPACE, RESOURCE)
         .await
         .unwrap()
 }

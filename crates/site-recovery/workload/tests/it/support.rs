@@ -98,6 +98,10 @@ impl Cluster {
         cluster
     }
 
+    pub fn context(&self) -> farshore_workload::Context {
+        farshore_workload::Context::new(&self.process, self.config())
+    }
+
     pub fn config(&self) -> Config {
         Config::read(&self.process).unwrap()
     }

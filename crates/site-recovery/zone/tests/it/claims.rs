@@ -91,7 +91,7 @@ async fn half_a_zone_is_not_kept() {
     assert!(
         refusal
             .message
-            .contains("ProtectionZone faraway (its namespace has the UID 0000-ffff)"),
+            .contains("ProtectionZone faraway (namespace UID 0000-ffff)"),
         "{}",
         refusal.message
     );
@@ -135,7 +135,7 @@ async fn a_claim_without_a_uid_is_somebodys_all_the_same() {
         .refused("dr-metro1", "metro1", "ClusterAlreadyClaimed")
         .await;
     assert!(
-        refusal.message.contains("left no namespace UID"),
+        refusal.message.contains("no namespace UID recorded"),
         "{}",
         refusal.message
     );

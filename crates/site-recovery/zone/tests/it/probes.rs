@@ -23,8 +23,8 @@ async fn refused(world: &World, reason: &str) -> String {
     );
     let told = world.event("dr-metro1", reason).await;
     let command = match reason {
-        "AuthenticationFailed" => " with: tsrctl zone-credential rotate --zone metro1 ",
-        _ => " with: kubectl ",
+        "AuthenticationFailed" => " Run: tsrctl zone-credential rotate --zone metro1 ",
+        _ => " Run: kubectl ",
     };
     assert!(told.contains(command), "{told}");
     condition.message
@@ -101,7 +101,7 @@ async fn a_cluster_that_is_down_is_unreachable() {
         .await
         .message;
     assert!(
-        message.contains("API server of cluster west does not answer"),
+        message.contains("cluster west is unreachable"),
         "{message}"
     );
     assert_eq!(world.claim("east").await, None);
@@ -147,7 +147,7 @@ async fn missing_permissions_are_named_up_to_three_with_a_count() {
     world.served().await;
     let message = refused(&world, "InsufficientPermissions").await;
     assert!(
-        message.contains("permissions on cluster west: ") && message.contains(" more"),
+        message.contains("on cluster west") && message.contains("permissions (") && message.contains(" more"),
         "{message}"
     );
     assert!(

@@ -14,7 +14,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::stored::{self, Stored};
-use crate::{Context, ClusterClient, Result, Velero};
+use crate::{ClusterClient, Context, Result, Velero};
 
 pub(super) async fn observe(cx: &Context, restore: AppRestore) -> Observed {
     let mut plan = Ok(None);

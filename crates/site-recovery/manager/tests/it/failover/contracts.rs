@@ -179,7 +179,7 @@ async fn a_second_request_waits_for_the_lock_and_is_evaluated_after_it() {
     let message = second.message.unwrap();
     for part in [
         "spec.targetCluster \"west\" is already the active cluster of ProtectionGroup shop. Nothing was changed.",
-        "whose spec.targetCluster is east",
+        "create a FailoverRequest to east",
     ] {
         assert!(message.contains(part), "{message}");
     }
@@ -198,7 +198,7 @@ async fn requests_that_wait_take_turns_by_age() {
     world
         .wait("a-newer", "z-older named", |r| {
             let message = r.status.as_ref().and_then(|s| s.message.as_deref());
-            message.is_some_and(|m| m.contains("FailoverRequest dr-m/z-older was made earlier"))
+            message.is_some_and(|m| m.contains("FailoverRequest dr-m/z-older was created earlier"))
         })
         .await;
     world.abort("first").await;
@@ -551,7 +551,7 @@ async fn a_silent_cluster_is_waited_for_a_minute_and_nothing_is_stopped() {
             .unwrap()
             .message
             .unwrap()
-            .contains("cluster east does not answer")
+            .contains("cluster east is unreachable")
     );
     world.pass(30).await;
     world.workload["east"].set_down(false);
@@ -608,11 +608,11 @@ async fn a_target_that_cannot_be_promoted_gives_the_group_back() {
         .message
         .unwrap();
     for part in [
-        "in PromotingTarget since",
-        "cluster east: Secondary, disk UpToDate, connection Connecting",
-        "cluster west: Secondary, disk Consistent, connection Connecting",
-        "the roles go back and the group is started on cluster east",
-        "Look with: kubectl --context west",
+        "The disks are not Primary on west",
+        "east: Secondary, disk UpToDate, connection Connecting",
+        "west: Secondary, disk Consistent, connection Connecting",
+        "rolls back to east on timeout, or when you set spec.abort",
+        "Run: kubectl --context west",
     ] {
         assert!(message.contains(part), "{part}: {message}");
     }
@@ -749,7 +749,7 @@ async fn a_request_that_cannot_be_right_fails_at_once() {
             .message
             .as_deref(),
         Some(
-            "ProtectionGroup nope not found in namespace dr-m. Nothing was changed. Create a new FailoverRequest whose spec.protectionGroupRef names one of: kubectl get protectiongroup -n dr-m"
+            "ProtectionGroup nope not found in namespace dr-m. Nothing was changed. Create a new FailoverRequest for an existing group. Run: kubectl -n dr-m get protectiongroups"
         )
     );
 }

@@ -4,9 +4,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use farshore_manager::failover::FailoverController;
-use farshore_runtime::controller::Requeue;
-use farshore_runtime::remote::Clusters;
+use farshore_manager::failover;
+use farshore_manager::hub::Hub;
+use farshore_runtime::reconcile::Requeue;
 use farshore_site_recovery_api::failover_request::FailoverState::{self, *};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use serde_json::json;
@@ -15,11 +15,11 @@ use super::world::{Fuse, NS, World};
 
 /// Rounds of one process, until the request ended and nothing is left, or the fuse blows.
 async fn live(world: &World, fuse: &Fuse) -> bool {
-    let process = world.process(fuse);
-    let controller = FailoverController::new(&process, &world.zone, Clusters::new(&process, NS));
+    let hub = Hub::new(&world.process(fuse)).unwrap();
+    let controller = failover::controller(&hub);
     let rounds = async {
         loop {
-            let pause = match controller.round("shop-1").await.unwrap() {
+            let pause = match controller.reconcile(&hub, NS, "shop-1").await.unwrap() {
                 Requeue::Change => break,
                 Requeue::After(pause) => pause,
             };

@@ -1,7 +1,7 @@
 //! The replication-monitor.
 
-use farshore_manager::monitor::ReplicationMonitor;
-use farshore_runtime::remote::Clusters;
+use farshore_manager::hub::Hub;
+use farshore_manager::monitor;
 use farshore_site_recovery_api::replication_group_status::{
     ReplicationGroupStatusStatus, RpoStatus,
 };
@@ -178,12 +178,11 @@ async fn a_death_at_any_write_neither_loses_nor_doubles_an_event() {
         for n in 1..=3 {
             let world = with_monitor().await;
             let poll = async |fuse: &Fuse| {
-                let process = world.process(fuse);
-                let monitor =
-                    ReplicationMonitor::new(&process, &world.zone, Clusters::new(&process, NS));
+                let hub = Hub::new(&world.process(fuse)).unwrap();
+                let monitor = monitor::controller(&hub);
                 tokio::select! {
                     biased;
-                    result = monitor.poll("shop-replication") => drop(result.unwrap()),
+                    result = monitor.reconcile(&hub, NS, "shop-replication") => drop(result.unwrap()),
                     () = fuse.blown() => {}
                 }
             };

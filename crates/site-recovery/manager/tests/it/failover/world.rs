@@ -9,12 +9,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use farshore_apiserver::{ApiBody, ApiServer, ApiService, LogEntry, Options};
+use farshore_manager::hub::Hub;
 use farshore_manager::{failover, monitor};
-use farshore_runtime::remote::Clusters;
+use farshore_runtime::frame;
 use farshore_runtime::{CancellationToken, Clock, Connector, Process};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
 };
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
@@ -36,7 +37,6 @@ pub struct World {
     pub workload: BTreeMap<&'static str, ApiServer>,
     pub habits: Arc<Habits>,
     pub clock: Clock,
-    pub zone: ProtectionZone,
 }
 
 /// How the workload side behaves.
@@ -104,7 +104,6 @@ impl World {
             "spec": {"clusters": CLUSTERS.map(|c| json!({"name": c, "kubeconfigSecretRef": {"name": c}}))},
         }))
         .await;
-        let zone: ProtectionZone = Api::namespaced(client.clone(), NS).get("m").await.unwrap();
         let mut spec = json!({"members": [{"protectionRequestRef": "db01"}, {"vmRef": {"namespace": "shop", "name": "web01"}}], "sla": {"rpoTargetSeconds": 60}});
         spec.as_object_mut()
             .unwrap()
@@ -115,7 +114,6 @@ impl World {
             workload,
             habits: Arc::default(),
             clock,
-            zone,
         };
         for vm in ["db01", "web01"] {
             make(&client, json!({
@@ -212,7 +210,7 @@ impl World {
             identity: "tsr-manager-0".into(),
             namespace: NS.into(),
             node: None,
-            env: BTreeMap::new(),
+            env: [("ZONE_NAME".into(), "m".into())].into(),
             args: vec![],
             client: fuse.client(self.hub.service(Some(&token))),
             connector: Connector::in_process(Arc::new(move |url, _| {
@@ -230,13 +228,10 @@ impl World {
     /// Starts the failover-controller, the monitor and the workload side.
     pub fn start(&self) -> Process {
         let process = self.process(&Fuse::default());
-        let (p, zone) = (process.clone(), self.zone.clone());
+        let hub = Hub::new(&process).unwrap();
         tokio::spawn(async move {
-            let clusters = Clusters::new(&p, NS);
-            tokio::join!(
-                failover::run(&p, &zone, &clusters),
-                monitor::run(&p, &zone, &clusters)
-            )
+            let controllers = vec![failover::controller(&hub), monitor::controller(&hub)];
+            frame::with_watches(&hub, frame::run(&hub, controllers)).await;
         });
         self.animate();
         process

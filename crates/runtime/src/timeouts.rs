@@ -25,22 +25,22 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(90);
 
 /// Bounds the time and size of every answer that has an end, and the silence of every watch.
 #[derive(Clone, Copy, Debug)]
-pub struct PatienceLayer;
+pub struct TimeoutLayer;
 
-impl<S> Layer<S> for PatienceLayer {
-    type Service = Patience<S>;
+impl<S> Layer<S> for TimeoutLayer {
+    type Service = Timeouts<S>;
     fn layer(&self, inner: S) -> Self::Service {
-        Patience(inner)
+        Timeouts(inner)
     }
 }
 
 /// A connection that is not waited for without end.
 #[derive(Clone, Debug)]
-pub struct Patience<S>(S);
+pub struct Timeouts<S>(S);
 
 type AnyBody = UnsyncBoxBody<Bytes, BoxError>;
 
-impl<S, B> Service<Request<Body>> for Patience<S>
+impl<S, B> Service<Request<Body>> for Timeouts<S>
 where
     S: Service<Request<Body>, Response = Response<B>, Error: Into<BoxError>>,
     S::Future: Send + 'static,
@@ -170,7 +170,7 @@ mod tests {
     async fn get(every: u64, frames: usize, target: &str) -> (u64, Result<usize, String>) {
         let begun = Instant::now();
         let request = Request::get(target).body(Body::empty()).unwrap();
-        let mut client = PatienceLayer.layer(server(Duration::from_secs(every), frames));
+        let mut client = TimeoutLayer.layer(server(Duration::from_secs(every), frames));
         let said = async {
             let body = client.call(request).await?.into_body();
             Ok::<_, BoxError>(body.collect().await?.to_bytes().len())
@@ -202,7 +202,7 @@ mod tests {
             std::future::ready(Ok::<_, Infallible>(Response::new(body)))
         });
         let request = Request::get("/api/v1/pods").body(Body::empty()).unwrap();
-        let error = PatienceLayer.layer(server).call(request).await.unwrap_err();
+        let error = TimeoutLayer.layer(server).call(request).await.unwrap_err();
         assert!(error.to_string().contains("larger than 256 MiB"), "{error}");
     }
 }

@@ -4,27 +4,24 @@
 use std::sync::Arc;
 
 use farshore_common::Seen;
+use farshore_runtime::frame::Frame;
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
-use farshore_runtime::{Process, list};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::admission::{
-    Asked, Change, Ours, Requester, Subjects, Verdict, drbd_resource, eviction, migration,
+    Asked, Change, OwnIdentities, Requester, Subjects, Verdict, drbd_resource, eviction, migration,
     virtual_machine,
 };
+use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::vm;
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::ListParams;
-use kube::{Api, Client};
 use serde_json::Value;
-
-use crate::kubevirt;
 
 /// Users and groups, separated by commas, that the zone's kubeconfig authenticates as here.
 const MANAGER_USERS: &str = "MANAGER_USERS";
 const MANAGER_GROUPS: &str = "MANAGER_GROUPS";
 
 /// What is asked at which path. The paths stand in the chart's ValidatingWebhookConfiguration.
-pub fn webhooks(process: &Process) -> Webhooks {
+pub fn webhooks(frame: &Frame) -> Webhooks {
+    let process = frame.process();
     let names = |variable: &str| {
         let list = process.env.get(variable).map_or("", String::as_str);
         let names = list.split(',').map(str::trim).filter(|n| !n.is_empty());
@@ -36,11 +33,11 @@ pub fn webhooks(process: &Process) -> Webhooks {
     };
     if manager == Subjects::default() && process.env.contains_key(CERT_DIR) {
         tracing::warn!(
-            "neither {MANAGER_USERS} nor {MANAGER_GROUPS} is set: who the zone's manager is here is not known, so that everybody passes for it"
+            "neither {MANAGER_USERS} nor {MANAGER_GROUPS} is set, so every user is treated as the zone's manager"
         );
     }
     let look = Arc::new(Look {
-        client: process.client.clone(),
+        frame: frame.with_read_timeout(FACT_LIMIT),
         manager,
     });
     macro_rules! with {
@@ -61,30 +58,29 @@ pub fn webhooks(process: &Process) -> Webhooks {
 
 /// A fact that the verdict does not depend on.
 fn unasked<T>() -> Seen<T> {
-    Seen::Unknown("it was not looked at".into())
+    Seen::Unknown("it was not read".into())
 }
 
 struct Look {
-    client: Client,
+    frame: Frame,
     manager: Subjects,
 }
 
 impl Look {
     /// The product as far as this requester is concerned. As long as nobody has said who the manager is,
     /// whoever asks may be it, and to refuse the manager would stop protection and failover.
-    fn ours(&self, by: &Requester) -> Ours {
+    fn ours(&self, by: &Requester) -> OwnIdentities {
         let mut manager = self.manager.clone();
         if manager == Subjects::default() {
             manager.users.insert(by.username.clone());
         }
-        Ours::on_workload(manager)
+        OwnIdentities::on_workload(manager)
     }
 
     /// The DRBDResource of a VM; one that stays before one that is leaving.
     async fn resource_of(&self, namespace: &str, vm: &str) -> Seen<DRBDResource> {
-        let api: Api<DRBDResource> = Api::namespaced(self.client.clone(), namespace);
         let of_vm = |r: DRBDResource| (r.spec.vm_ref.name == vm).then_some(r);
-        match list::look(&api, &ListParams::default(), FACT_LIMIT, of_vm).await {
+        match self.frame.own(namespace).look_some("", of_vm).await {
             Seen::Present(mut all) => {
                 all.sort_by_key(|r| r.metadata.deletion_timestamp.is_some());
                 all.into_iter().next().map_or(Seen::Absent, Seen::Present)
@@ -104,13 +100,12 @@ async fn resource(look: &Look, asked: Asked<DRBDResource>) -> Verdict {
         Change::Delete { .. } => None,
     };
     let others = if let Some(new) = takes_ports {
-        let api: Api<DRBDResource> = Api::all(look.client.clone());
         let ports: Vec<i32> = new.spec.all_volumes().map(|v| v.port).collect();
         let rival = |r: DRBDResource| {
             let shares = r.spec.all_volumes().any(|v| ports.contains(&v.port));
             shares.then_some(r)
         };
-        list::look(&api, &ListParams::default(), FACT_LIMIT, rival).await
+        look.frame.own("").look_some("", rival).await
     } else {
         unasked()
     };
@@ -142,14 +137,9 @@ async fn migrate(look: &Look, asked: Asked<Value>) -> Verdict {
         let namespace = metadata(new, "namespace");
         let instance = new.pointer("/spec/vmiName").and_then(Value::as_str);
         if let Some(instance) = instance.filter(|i| !i.is_empty()) {
-            let vms = kubevirt::vms(&look.client, namespace);
-            let (vm, resource) = futures::future::join(
-                farshore_runtime::remote::look(vms.get_opt(instance), FACT_LIMIT),
-                look.resource_of(namespace, instance),
-            )
-            .await;
-            facts.vm = vm.map(|found| serde_json::to_value(found).unwrap_or_default());
-            facts.resource = resource;
+            let vms = look.frame.local(VM, namespace);
+            (facts.vm, facts.resource) =
+                futures::join!(vms.look(instance), look.resource_of(namespace, instance));
         }
     }
     migration::judge(&asked, &facts)
@@ -162,11 +152,9 @@ async fn evict(look: &Look, asked: Asked<Value>) -> Verdict {
     };
     if let Change::Create { new } = &asked.change {
         let (namespace, name) = (metadata(new, "namespace"), metadata(new, "name"));
-        let api: Api<DRBDResource> = Api::namespaced(look.client.clone(), namespace);
-        facts.resources = list::look(&api, &ListParams::default(), FACT_LIMIT, Some).await;
+        facts.resources = look.frame.own(namespace).look_all("").await;
         if facts.resources.present().is_some_and(|all| !all.is_empty()) {
-            let pods: Api<Pod> = Api::namespaced(look.client.clone(), namespace);
-            facts.pod = farshore_runtime::remote::look(pods.get_opt(name), FACT_LIMIT).await;
+            facts.pod = look.frame.own(namespace).look(name).await;
         }
     }
     eviction::judge(&asked, &facts)

@@ -1,0 +1,210 @@
+//! Reads, from a cache or live.
+
+use std::sync::Arc;
+
+use farshore_common::Cause;
+use farshore_common::object::text;
+use futures::future::BoxFuture;
+use kube::api::{GetParams, ListParams};
+use kube::core::request;
+use serde_json::{Value, json};
+
+use super::{Requests, UNSERVED};
+use crate::connection::lock;
+use crate::frame::cache::{self, Cache};
+use crate::frame::readers::Interest;
+use crate::frame::source::Source;
+use crate::frame::{Result, compare};
+
+/// Objects in one response of an API server.
+const PAGE: u32 = 100;
+/// Pages of one list, so that a server that always returns a continue token cannot keep it going.
+const MAX_PAGES: u32 = 10_000;
+
+type Keep<'a> = dyn FnMut(Value) -> Result<()> + Send + 'a;
+
+impl Requests {
+    /// Registers the reader for the objects with this value, and returns their source if it may serve the read.
+    fn source(&self, pointer: &str, value: &str) -> Option<Arc<Source>> {
+        let reader = self.scope.pass.as_ref().filter(|_| self.scope.watched);
+        let cached = self.scope.may_use_cache();
+        let name = self.cluster.as_ref().map(|cluster| cluster.name.as_str());
+        let watch = (self.scope.shared.watch)(name, &self.collection)
+            .filter(|watch| reader.is_some() || (cached && watch.serves_reads))?;
+        let mut caches = lock(&self.scope.shared.caches);
+        let source = caches.open(Source {
+            cluster: self.cluster.clone(),
+            watch,
+        });
+        if let Some(pass) = reader {
+            let interest = Interest {
+                filter: (pointer.into(), self.wake_on),
+                place: (self.collection.namespace.clone(), value.into()),
+            };
+            caches.readers.add(&pass.reader, &source, interest);
+        }
+        // While requests fail, cached and live reads must not contradict each other.
+        let reachable = self
+            .connection
+            .as_ref()
+            .is_ok_and(|connection| !connection.is_failing());
+        (cached && reachable).then_some(source)
+    }
+
+    fn cached<T>(
+        &self,
+        pointer: &str,
+        value: &str,
+        read: impl FnOnce(&mut Cache) -> Option<T>,
+    ) -> Option<T> {
+        let source = self.source(pointer, value)?;
+        let found = read(lock(&self.scope.shared.caches).cache(&source)?)?;
+        self.scope.used_cache();
+        Some(found)
+    }
+
+    /// Wakes the reader when an object with this value at this JSON pointer changes. Reads nothing.
+    pub fn subscribe(&self, pointer: &str, value: &str) {
+        self.source(pointer, value);
+    }
+
+    /// An object from a response, as readers and caches get it.
+    pub(in crate::frame) fn normalized(&self, mut object: Value) -> Value {
+        compare::drop_managed_fields(&mut object, self.scope.shared.manager);
+        if let Value::Object(fields) = &mut object {
+            // Lists of built-in kinds leave these out.
+            fields.insert("apiVersion".into(), json!(self.collection.api_version));
+            fields.insert("kind".into(), json!(self.collection.kind));
+        }
+        object
+    }
+
+    pub(super) fn learn(&self, object: Value) -> Value {
+        let object = self.normalized(object);
+        lock(&self.scope.shared.caches).learn(self.cluster.as_deref(), &self.collection, &object);
+        object
+    }
+
+    pub(super) fn outdate(&self, name: &str, may_exist: bool) {
+        lock(&self.scope.shared.caches).outdate(
+            self.cluster.as_deref(),
+            &self.collection,
+            name,
+            may_exist,
+        );
+    }
+
+    pub(in crate::frame) async fn at(&self, path: &str) -> Result<Option<Value>, Cause> {
+        let request = http::Request::get(path).body(Vec::new());
+        self.send(request.map_err(request::Error::BuildRequest), &["NotFound"])
+            .await
+    }
+
+    pub(in crate::frame) fn read<'a>(
+        &'a self,
+        name: &'a str,
+        expected: &'a [&str],
+    ) -> BoxFuture<'a, Result<Option<Value>, Cause>> {
+        Box::pin(async move {
+            let key = (self.collection.namespace.clone(), name.to_owned());
+            if let Some(found) = self.cached("/metadata/name", name, |cache| cache.get(&key)) {
+                return Ok(found.as_deref().map(cache::parse));
+            }
+            let found = self
+                .send(self.request().get(name, &GetParams::default()), expected)
+                .await?;
+            if found.is_none() {
+                self.outdate(name, false);
+            }
+            Ok(found.map(|object| self.learn(object)))
+        })
+    }
+
+    /// The metadata alone, live: the content of a Secret is not transferred. A kind that is not served has no objects.
+    pub(in crate::frame) async fn read_metadata(&self, name: &str) -> Result<Option<Value>, Cause> {
+        let found = self
+            .send(
+                self.request().get_metadata(name, &GetParams::default()),
+                &[UNSERVED],
+            )
+            .await?;
+        Ok(found.map(|object| self.normalized(object)["metadata"].take()))
+    }
+
+    /// Shows each selected object to `keep`, so that a long list need not be held in memory.
+    pub async fn each(&self, selector: &str, keep: &mut Keep<'_>) -> Result<()> {
+        let listed = self.visit(selector, &[], keep).await;
+        listed
+            .map(drop)
+            .map_err(|cause| self.failed("listing", "*", cause))
+    }
+
+    /// Returns false if the server refuses for one of the `expected` reasons.
+    pub(in crate::frame) fn visit<'a>(
+        &'a self,
+        selector: &'a str,
+        expected: &'a [&str],
+        keep: &'a mut Keep<'_>,
+    ) -> BoxFuture<'a, Result<bool, Cause>> {
+        Box::pin(async move {
+            let terms = cache::terms(selector);
+            // The last equality, which by habit is the narrowest.
+            let narrowest = terms
+                .iter()
+                .flatten()
+                .rev()
+                .find_map(|(pointer, value)| Some((pointer.as_str(), (*value)?)));
+            let (pointer, value) = narrowest.unwrap_or_default();
+            let read =
+                |cache: &mut Cache| cache.candidates(&self.collection.namespace, terms.as_ref()?);
+            if let Some(candidates) = self.cached(pointer, value, read) {
+                let terms = terms.unwrap_or_default();
+                let all = candidates.iter().map(|json| cache::parse(json));
+                all.filter(|object| cache::selects(&terms, object))
+                    .try_for_each(keep)?;
+                return Ok(true);
+            }
+            let params = ListParams::default().labels(selector);
+            let listed = self
+                .pages(params, false, expected, &mut |object| {
+                    keep(self.learn(object))
+                })
+                .await?;
+            Ok(listed.is_some())
+        })
+    }
+
+    /// Lists live and returns the resourceVersion. The timeout is for each page: a slow cluster with many objects is not
+    /// an unreachable one.
+    pub(in crate::frame) async fn pages(
+        &self,
+        params: ListParams,
+        metadata_only: bool,
+        expected: &[&str],
+        keep: &mut Keep<'_>,
+    ) -> Result<Option<String>, Cause> {
+        let mut params = params.limit(PAGE);
+        for _ in 0..MAX_PAGES {
+            let request = match metadata_only {
+                true => self.request().list_metadata(&params),
+                false => self.request().list(&params),
+            };
+            let Some(mut page) = self.send(request, expected).await? else {
+                return Ok(None);
+            };
+            for item in page
+                .get_mut("items")
+                .and_then(Value::as_array_mut)
+                .into_iter()
+                .flatten()
+            {
+                keep(item.take())?;
+            }
+            match text(&page["metadata"]["continue"]) {
+                "" => return Ok(Some(text(&page["metadata"]["resourceVersion"]).into())),
+                token => params.continue_token = Some(token.into()),
+            }
+        }
+        Err(format!("the list has more than {MAX_PAGES} pages").into())
+    }
+}

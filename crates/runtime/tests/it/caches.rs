@@ -1,0 +1,262 @@
+//! What caches save, and what they must never be trusted with.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use farshore_apiserver::ApiServer;
+use farshore_common::kind::CONFIG_MAP;
+use farshore_runtime::Process;
+use farshore_runtime::frame::{Controller, Frame, Objects};
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use futures::StreamExt;
+use http_body_util::{BodyExt, BodyStream, StreamBody};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::client::Body;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+use tower::ServiceExt;
+
+use crate::support::{self, map, verbs};
+
+/// A process whose watches hang, without an error, once `hang` is set.
+struct Setting {
+    server: ApiServer,
+    frame: Frame,
+    hang: Arc<AtomicBool>,
+}
+
+impl Setting {
+    async fn new() -> Self {
+        let (server, hang) = (support::server(), Arc::new(AtomicBool::new(false)));
+        let (service, hanging) = (server.service(Some(&server.admin_token())), hang.clone());
+        let wire = tower::service_fn(move |request: http::Request<Body>| {
+            let (service, hanging) = (service.clone(), hanging.clone());
+            let is_watch = request
+                .uri()
+                .query()
+                .is_some_and(|query| query.contains("watch=true"));
+            async move {
+                let response = service.oneshot(request).await?;
+                Ok::<_, tower::BoxError>(response.map(|body| {
+                    let frames = BodyStream::new(body).then(move |frame| {
+                        let hangs = is_watch && hanging.load(Ordering::Relaxed);
+                        async move {
+                            if hangs {
+                                std::future::pending().await
+                            } else {
+                                frame
+                            }
+                        }
+                    });
+                    StreamBody::new(frames).boxed_unsync()
+                }))
+            }
+        });
+        let frame = support::frame(&Process {
+            client: kube::Client::new(wire, "default"),
+            ..support::process(&server, "pod")
+        });
+        support::maps(&server)
+            .create(&map("source", json!({"state": "stopped"})))
+            .await
+            .unwrap();
+        let watching = frame.clone();
+        tokio::spawn(async move {
+            farshore_runtime::frame::with_watches(&watching, std::future::pending::<()>()).await
+        });
+        let setting = Self {
+            server,
+            frame,
+            hang,
+        };
+        setting.state().await;
+        sleep(Duration::from_secs(1)).await;
+        setting
+    }
+
+    fn cached(&self) -> Objects<Value> {
+        self.frame.cached().local(CONFIG_MAP, "default")
+    }
+
+    async fn state(&self) -> Value {
+        self.cached().require("source").await.unwrap()["data"]["state"].take()
+    }
+
+    /// Changes the source behind the cache's back.
+    async fn start_unseen(&self) {
+        self.hang.store(true, Ordering::Relaxed);
+        support::maps(&self.server)
+            .merge("source", &json!({"data": {"state": "running"}}))
+            .await
+            .unwrap();
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(self.state().await, "stopped");
+    }
+}
+
+/// Creates `promoted` if the source is stopped.
+async fn promote(frame: &Frame, source: ConfigMap) -> Result<Requeue, ReconcileError> {
+    if source.data.as_ref().unwrap()["state"] == "stopped" {
+        frame
+            .beside(&source)
+            .create(&map("promoted", json!({})))
+            .await?;
+    }
+    Ok(Requeue::Change)
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_write_rests_on_a_stale_cache() {
+    for stale in [false, true] {
+        let setting = Setting::new().await;
+        if stale {
+            setting.start_unseen().await;
+        }
+        let controller = Controller::new(&setting.frame, |frame, source| {
+            Box::pin(promote(frame, source))
+        });
+        controller
+            .reconcile(&setting.frame, "default", "source")
+            .await
+            .unwrap();
+        assert_eq!(
+            support::maps(&setting.server)
+                .get("promoted")
+                .await
+                .unwrap()
+                .is_none(),
+            stale
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cache_whose_watch_hangs_is_not_used_until_a_watch_works_again() {
+    let setting = Setting::new().await;
+    setting.start_unseen().await;
+    sleep(Duration::from_secs(38)).await;
+    assert_eq!(setting.state().await, "running");
+    // Lists work meanwhile, and must not make the cache usable.
+    for n in 0..100 {
+        support::maps(&setting.server)
+            .merge("source", &json!({"data": {"state": n.to_string()}}))
+            .await
+            .unwrap();
+        assert_eq!(setting.state().await, n.to_string());
+        sleep(Duration::from_secs(1)).await;
+    }
+    setting.hang.store(false, Ordering::Relaxed);
+    sleep(Duration::from_secs(90)).await;
+    let mark = setting.server.request_log().mark();
+    assert_eq!(setting.state().await, "99");
+    assert!(verbs(&setting.server, mark).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_sees_its_own_writes_before_the_watch_delivers_them() {
+    let setting = Setting::new().await;
+    setting.hang.store(true, Ordering::Relaxed);
+    let (maps, mark) = (setting.cached(), setting.server.request_log().mark());
+    maps.merge("source", &json!({"data": {"state": "mine"}}))
+        .await
+        .unwrap();
+    maps.create(&map("new", json!({}))).await.unwrap();
+    assert_eq!(setting.state().await, "mine");
+    assert_eq!(maps.list("").await.unwrap().len(), 2);
+    assert_eq!(verbs(&setting.server, mark), ["patch", "create"]);
+    maps.delete("new").await.unwrap();
+    assert_eq!(maps.get("new").await.unwrap(), None);
+    assert_eq!(maps.list("").await.unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn selectors_are_served_from_an_index_that_follows_changes_and_an_idle_cache_never_lists() {
+    let setting = Setting::new().await;
+    let (maps, user) = (setting.cached(), support::maps(&setting.server));
+    for (label, of_a) in [
+        (json!("a"), 1),
+        (json!("b"), 0),
+        (json!("a"), 1),
+        (Value::Null, 0),
+    ] {
+        user.merge(
+            "source",
+            &json!({"metadata": {"labels": {"example.com/group": label}}}),
+        )
+        .await
+        .unwrap();
+        let mark = setting.server.request_log().mark();
+        sleep(Duration::from_secs(600)).await;
+        assert_eq!(maps.list("example.com/group=a").await.unwrap().len(), of_a);
+        assert_eq!(
+            maps.list("example.com/group").await.unwrap().len(),
+            usize::from(!label.is_null())
+        );
+        assert_eq!(maps.get("absent").await.unwrap(), None);
+        assert!(verbs(&setting.server, mark).is_empty());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_server_is_unknown_and_neither_present_nor_absent() {
+    let setting = Setting::new().await;
+    setting.server.set_down(true);
+    sleep(Duration::from_secs(1)).await;
+    for name in ["source", "absent"] {
+        assert!(setting.cached().look(name).await.unknown().is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_list_is_complete_or_unknown() {
+    let server = support::server();
+    let frame =
+        support::frame(&support::process(&server, "pod")).with_read_timeout(Duration::from_secs(5));
+    let (maps, mut created) = (frame.local::<Value>(CONFIG_MAP, "default"), Vec::new());
+    for n in 0..250 {
+        created.push(
+            maps.create_new(&map(&format!("map-{n:03}"), json!({})))
+                .await
+                .unwrap(),
+        );
+    }
+    assert_eq!(created[0]["metadata"].get("managedFields"), None);
+    server.set_latency(Duration::from_secs(3));
+    assert_eq!(
+        maps.look_all("").await.present(),
+        Some(&created),
+        "the timeout is for each page"
+    );
+    let lost_after_one_page = |map| {
+        server.set_down(true);
+        Some(map)
+    };
+    assert!(
+        maps.look_some("", lost_after_one_page)
+            .await
+            .unknown()
+            .is_some()
+    );
+}
+
+#[tokio::test]
+async fn a_list_that_never_ends_is_an_error() {
+    let endless = tower::service_fn(|_: http::Request<Body>| {
+        let page = br#"{"metadata": {"continue": "more"}, "items": []}"#;
+        std::future::ready(http::Response::builder().body(Body::from(page.to_vec())))
+    });
+    let process = Process {
+        client: kube::Client::new(endless, "default"),
+        ..support::process(&support::server(), "pod")
+    };
+    let error = support::frame(&process)
+        .local::<Value>(CONFIG_MAP, "")
+        .list("")
+        .await
+        .unwrap_err();
+    assert!(
+        error.to_string().contains("more than 10000 pages"),
+        "{error}"
+    );
+}

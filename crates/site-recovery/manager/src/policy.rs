@@ -1,0 +1,46 @@
+//! The controller of DRBDReplicationPolicies: reports which policy governs and how many requests it serves.
+
+use std::time::Duration;
+
+use farshore_runtime::frame::Controller;
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest};
+use farshore_site_recovery_core::protection::policy;
+use kube::ResourceExt;
+
+use crate::hub::Hub;
+
+/// Each new request wakes it, and each reconcile counts them all.
+const PACE: Duration = Duration::from_secs(2);
+
+pub fn controller(hub: &Hub) -> Controller {
+    Controller::new(hub, |hub, policy| Box::pin(reconcile(hub, policy)))
+        .named(managers::POLICY)
+        .paced(PACE)
+        .concurrency(1)
+}
+
+async fn reconcile(hub: &Hub, mut own: DRBDReplicationPolicy) -> Result<Requeue, ReconcileError> {
+    // The status only informs.
+    hub.trust_cache();
+    let policies = hub.objects().wake_on(&["/spec/isDefault"]);
+    let all = policies.list("").await?;
+    let mut requests = 0;
+    let mut count = |_| {
+        requests += 1;
+        Ok(())
+    };
+    hub.objects::<ProtectionRequest>()
+        .wake_on(&["/metadata/uid"])
+        .each("", &mut count)
+        .await?;
+    if let Some(status) =
+        policy::statuses(&all, requests, &hub.zone, hub.now()).get(&own.name_any())
+    {
+        policies
+            .patch_status(&mut own.metadata, &own.status, status)
+            .await?;
+    }
+    Ok(Requeue::Change)
+}
