@@ -5,7 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::operation::OperationType;
+use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
 
 /// Protects the namespaces of one application by keeping a standby on the other cluster of a DisasterConfig.

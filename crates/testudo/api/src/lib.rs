@@ -20,6 +20,7 @@ pub mod legacy;
 pub mod meta;
 pub mod names;
 pub mod operation;
+mod operation_type;
 pub mod policy;
 pub mod restore_policy;
 pub mod runtime_config;

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::instance::{StandbyLock, VeleroHooks};
+pub use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
 
 /// Runs one operation, once, on a DisasterInstance or on each member of a DisasterGroup. You can change its options while it
@@ -105,15 +106,6 @@ impl DisasterOperationSpec {
             directive: None,
             drill_config: None,
         }
-    }
-}
-
-string_enum! {
-    /// Type of an operation.
-    pub enum OperationType {
-        Failover = "failover", Reprotect = "reprotect", Undo = "undo", Cancel = "cancel", Reset = "reset",
-        Pause = "pause", Resume = "resume", SyncOnce = "synconce", SyncData = "syncdata", SyncResource = "syncresource",
-        Drill = "drill", DrillCleanup = "drill-cleanup",
     }
 }
 

@@ -6,12 +6,11 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use farshore_lab::scenario::repository;
+use farshore_lab::upgrade::recorded;
 use quote::ToTokens;
 use syn::punctuated::Punctuated;
 use syn::{Attribute, FnArg, ImplItem, Item, Signature, Token, UseTree, Visibility};
-
-use farshore_lab::scenario::repository;
-use farshore_lab::upgrade::recorded;
 
 #[test]
 fn every_public_item_of_the_api_is_kept() {
@@ -100,6 +99,10 @@ impl Module {
     /// Follows a `pub use`. What it takes from a private module or another crate is described under its public path.
     fn export(&self, tree: &UseTree, public: bool, path: &str, lines: &mut BTreeSet<String>) {
         match tree {
+            UseTree::Path(step) if step.ident == "super" => {
+                let root = Self::read(self.folder.parent().unwrap(), "lib");
+                root.export(&step.tree, public, path, lines);
+            }
             UseTree::Path(step) => {
                 let other_crate = || Some((false, Self::root(folder_of(&step.ident)?)));
                 let (open, inner) = (self.submodule(&step.ident.to_string()).or_else(other_crate))
