@@ -56,7 +56,7 @@ fn the_commands_of_the_site_recovery_pages_work_as_they_stand() {
 
 fn planned_failovers(terminal: &Terminal, pages: &mut Reader) {
     let fail_back = "pgctl status --wait; pgctl failback shop --yes --wait; pgctl status --wait";
-    let plan = ["Stop VMs shop/web01, then shop/db01 on cluster east"];
+    let plan = ["Stop VMs shop/web01, then shop/db01 on east"];
     pages.follow("get pz,pg,pr,rgs", &["Protected", "running", "Compliant"]);
     pages.follow("--dry-run=server", &plan);
     pages.follow("pgctl plan", &plan);
