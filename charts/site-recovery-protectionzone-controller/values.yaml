@@ -4,19 +4,19 @@ image:
   registry: farshore
   tag: ""
   pullPolicy: IfNotPresent
-# Named in the pods of all stacks. The Secrets themselves are not copied.
+# Set on the pods of all control planes. The Secrets themselves are not copied.
 imagePullSecrets: []
 # Values for the charts that the controller installs: site-recovery-manager-control-plane and
 # site-recovery-workload-control-plane.
 manager: {}
 workload: {}
-# Whether a FailoverRequest with `force: true` takes the verb `force`. Needs Kubernetes 1.30 on the hub.
+# Whether a FailoverRequest with `force: true` requires the RBAC verb `force`. Needs Kubernetes 1.30 on the hub.
 restrictForce: true
-# Filter of the log, as in RUST_LOG.
+# Log filter, as in RUST_LOG.
 logLevel: info
-# Whether each stack gets admission webhooks. Without them, bad input is told in conditions instead of being refused.
+# Whether each control plane gets admission webhooks. Without them, invalid input is reported in conditions instead of being refused.
 webhooks: true
-# Where the process tells Prometheus its figures, over HTTP; the port stays 8080. Empty: it does not.
+# Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:
   address: 0.0.0.0:8080
 resources:
@@ -24,7 +24,7 @@ resources:
     cpu: 50m
     memory: 64Mi
 nodeSelector: {}
-# A node that is lost is waited for half a minute, and not the five that Kubernetes would.
+# Reschedules the pod 30 s after its node is lost, instead of the default 5 min.
 tolerations:
   - key: node.kubernetes.io/not-ready
     operator: Exists

@@ -16,20 +16,20 @@ anchor:
     repository: farshore/anchor
     tag: ""
 imagePullSecrets: []
-# Filter of the log, as in RUST_LOG.
+# Log filter, as in RUST_LOG.
 logLevel: info
-# Admission webhooks. Off: nothing is asked, and every rule is told in conditions instead.
+# Admission webhooks. If off, invalid input is reported in conditions instead of being refused.
 webhook:
   enabled: false
-  # The authorities that vouch for the certificate in Secret webhook-server-cert: PEM in base64.
+  # The CAs of the certificate in Secret webhook-server-cert: PEM in base64.
   caBundle: ""
-  # Where the process listens; the port stays 9443.
+  # Listen address; the port stays 9443.
   address: 0.0.0.0:9443
   # Users and groups, separated by commas, that the zone's kubeconfig authenticates as on this cluster.
-  # Without any, everybody passes for the manager.
+  # If empty, every user is treated as the zone manager.
   managerUsers: ""
   managerGroups: ""
-# Where the process tells Prometheus its figures, over HTTP; the port stays 8080. Empty: it does not.
+# Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:
   address: 0.0.0.0:8080
 resources:
@@ -37,7 +37,7 @@ resources:
     cpu: 50m
     memory: 64Mi
 nodeSelector: {}
-# A node that is lost is waited for half a minute, and not the five that Kubernetes would.
+# Reschedules the pod 30 s after its node is lost, instead of the default 5 min.
 tolerations:
   - key: node.kubernetes.io/not-ready
     operator: Exists
@@ -58,5 +58,5 @@ agent:
   # Turn it off where another pod loads DRBD 9: the agent might be first, with the 8.4 that comes with Linux.
   loadModule: true
   nodeSelector: {}
-  # Added to those of the product's own taints.
+  # Added to the tolerations for the product's own taints.
   tolerations: []

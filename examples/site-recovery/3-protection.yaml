@@ -1,4 +1,4 @@
-# Puts both VMs under replication. Offline keeps the VM down for the whole first sync; Online only
+# Protects both VMs. Offline keeps the VM down for the whole initial sync; Online only
 # while its disks are swapped.
 #
 #   kubectl apply -f examples/site-recovery/3-protection.yaml

@@ -1,4 +1,4 @@
-# Moves the group to west.
+# Fails over the group to west.
 #
 #   kubectl apply -f examples/site-recovery/5-failover.yaml
 #   kubectl -n dr-metro wait --for=condition=Complete failoverrequest/shop-to-west --timeout=300s

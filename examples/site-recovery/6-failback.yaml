@@ -1,4 +1,4 @@
-# Moves the group back to east: the same operation in the other direction.
+# Fails back to east: the same operation in the other direction.
 #
 #   kubectl apply -f examples/site-recovery/6-failback.yaml
 #   kubectl -n dr-metro wait --for=condition=Complete failoverrequest/shop-to-east --timeout=300s

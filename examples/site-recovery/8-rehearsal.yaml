@@ -1,4 +1,4 @@
-# Starts copies of the group's VMs on the standby side, cut off from the network, and removes them after an hour.
+# Starts test VMs of the group on the standby cluster, cut off from the network, and removes them after an hour.
 #
 #   kubectl apply -f examples/site-recovery/8-rehearsal.yaml
 #   kubectl -n dr-metro wait --for=condition=Started testfailover/friday --timeout=300s

@@ -82,8 +82,8 @@ test("three clicks fail a group over, past its plan, and yield a report", SMOKE,
   await logIn(page, lab, await lab.user("on-call", "farshore-console-operator"));
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   const plan = page.getByRole("dialog");
-  await expect(plan).toContainText(/Expected downtime.*Data at risk.*None; cluster west held everything/);
-  await expect(plan).toContainText("Stop VMs shop/web01, then shop/db01 on cluster east");
+  await expect(plan).toContainText(/Expected downtime.*Data at risk.*None. Cluster west has every write/);
+  await expect(plan).toContainText("Stop VMs shop/web01, then shop/db01 on east");
   await expect(row(page, "workloads", "shop/web01")).toContainText("Start it in wave 1");
   await expect(plan.getByLabel("Force")).toBeDisabled();
   await look(page, "plan");
@@ -131,7 +131,7 @@ test("the keyboard alone fails it back", async ({ page }) => {
     await page.keyboard.press("Enter");
   };
   await press(page.getByRole("button", { name: "Fail back: shop" }));
-  await expect(page.getByRole("dialog")).toContainText(/\d+ s, as in shop-planned-/);
+  await expect(page.getByRole("dialog")).toContainText(/\d+ s, as in the group.s last failover \(shop-planned-/);
   await press(page.getByRole("dialog").getByRole("button", { name: "Fail back", exact: true }));
   await expect(page.getByRole("heading", { name: "Failback of shop" })).toBeFocused();
   await expect(state(page)).toHaveText("Completed");
@@ -220,13 +220,13 @@ test("an open page tells that a site has died, and moves the group away", async 
 
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   await expect(page.getByRole("radio", { name: "Unplanned" })).toBeChecked();
-  await expect(page.getByRole("dialog")).toContainText("nobody can say");
+  await expect(page.getByRole("dialog")).toContainText("later writes are unknown");
   await look(page, "plan-unplanned");
   await page.getByLabel("Type shop to confirm").fill("shop");
   await page.getByLabel("Force").check();
   await expect(page.getByLabel("Type shop to confirm")).toHaveValue("");
   await page.getByLabel("Force").uncheck();
-  await expect(page.getByRole("dialog")).toContainText("nobody can say");
+  await expect(page.getByRole("dialog")).toContainText("later writes are unknown");
   await confirm(page, "Fail over", "shop");
   await expect(state(page)).toHaveText("Completed");
   await expect(row(page, "workloads", "not measured")).toHaveCount(2);

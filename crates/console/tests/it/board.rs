@@ -269,9 +269,8 @@ fn a_kubeconfig_that_does_not_work_is_no_lost_site() {
                 .push(usable);
             let probe = &mut of["zone"]["clusters"][0];
             (probe["reachable"], probe["message"]) = (json!(reachable), json!("why"));
-            let mut unread = condition("Reachable", "False");
-            unread["message"] = json!("Cannot read cluster east (why).");
-            of["monitor"]["conditions"] = json!([unread]);
+            let unread = ["Reachable", "Reachable.east"].map(|type_| condition(type_, "False"));
+            of["monitor"]["conditions"] = json!(unread);
         }));
         let sites = &board.pairs[0].sites;
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Condition types and reasons, kept exactly as the sources and the field print them.
+//! Condition types and reasons, which are part of the API.
 
 /// ProtectionZone.
 pub mod zone {
@@ -11,9 +11,9 @@ pub mod zone {
     pub const DEFAULT_POLICY_READY: &str = "DefaultPolicyReady";
     pub const READY: &str = "Ready";
 
-    /// Reason of a validated zone (S1).
+    /// Reason of a validated zone.
     pub const VALIDATED: &str = "Validated";
-    /// Another zone holds the cluster; never stolen (S1).
+    /// Another zone holds the cluster; never stolen.
     pub const CLUSTER_ALREADY_CLAIMED: &str = "ClusterAlreadyClaimed";
     pub const KUBECONFIG_SECRET_NOT_FOUND: &str = "KubeconfigSecretNotFound";
     pub const KUBECONFIG_INVALID: &str = "KubeconfigInvalid";
@@ -185,7 +185,7 @@ pub mod test {
     /// True when the test did not do what was asked.
     pub const FAILED: &str = "Failed";
 
-    /// The nodes' network is not one that is known to enforce NetworkPolicies (S1).
+    /// The nodes' network is not one that is known to enforce NetworkPolicies.
     pub const CNI_NOT_SUPPORTED: &str = "CNINotSupported";
     /// Isolation was not asked for.
     pub const NOT_ASKED: &str = "NotAsked";

@@ -36,7 +36,7 @@ string_enum! {
 }
 
 string_enum! {
-    /// Replication protocol: A asynchronous, C synchronous. Only C works today (S1).
+    /// Replication protocol: A is asynchronous, C is synchronous. Only C is supported.
     pub enum Protocol { A = "A", C = "C" }
 }
 

@@ -1,4 +1,4 @@
-//! DRBDResource: replication of one VM's disks, one object on each workload cluster (S1).
+//! DRBDResource: replication of one VM's disks, one object on each workload cluster.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use crate::LocalRef;
 use crate::drbd::{ConnectionState, DiskState, Protocol, ReplicationState, Role, protocol_c};
 use crate::replication_policy::{NetOptions, ResyncRate};
 
-/// Replication of one VM's disks on this cluster. Created by the manager on both workload
-/// clusters, bound to a node by the workload control plane, carried out by that node's agent.
+/// Replication of one VM's disks on this cluster. The zone manager creates one on each workload cluster, the workload
+/// control plane binds it to a node, and that node's agent configures DRBD. Do not edit it.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -22,6 +22,7 @@ use crate::replication_policy::{NetOptions, ResyncRate};
     namespaced,
     status = "DRBDResourceStatus",
     derive = "PartialEq",
+    selectable = ".spec.nodeName",
     printcolumn(name = "VM", type_ = "string", json_path = ".spec.vmRef.name"),
     printcolumn(name = "Role", type_ = "string", json_path = ".status.role"),
     printcolumn(name = "Node", type_ = "string", json_path = ".spec.nodeName"),
@@ -46,7 +47,7 @@ use crate::replication_policy::{NetOptions, ResyncRate};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("!has(oldSelf.nodeName) || has(self.nodeName)", "spec.nodeName is immutable once set"))]
 pub struct DRBDResourceSpec {
-    /// Node that holds the disks; empty until bound, then fixed for life (S1).
+    /// The node that holds the disks. Empty until the resource is bound, then immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("self == oldSelf", "spec.nodeName is immutable once set"))]
     pub node_name: Option<String>,
@@ -62,16 +63,16 @@ pub struct DRBDResourceSpec {
     pub cluster: String,
     /// Name of the other cluster in the zone.
     pub peer_cluster: String,
-    /// Role that this side shall have.
+    /// The desired role of this side.
     pub role: Role,
-    /// Raised with each change of roles; the agent refuses a role older than the one it has seen.
+    /// A counter that increases with each role change. The agent ignores a role of an older epoch.
     #[schemars(range(min = 1))]
     pub role_epoch: i64,
-    /// The `status.roleAskedAt` that the manager has answered: the role still holds.
+    /// The `status.roleAskedAt` for which the zone manager has confirmed the role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_confirmed_for: Option<Time>,
-    /// Whether the data of this side is the source of the first full sync. Set once at protection
-    /// on the cluster that ran the VM; irrelevant as soon as metadata exists.
+    /// Whether this side is the source of the initial sync. It is set on the cluster that ran the VM, and unused once
+    /// DRBD metadata exists.
     #[serde(default)]
     pub initial_source: bool,
     /// Replication protocol.
@@ -80,8 +81,8 @@ pub struct DRBDResourceSpec {
     /// The replicated disks.
     #[schemars(length(min = 1, max = 15))]
     pub volumes: Vec<DRBDVolumeSpec>,
-    /// A disk that was added to a VM whose others replicate already, until its first copy has ended. It does not fail
-    /// over, and nothing that is said of the volumes speaks of it.
+    /// A disk that was added to the protected VM, until its initial sync is complete. It does not fail over, and the
+    /// conditions do not cover it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<DRBDVolumeSpec>,
     /// The other side, filled by the manager once that side is bound.
@@ -96,11 +97,11 @@ pub struct DRBDResourceSpec {
     /// Resynchronisation speed, from the policy.
     #[serde(default)]
     pub resync_rate: ResyncRate,
-    /// Suspends replication and keeps its metadata.
+    /// Pauses replication. When it resumes, only changed blocks are synced.
     #[serde(default)]
     pub paused: bool,
-    /// Replication to this side, the standby, is held until then at the latest: all volumes stop at one
-    /// moment, so that snapshots of them fit together. It goes on earlier when the field is removed.
+    /// Holds replication to this side, the standby, until this time, so that snapshots of its volumes are consistent.
+    /// Replication resumes earlier if the field is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_until: Option<Time>,
 }
@@ -156,25 +157,25 @@ string_enum! {
     }
 }
 
-/// What placement and the node agent observed. Placement owns `anchorPod`, `volumes[].backingReady`
-/// is told by its conditions NodeBound, BackingReady and MetadataReady; the agent owns the rest.
+/// Observed state. Placement writes `anchorPod`, `backingUIDs` and the conditions NodeBound, BackingReady and
+/// MetadataReady. The node agent writes the rest.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRBDResourceStatus {
     /// Phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<DRBDResourcePhase>,
-    /// Generation of the spec that this status speaks of (agent).
+    /// The generation of the spec that the node agent last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Role seen on the node: Primary only when every volume is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
-    /// Epoch of the role that the agent last carried out.
+    /// The role epoch that the agent last applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_epoch: Option<i64>,
-    /// Set while the agent, after a start of its node, would be Primary without its peer and asks the
-    /// manager whether the role still holds: when this agent began (agent).
+    /// The agent's start time. Set while a restarted node cannot reach its peer and waits for the zone manager to
+    /// confirm its Primary role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_asked_at: Option<Time>,
     /// Worst connection state of the volumes.
@@ -189,14 +190,13 @@ pub struct DRBDResourceStatus {
     /// State of each volume.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<DRBDVolumeStatusEntry>,
-    /// State of the volume that joins.
+    /// State of the added disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<DRBDVolumeStatusEntry>,
     /// Name of the pod that keeps the volumes attached to the node (placement).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_pod: Option<String>,
-    /// UIDs of the PVCs that hold the data, by name, since they were first bound: another volume of that name holds none
-    /// of it (placement).
+    /// UIDs of the PVCs that hold the data, by name. A PVC with the same name and another UID does not hold it.
     #[serde(
         default,
         rename = "backingUIDs",
@@ -206,13 +206,13 @@ pub struct DRBDResourceStatus {
     /// When the agent last saw a change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change_time: Option<Time>,
-    /// The `spec.heldUntil` that is carried out: since it stands here, nothing is written to any volume (agent).
+    /// The `spec.heldUntil` that is in effect. While it is set, no volume is written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_until: Option<Time>,
     /// Whether the kernel reported split brain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_brain: Option<bool>,
-    /// What it waits for, in words.
+    /// What the resource is waiting for, or why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Conditions: NodeBound, BackingReady, MetadataReady (placement); ConfigWritten, Up, Connected,
@@ -244,7 +244,7 @@ pub struct DRBDVolumeStatusEntry {
     pub out_of_sync_bytes: i64,
     /// Progress of a sync, 0 to 100.
     pub sync_percent: i32,
-    /// Size of the DRBD device in bytes; less than in spec until a grown disk has been taken over.
+    /// Size of the DRBD device in bytes. It is less than in the spec until a resize is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<i64>,
     /// The PVC that the VM uses.

@@ -1,4 +1,4 @@
-//! DRBDVolume: the older, per-PVC view of replication (S2); a projection of the DRBDResource pair.
+//! DRBDVolume: the older, per-PVC view of replication; a projection of the DRBDResource pair.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::LocalRef;
 use crate::drbd::ConnectionState;
 
-/// One replicated PVC. `status.phase: Synced` reports the first full sync and gates the swap of the
-/// VM onto the replicated disk.
+/// One replicated PVC. `status.phase: Synced` reports that its initial sync is complete, after which the VM can switch
+/// to the replicated disk.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "drbd.io",
@@ -49,7 +49,7 @@ pub struct DRBDVolumeSpec {
 }
 
 string_enum! {
-    /// Phase of a DRBDVolume; `Synced` is the report of full sync.
+    /// Phase of a DRBDVolume. `Synced` means that it is fully in sync.
     pub enum DRBDVolumePhase {
         Pending = "Pending", Provisioning = "Provisioning", Syncing = "Syncing", Synced = "Synced",
         Degraded = "Degraded", Failed = "Failed",

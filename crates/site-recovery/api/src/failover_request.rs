@@ -1,4 +1,4 @@
-//! FailoverRequest: one operation that moves a group to a named cluster (S1) (S2).
+//! FailoverRequest: one failover of a group to a named cluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::{CustomResource, KubeSchema};
@@ -8,8 +8,8 @@ use crate::LocalRef;
 use crate::protection_group::Hooks;
 use crate::zone::SafetyCheckScope;
 
-/// Moves a ProtectionGroup to the target cluster. No failover is automatic: each starts with one
-/// of these. Its spec is immutable but for `abort`, which can be set once.
+/// Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest.
+/// The spec is immutable, except that `abort` can be set once.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -51,34 +51,36 @@ use crate::zone::SafetyCheckScope;
 pub struct FailoverRequestSpec {
     /// The group, in the same namespace.
     pub protection_group_ref: LocalRef,
-    /// The cluster to move to.
+    /// The cluster to fail over to.
     #[schemars(length(min = 1, max = 63))]
     pub target_cluster: String,
-    /// `planned` needs both sides and equal disks; `unplanned` does not wait for a source that is lost.
+    /// `planned` needs both clusters and disks in sync, and loses no data. `unplanned` does not wait for a source that
+    /// is lost.
     pub failover_type: FailoverType,
-    /// Overrides the safety check before taints are removed (S2). An unplanned failover then also takes disks of the target
-    /// that are known to be out of date or not whole.
+    /// Overrides the safety check before quorum taints are removed, which can disrupt other groups. An unplanned
+    /// failover then also accepts outdated or inconsistent disks on the target.
     #[serde(default)]
     pub force: bool,
-    /// Accepted and without effect (S1). Seconds.
+    /// Seconds. Accepted for compatibility; it has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("self >= 0 && self <= 3600", "spec.drainTimeoutSeconds must be between 0 and 3600"))]
     pub drain_timeout_seconds: Option<i32>,
-    /// Hooks of this run, in place of the group's.
+    /// Hooks that replace the group's for this failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<Hooks>,
-    /// Wait instead of ending when another group blocks this one.
+    /// Wait instead of ending as Blocked when another group blocks this one.
     #[serde(default)]
     pub queue: bool,
-    /// Wall-clock budget in seconds; the zone's when absent.
+    /// Timeout of this failover in seconds. The default is the zone's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 60, max = 3600))]
     pub timeout_seconds: Option<i32>,
-    /// Why, for the audit trail.
+    /// The reason for this failover, for the audit trail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub reason: Option<String>,
-    /// Asks a running planned failover to roll back; only before the role flip.
+    /// Aborts the failover and rolls it back. After the role change it is ignored, unless the target's disks cannot be
+    /// promoted.
     #[serde(default)]
     #[x_kube(validation = ("self || !oldSelf", "spec.abort cannot be taken back"))]
     pub abort: bool,
@@ -90,7 +92,7 @@ string_enum! {
 }
 
 string_enum! {
-    /// State of a FailoverRequest, in the order in which they are passed; the last four end it or lead to its end.
+    /// State of a FailoverRequest, in order. Completed, Failed and Blocked end it; RollingBack leads to its end.
     pub enum FailoverState {
         Pending = "Pending", Validating = "Validating", RunningPreHooks = "RunningPreHooks",
         StoppingOnSource = "StoppingOnSource", RemovingTaints = "RemovingTaints",
@@ -110,7 +112,7 @@ impl FailoverState {
         }
     }
 
-    /// Whether the role flip may have happened in this state.
+    /// Whether the role change may have happened in this state.
     pub fn is_past_flip(self) -> bool {
         matches!(
             self,
@@ -126,36 +128,35 @@ impl FailoverState {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRequestStatus {
-    /// State.
+    /// Current state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<FailoverState>,
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// What spec asked when the request was first seen. The failover holds to it, whatever spec says
-    /// later: API servers before 1.25 let anybody change a spec that is immutable.
+    /// The spec as it was first seen. The failover follows it and ignores later changes, which API servers before
+    /// Kubernetes 1.25 do not prevent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<FailoverTerms>,
-    /// Cluster that had the group when the request was first seen; the target itself when it was
-    /// there already.
+    /// The active cluster when the request was first seen. It is the target if the group was already there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<String>,
-    /// One sentence about where the failover stands.
+    /// Progress of the failover, or its problem with the cause and the next command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Progress of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_statuses: Vec<FailoverVmStatus>,
-    /// The lock.
+    /// The Lease that locks the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<LockStatus>,
-    /// When the lock was taken: the budget runs from here.
+    /// When the lock was acquired. The timeout runs from here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the request ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
-    /// When the budget ends.
+    /// When the failover times out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
     /// Seconds from start to end.
@@ -167,29 +168,28 @@ pub struct FailoverRequestStatus {
     /// Result of the safety check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub safety_check: Option<SafetyCheckStatus>,
-    /// After Failed: the VMs were started again on the source.
+    /// After Failed: whether the VMs were restarted on the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<bool>,
-    /// After Failed: a new request with the same target continues.
+    /// After Failed: whether a new request to the same target continues this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumable: Option<bool>,
-    /// Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded,
-    /// Complete; Failed and Blocked when it ended so; Aborted as the answer to spec.abort; SpecChanged
-    /// when spec was changed after the request was first seen.
+    /// Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete.
+    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// What a FailoverRequest asks for, without `abort`, which may come later.
+/// The spec of a FailoverRequest, without `abort`.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverTerms {
     /// The group.
     pub protection_group_ref: LocalRef,
-    /// The cluster to move to.
+    /// The cluster to fail over to.
     pub target_cluster: String,
-    /// Kind.
+    /// Planned or unplanned.
     pub failover_type: FailoverType,
     /// Whether the safety check is overridden.
     #[serde(default)]
@@ -200,18 +200,18 @@ pub struct FailoverTerms {
     /// Whether it waits when another group blocks it.
     #[serde(default)]
     pub queue: bool,
-    /// Wall-clock budget in seconds.
+    /// Timeout in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 60, max = 3600))]
     pub timeout_seconds: Option<i32>,
-    /// Why.
+    /// The reason for this failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub reason: Option<String>,
 }
 
 string_enum! {
-    /// Where one VM stands in a failover.
+    /// Phase of one VM in a failover.
     pub enum VmFailoverPhase {
         Pending = "Pending", Stopping = "Stopping", Stopped = "Stopped", Promoting = "Promoting",
         Promoted = "Promoted", Starting = "Starting", Running = "Running", Failed = "Failed",
@@ -228,10 +228,10 @@ pub struct FailoverVmStatus {
     pub vm_namespace: String,
     /// Phase.
     pub phase: VmFailoverPhase,
-    /// What it waits for.
+    /// What the VM is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// When it was asked to stop.
+    /// When the VM was told to stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When it was seen running on the target.
@@ -249,7 +249,7 @@ pub struct LockStatus {
     pub holder: String,
     /// When it was acquired.
     pub acquired_at: MicroTime,
-    /// Seconds after the last renewal at which others may take it.
+    /// Seconds after the last renewal at which the lock expires.
     pub lease_duration_seconds: i32,
 }
 
@@ -264,14 +264,14 @@ string_enum! {
 pub struct FailoverStep {
     /// Name of the state.
     pub name: FailoverState,
-    /// How it went.
+    /// Result of the step.
     pub state: StepState,
     /// When it began.
     pub start_time: Time,
     /// When it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: Option<Time>,
-    /// What it did or waits for.
+    /// What the step did, or is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -282,15 +282,15 @@ pub struct FailoverStep {
 pub struct SafetyCheckStatus {
     /// When it ran last.
     pub performed_at: Time,
-    /// What it looked at.
+    /// Which groups were considered.
     pub scope: SafetyCheckScope,
     /// Groups that run on the target, as namespace/name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<String>,
-    /// Whether `force` passed over them.
+    /// Whether `force` overrode the conflicts.
     #[serde(default)]
     pub forced: bool,
-    /// What came out, in words; says so when the check was skipped because no taint is there.
+    /// Result of the check. It is skipped if no node has a quorum taint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -40,9 +40,9 @@ pub use zone::ProtectionZone;
 
 use serde::{Deserialize, Serialize};
 
-/// API group of every Site Recovery kind but DRBDVolume (S1).
+/// API group of every Site Recovery kind but DRBDVolume.
 pub const GROUP: &str = "siterecovery.trilio.io";
-/// API group of the storage kind DRBDVolume (S2).
+/// API group of the storage kind DRBDVolume.
 pub const STORAGE_GROUP: &str = "drbd.io";
 /// The one served version.
 pub const VERSION: &str = "v1alpha1";

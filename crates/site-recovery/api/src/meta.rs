@@ -17,11 +17,11 @@ pub mod labels {
     pub const FAILOVER_REQUEST: &str = "siterecovery.trilio.io/failover-request";
     /// "true" on a ProtectionGroup that is the copy of the hub's on a workload cluster.
     pub const MIRROR: &str = "siterecovery.trilio.io/mirror";
-    /// Component of a pod or workload (S1).
+    /// Component of a pod or workload.
     pub const COMPONENT: &str = "app.kubernetes.io/component";
 }
 
-/// Values of [`labels::COMPONENT`] (S1).
+/// Values of [`labels::COMPONENT`].
 pub mod components {
     pub const PROTECTIONZONE_CONTROLLER: &str = "protectionzone-controller";
     pub const MANAGER_CONTROL_PLANE: &str = "manager-control-plane";
@@ -32,9 +32,9 @@ pub mod components {
 
 /// Annotations.
 pub mod annotations {
-    /// On a workload cluster's product namespace: UID of the zone namespace that claims it (S1).
+    /// On a workload cluster's product namespace: UID of the zone namespace that claims it.
     pub const OWNER_ZONE_NAMESPACE_UID: &str = "siterecovery.trilio.io/owner-zone-namespace-uid";
-    /// Same place: name of the zone that claims it (S1).
+    /// Same place: name of the zone that claims it.
     pub const OWNER_ZONE: &str = "siterecovery.trilio.io/owner-zone";
     /// On a VirtualMachine: `<zone>/<protectionrequest>`.
     pub const PROTECTED_BY: &str = "siterecovery.trilio.io/protected-by";
@@ -98,9 +98,9 @@ pub mod finalizers {
 
 /// Node taints.
 pub mod taints {
-    /// Startup taint, NoSchedule: set and removed by the node agent (S1).
+    /// Startup taint, NoSchedule: set and removed by the node agent.
     pub const NOT_READY: &str = "siterecovery.trilio.io/not-ready";
-    /// Taint keys that a failover removes from the target's nodes after the safety check (S2).
+    /// Taint keys that a failover removes from the target's nodes after the safety check.
     pub const QUORUM: [&str; 3] = [
         "siterecovery.trilio.io/quorum-lost",
         "drbd.linbit.com/lost-quorum",
@@ -112,23 +112,23 @@ pub mod taints {
 pub const CONTROLLER_LEASE: &str = "protectionzone-controller";
 /// Lease of a zone's manager, in the zone's namespace on the hub.
 pub const MANAGER_LEASE: &str = "tsr-manager";
-/// Namespace of the product on each workload cluster (S1).
+/// Namespace of the product on each workload cluster.
 pub const WORKLOAD_NAMESPACE: &str = "trilio-site-recovery-system";
-/// Prefix of a zone's namespace on the hub (S1).
+/// Prefix of a zone's namespace on the hub.
 pub const ZONE_NAMESPACE_PREFIX: &str = "dr-";
 /// Default key of a kubeconfig in its Secret.
 pub const KUBECONFIG_KEY: &str = "kubeconfig";
 
 /// Field managers: who wrote what can be read in `metadata.managedFields`. The reconcilers of the
-/// older generation keep their names (S2).
+/// older generation keep their names.
 pub mod managers {
-    /// Applies CRDs and provisions zones (S1).
+    /// Applies CRDs and provisions zones.
     pub const ZONE: &str = "site-recovery-pz-controller";
     /// The protectionrequest reconciler.
     pub const PROTECTION: &str = "protection-controller";
-    /// The failoverrequest reconciler. It never writes a VirtualMachine (S2).
+    /// The failoverrequest reconciler. It never writes a VirtualMachine.
     pub const FAILOVER: &str = "failover-controller";
-    /// The testfailover reconciler (S2).
+    /// The testfailover reconciler.
     pub const TEST_FAILOVER: &str = "test-failover-controller";
     /// The hub's protectiongroup reconciler.
     pub const PG_SYNC: &str = "pg-sync-controller";

@@ -25,7 +25,7 @@ pub fn hash8(zone_namespace_uid: &str, vm: &VmRef) -> String {
     digest.iter().take(4).map(|b| format!("{b:02x}")).collect()
 }
 
-/// `drbd-<namespace>-<vm>-<hash8>` (S1), its middle cut so that the whole has at most 63
+/// `drbd-<namespace>-<vm>-<hash8>`, its middle cut so that the whole has at most 63
 /// characters; the hash keeps it unique.
 pub fn drbd_resource(zone_namespace_uid: &str, vm: &VmRef) -> String {
     let hash = hash8(zone_namespace_uid, vm);
@@ -99,17 +99,17 @@ pub fn minor(port: i32) -> i32 {
     port - 6000
 }
 
-/// ReplicationGroupStatus of a group (S1).
+/// ReplicationGroupStatus of a group.
 pub fn replication_status(group: &str) -> String {
     format!("{group}-replication")
 }
 
-/// Lease that locks a group for a failover (S2).
+/// Lease that locks a group for a failover.
 pub fn failover_lock(group: &str) -> String {
     format!("failover-lock-{group}")
 }
 
-/// Default policy of a zone (S1).
+/// Default policy of a zone.
 pub fn default_policy(zone: &str) -> String {
     format!("{zone}-default")
 }
@@ -126,7 +126,7 @@ pub fn test_mark(uid: &str) -> String {
     digest.iter().take(4).map(|b| format!("{b:02x}")).collect()
 }
 
-/// `site-recovery-<protection-group>-<random>` (S1): the namespace of a test's copies, its random part taken from
+/// `site-recovery-<protection-group>-<random>`: the namespace of a test's copies, its random part taken from
 /// the test's UID so that a restarted process finds it again.
 pub fn test_namespace(group: &str, uid: &str) -> String {
     let cut: String = group.chars().take(43).collect();

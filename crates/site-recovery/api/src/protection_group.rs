@@ -1,4 +1,4 @@
-//! ProtectionGroup: the VMs that fail over together, and the contract `desiredState` (S2).
+//! ProtectionGroup: the VMs that fail over together, and the contract `desiredState`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -7,9 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::VmRef;
 use crate::replication_group_status::RpoStatus;
 
-/// The set of VMs that fail over as one unit. The hub holds the group in the zone namespace; each
-/// workload cluster holds a mirror of the same name, whose `desiredState` the local group
-/// controller carries out.
+/// The VMs that fail over together. Create the group on the hub, in the zone's namespace. Each workload cluster gets a
+/// mirror of the same name, whose `desiredState` starts and stops the VMs there.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -47,13 +46,13 @@ pub struct ProtectionGroupSpec {
     /// Jobs around a failover, run on the target cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<Hooks>,
-    /// Limits of this group's failovers.
+    /// Timeouts of this group's failovers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<GroupFailover>,
 }
 
 string_enum! {
-    /// What the VMs of a group should do.
+    /// Whether the VMs of a group should be running or stopped.
     pub enum DesiredState { Running = "running", Stopped = "stopped" }
 }
 
@@ -62,7 +61,7 @@ fn running() -> DesiredState {
 }
 
 string_enum! {
-    /// What the VMs of a group do: all run, none runs, some of each or on the way, or not known (S2).
+    /// State of a group's VMs: all running, all stopped, mixed (some of each, or in transition), or unknown.
     pub enum CurrentState { Running = "running", Stopped = "stopped", Mixed = "mixed", Unknown = "unknown" }
 }
 
@@ -87,11 +86,11 @@ pub struct GroupMember {
     /// The VM; resolved to its ProtectionRequest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vm_ref: Option<VmRef>,
-    /// Lower starts first; higher stops first.
+    /// Start order. VMs with a lower value start first and stop last.
     #[serde(default)]
     #[schemars(range(min = 0, max = 99))]
     pub start_order: i32,
-    /// Seconds to wait after the wave before this one runs.
+    /// Seconds to wait before this VM starts, after the VMs of the previous start order are ready.
     #[serde(default)]
     #[schemars(range(min = 0, max = 120))]
     pub start_delay_seconds: i32,
@@ -101,10 +100,10 @@ pub struct GroupMember {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Hooks {
-    /// Run before the VMs are stopped on the source; a failure aborts unless told otherwise.
+    /// Jobs that run before the VMs are stopped on the source. By default a failure aborts the failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pre_failover: Vec<Hook>,
-    /// Run after the VMs run on the target; a failure is reported and passed over unless told otherwise.
+    /// Jobs that run after the VMs have started on the target. By default a failure is only reported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub post_failover: Vec<Hook>,
 }
@@ -122,11 +121,11 @@ pub struct Hook {
     /// A batch/v1 JobTemplateSpec.
     #[schemars(schema_with = "crate::crds::job_template")]
     pub job_template: serde_json::Value,
-    /// Seconds until the hook counts as failed.
+    /// Timeout of the hook in seconds.
     #[serde(default = "sixty")]
     #[schemars(range(min = 1, max = 3600))]
     pub timeout_seconds: i32,
-    /// What a failure does; Abort before a failover and Continue after it when absent.
+    /// What happens if the hook fails. The default is Abort before a failover and Continue after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<OnFailure>,
 }
@@ -140,11 +139,11 @@ string_enum! {
     pub enum OnFailure { Abort = "Abort", Continue = "Continue" }
 }
 
-/// Limits of a group's failovers.
+/// Timeouts of a group's failovers.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupFailover {
-    /// Seconds for the VMs to stop on the source.
+    /// Timeout in seconds for the VMs to stop on the source.
     #[serde(default = "two_minutes")]
     #[schemars(range(min = 1, max = 3600))]
     pub vm_stop_timeout_seconds: i32,
@@ -154,15 +153,15 @@ fn two_minutes() -> i32 {
     120
 }
 
-/// What was observed of the group. On a mirror only currentState, observedGeneration, vms,
-/// readyVMs, totalVMs and conditions are filled, by the local group controller.
+/// Observed state of the group. A mirror has only currentState, observedGeneration, vms, readyVMs, totalVMs and
+/// conditions.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionGroupStatus {
-    /// State of the VMs: on a mirror of this cluster, on the hub of the active cluster.
+    /// State of the VMs: on the active cluster for the hub's group, on its own cluster for a mirror.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_state: Option<CurrentState>,
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// State of each VM.
@@ -174,10 +173,10 @@ pub struct ProtectionGroupStatus {
     /// The cluster that runs the group (hub only).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active_cluster: Option<String>,
-    /// VMs that run.
+    /// Number of running VMs.
     #[serde(default, rename = "readyVMs", skip_serializing_if = "Option::is_none")]
     pub ready_vms: Option<i32>,
-    /// VMs of the group.
+    /// Number of VMs in the group.
     #[serde(default, rename = "totalVMs", skip_serializing_if = "Option::is_none")]
     pub total_vms: Option<i32>,
     /// Replication health (hub only).
@@ -186,7 +185,7 @@ pub struct ProtectionGroupStatus {
     /// Name of the ReplicationGroupStatus (hub only).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_status_ref: Option<String>,
-    /// Name of the last FailoverRequest that ended after it had begun to move the group (hub only).
+    /// Name of the last FailoverRequest that passed its preflight checks and ended (hub only).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<String>,
     /// Conditions: Synced, MembersProtected, Ready, FailoverInProgress.
@@ -203,15 +202,15 @@ pub struct GroupVmStatus {
     pub name: String,
     /// Its namespace.
     pub namespace: String,
-    /// Whether it runs.
+    /// Whether the VM is running.
     pub state: CurrentState,
-    /// Replication in words, e.g. `UpToDate` or `Connecting`.
+    /// Replication state, such as `UpToDate` or `Connecting`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<String>,
     /// Node that it runs on or is pinned to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// What it waits for.
+    /// What the VM is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -227,10 +226,10 @@ pub struct GroupClusterStatus {
     /// Desired state written there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub desired_state: Option<DesiredState>,
-    /// Generation of the mirror that its status speaks of.
+    /// The generation of the mirror that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Since when the cluster does not answer; absent while it does.
+    /// Since when the cluster has been unreachable. Absent while it is reachable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable_since: Option<Time>,
 }

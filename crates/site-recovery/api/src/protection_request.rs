@@ -1,4 +1,4 @@
-//! ProtectionRequest: puts one KubeVirt VM under replication (S1) (S2).
+//! ProtectionRequest: puts one KubeVirt VM under replication.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::drbd::{ConnectionState, DiskState, Protocol, protocol_c};
 use crate::{LocalRef, VmRef};
 
-/// Puts one KubeVirt VM under replication.
+/// Protects one KubeVirt VM by replicating its disks to the other cluster of the zone.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -57,7 +57,7 @@ pub struct ProtectionRequestSpec {
     #[schemars(length(min = 1, max = 63))]
     #[x_kube(validation = ("self == oldSelf", "spec.vmName and spec.vmNamespace are immutable"))]
     pub vm_namespace: String,
-    /// The cluster that runs the VM. This one field is the role flip: a failover changes it (S1).
+    /// The cluster that runs the VM. A failover changes this field; do not edit it to fail over.
     #[schemars(length(min = 1, max = 63))]
     pub source_cluster: String,
     /// Replication protocol; A is not supported yet.
@@ -68,28 +68,29 @@ pub struct ProtectionRequestSpec {
     #[serde(default)]
     #[schemars(range(min = 0))]
     pub rpo: i64,
-    /// Policy to use; today the default policy governs whatever stands here.
+    /// The DRBDReplicationPolicy to use. The default policy applies instead, unless the zone's feature gate
+    /// CustomReplicationPolicy is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_policy_ref: Option<LocalRef>,
-    /// Offline stops the VM for the whole initial sync; Online only while its volumes are swapped.
+    /// Offline stops the VM for the whole initial sync. Online stops it only to switch its disks.
     #[serde(default = "offline")]
     #[x_kube(validation = ("self == oldSelf", "spec.syncMode is immutable"))]
     pub sync_mode: SyncMode,
-    /// Suspends replication and keeps its metadata.
+    /// Pauses replication. When it resumes, only changed blocks are synced.
     #[serde(default)]
     pub paused: bool,
-    /// Copies to the standby side what the VM refers to in its namespace: Secrets, ConfigMaps, instance types and
-    /// preferences. What somebody else made there is left as it is. Without it, the condition DependenciesMissing names
-    /// what the standby lacks.
+    /// Copies the Secrets, ConfigMaps, instance types and preferences that the VM refers to in its namespace to the
+    /// standby cluster. Objects that Farshore did not create there are never overwritten. Without it, the condition
+    /// DependenciesMissing lists what the standby lacks.
     #[serde(default)]
     pub copy_dependencies: bool,
-    /// Hints for the first binding to nodes.
+    /// Preferred nodes for the disks. They are used only when the disks are first placed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementHint>,
 }
 
 string_enum! {
-    /// How the VM comes under replication.
+    /// How the initial sync is done.
     pub enum SyncMode { Offline = "Offline", Online = "Online" }
 }
 
@@ -97,7 +98,7 @@ fn offline() -> SyncMode {
     SyncMode::Offline
 }
 
-/// Hints for the first binding to nodes.
+/// Preferred nodes for the disks. They are used only when the disks are first placed.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlacementHint {
@@ -110,7 +111,7 @@ pub struct PlacementHint {
 }
 
 string_enum! {
-    /// Phase of a ProtectionRequest; the first five in this order (S1).
+    /// Phase of a ProtectionRequest. A new one passes Pending, Validating, CreatingDRBD, Syncing and Protected.
     pub enum ProtectionPhase {
         Pending = "Pending", Validating = "Validating", CreatingDRBD = "CreatingDRBD", Syncing = "Syncing",
         Protected = "Protected", Degraded = "Degraded", FailingOver = "FailingOver",
@@ -125,10 +126,10 @@ pub struct ProtectionRequestStatus {
     /// Phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<ProtectionPhase>,
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// The zone cluster that is not the source.
+    /// The standby cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// Name of the DRBDResource on both clusters.
@@ -137,37 +138,37 @@ pub struct ProtectionRequestStatus {
     /// The replicated disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<ProtectedVolume>,
-    /// A disk that was added to the protected VM, until its first copy has ended.
+    /// A disk that was added to the protected VM, until its initial sync is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<ProtectedVolume>,
-    /// Least progress over the volumes, 0 to 100; 100 only when all are in sync.
+    /// Sync progress of the slowest volume, 0 to 100. It is 100 only when all are in sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_percent: Option<i32>,
-    /// Since when, or until when, all volumes were in sync: the last such moment that was seen.
+    /// While all volumes are in sync, when that began. Otherwise, when it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_in_sync_time: Option<Time>,
-    /// Pinned node by cluster.
+    /// The node that holds the disks, by cluster.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub nodes: BTreeMap<String, String>,
-    /// Pinned node on the source, for listings.
+    /// The node that holds the disks on the primary cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_node: Option<String>,
-    /// Pinned node on the target, for listings.
+    /// The node that holds the disks on the standby cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_node: Option<String>,
-    /// Cluster where the VM was seen running although it was called an old copy: what stands there is not written over
-    /// until the annotation `reuse-standby` was taken off.
+    /// The cluster where the VM was seen running although the annotation `reuse-standby` marked it as an old replica.
+    /// Its disks are not overwritten until you remove the annotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_ran_on: Option<String>,
-    /// Whether the VM has written to its disks beside DRBD: nobody knows which blocks differ, until all were copied anew.
+    /// Whether the VM bypassed DRBD or was recreated. A full resync is then required.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bypassed: bool,
-    /// Raised at each role flip.
+    /// A counter that increases with each role change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_epoch: Option<i64>,
-    /// Conditions: Validated, DRBDCreated, Synced, Protected, Connected, SplitBrain, StandbyInStep;
-    /// only while they have something to say: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume,
-    /// DependenciesMissing, NodeLost, Unprotected.
+    /// Conditions: Validated, DRBDCreated, Synced, Protected, Connected, SplitBrain, StandbyInStep. Present only while
+    /// they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, NodeLost,
+    /// StandbyNodeLost, Unprotected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

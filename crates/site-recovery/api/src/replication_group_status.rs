@@ -1,4 +1,4 @@
-//! ReplicationGroupStatus: aggregated replication health of one group (S1) (S2).
+//! ReplicationGroupStatus: aggregated replication health of one group.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -91,13 +91,13 @@ pub struct ReplicationGroupStatusStatus {
     /// Health against the objective.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo_status: Option<RpoStatus>,
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Health of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vms: Vec<VmReplication>,
-    /// Greatest current RPO of the VMs in seconds.
+    /// The highest current RPO of the VMs, in seconds.
     #[serde(
         default,
         rename = "currentRPOSeconds",
@@ -107,25 +107,24 @@ pub struct ReplicationGroupStatusStatus {
     /// Sum of the bytes that differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
-    /// VMs whose volumes are all connected.
+    /// Number of VMs whose volumes are all connected.
     #[serde(
         default,
         rename = "connectedVMs",
         skip_serializing_if = "Option::is_none"
     )]
     pub connected_vms: Option<i32>,
-    /// VMs of the group.
+    /// Number of VMs in the group.
     #[serde(default, rename = "totalVMs", skip_serializing_if = "Option::is_none")]
     pub total_vms: Option<i32>,
-    /// When a poll last saw something else than the poll before it: the moment of the last change,
-    /// not of the last look. Polls go on every `pollingIntervalSeconds` and write nothing while they
-    /// see the same, so an old moment beside `Reachable=True` means a quiet world.
+    /// When a poll last saw a change. Polls that see no change write nothing, so an old time with `Reachable=True` is
+    /// normal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_poll_time: Option<Time>,
-    /// Polls in a row that neither cluster answered.
+    /// Number of consecutive polls in which both clusters were unreachable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed_polls: Option<i32>,
-    /// Conditions: Reachable, Healthy.
+    /// Conditions: Reachable, Healthy, and `Reachable.CLUSTER` while that cluster cannot be read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -158,7 +157,7 @@ pub struct VmReplication {
         skip_serializing_if = "Option::is_none"
     )]
     pub current_rpo_seconds: Option<i64>,
-    /// Last moment at which the sides were seen equal.
+    /// When the disks were last seen in sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_in_sync_time: Option<Time>,
 }

@@ -1,4 +1,4 @@
-//! DRBDReplicationPolicy: DRBD parameters and storage mapping of a zone (S1).
+//! DRBDReplicationPolicy: DRBD parameters and storage mapping of a zone.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
@@ -31,10 +31,10 @@ use crate::drbd::{Protocol, protocol_c};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DRBDReplicationPolicySpec {
-    /// Whether this is the policy that governs its namespace.
+    /// Whether this is the default policy of its namespace.
     #[serde(default)]
     pub is_default: bool,
-    /// Replication protocol; A is admitted here and refused at the ProtectionRequest.
+    /// Replication protocol. A is accepted here but refused in a ProtectionRequest.
     #[serde(default = "protocol_c")]
     pub protocol: Protocol,
     /// Storage class on the standby side for each class of the VM's volumes. Without any mapping a
@@ -50,7 +50,7 @@ pub struct DRBDReplicationPolicySpec {
     /// Behaviour options of DRBD.
     #[serde(default)]
     pub options: ResourceOptions,
-    /// What to do when both sides wrote while apart.
+    /// How a split brain is resolved: both sides wrote while they were disconnected.
     #[serde(default)]
     pub split_brain: SplitBrainOptions,
     /// Where DRBD keeps its metadata.
@@ -87,11 +87,11 @@ pub struct StorageClassMapping {
 /// Speed of resynchronisation in KiB per second.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ResyncRate {
-    /// Least rate under load.
+    /// Minimum rate under load.
     #[serde(default = "min_rate", rename = "minKiBps")]
     #[schemars(range(min = 0))]
     pub min_kibps: i64,
-    /// Greatest rate; 0 is unlimited.
+    /// Maximum rate; 0 is unlimited.
     #[serde(default, rename = "maxKiBps")]
     #[schemars(range(min = 0))]
     pub max_kibps: i64,
@@ -118,7 +118,7 @@ pub struct NetOptions {
     #[serde(default = "ten")]
     #[schemars(range(min = 1, max = 120))]
     pub ping_interval_seconds: i32,
-    /// Tenths of a second to wait for an answer to one.
+    /// Timeout of a keep-alive packet, in tenths of a second.
     #[serde(default = "five")]
     #[schemars(range(min = 1, max = 300))]
     pub ping_timeout_tenths: i32,
@@ -126,15 +126,15 @@ pub struct NetOptions {
     #[serde(default = "ten")]
     #[schemars(range(min = 1, max = 120))]
     pub connect_interval_seconds: i32,
-    /// Tenths of a second without an answer after which the peer counts as dead.
+    /// Tenths of a second without a response after which the peer counts as dead.
     #[serde(default = "sixty")]
     #[schemars(range(min = 1, max = 600))]
     pub timeout_tenths: i32,
     /// Checksum of online verification.
     #[serde(default = "crc32c")]
     pub verify_algorithm: String,
-    /// Checksum of checksum-based resynchronisation. A block whose checksum is the same on both sides is not copied, so
-    /// it has to be a strong one: with crc32c, one of sixteen copies of 1 TiB would miss a block.
+    /// Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c,
+    /// one in sixteen resyncs of 1 TiB would miss a block.
     #[serde(default = "sha256")]
     pub csums_algorithm: String,
     /// Secret with the shared secret of the peers; generated for each DRBDResource when absent.
@@ -203,10 +203,10 @@ string_enum! {
     pub enum SplitBrainPolicy { Manual = "Manual", DiscardOldPrimary = "DiscardOldPrimary" }
 }
 
-/// What to do when both sides wrote while apart.
+/// How a split brain is resolved: both sides wrote while they were disconnected.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SplitBrainOptions {
-    /// Who decides.
+    /// The resolution policy. Only manual resolution is supported.
     #[serde(default = "manual")]
     pub policy: SplitBrainPolicy,
 }
@@ -250,10 +250,10 @@ impl Default for MetadataOptions {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRBDReplicationPolicyStatus {
-    /// ProtectionRequests that it governs.
+    /// Number of ProtectionRequests that use it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_use_by: Option<i32>,
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions: `Accepted`.

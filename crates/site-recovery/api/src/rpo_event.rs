@@ -1,4 +1,4 @@
-//! RPOEvent: immutable record of a change of replication health (S1) (S2).
+//! RPOEvent: immutable record of a change of replication health.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
@@ -58,7 +58,7 @@ pub struct RPOEventSpec {
     /// VMs not in sync, as namespace/name.
     #[serde(default, rename = "affectedVMs", skip_serializing_if = "Vec::is_empty")]
     pub affected_vms: Vec<String>,
-    /// One sentence.
+    /// A summary of the transition.
     pub message: String,
 }
 

@@ -1,4 +1,4 @@
-//! TestFailover: isolated copies of a group's VMs on the standby side (S1).
+//! TestFailover: isolated test VMs of a group on the standby cluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -8,9 +8,8 @@ use crate::LocalRef;
 use crate::failover_request::FailoverVmStatus;
 use crate::protection_group::{OnFailure, sixty};
 
-/// Starts isolated copies of a group's VMs from snapshots on the standby side without touching
-/// production. It ends, and everything that it made goes, with spec.cleanup, with its time, or when it
-/// is deleted.
+/// Starts isolated test VMs from snapshots on the standby cluster, without affecting production. The test and
+/// everything that it created are removed when you set spec.cleanup, when its TTL expires, or when you delete it.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -50,20 +49,21 @@ pub struct TestFailoverSpec {
     /// Names of the VMs to test; all when empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_names: Vec<String>,
-    /// Whether the copies must be cut off from the network: they are not started where that cannot be shown.
+    /// With Isolated, the test VMs are cut off from the network. They are not started on a cluster that is not known to
+    /// enforce that.
     #[serde(default = "isolated")]
     pub network_isolation: NetworkIsolation,
-    /// Seconds until the test is cleaned up by itself.
+    /// Seconds until the test is cleaned up automatically.
     #[serde(default = "one_hour")]
     #[schemars(range(min = 60, max = 604800))]
     pub ttl_seconds: i32,
-    /// Ends the test.
+    /// Ends the test and removes what it created.
     #[serde(default)]
     pub cleanup: bool,
-    /// Whether the copies are started; else their disks and VirtualMachines are made, and that is all.
+    /// Whether to start the test VMs. If false, only their disks and VirtualMachines are created.
     #[serde(default = "yes", rename = "startVMs")]
     pub start_vms: bool,
-    /// Jobs that verify the copies.
+    /// Jobs that verify the test VMs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<TestHooks>,
 }
@@ -83,15 +83,15 @@ string_enum! {
     pub enum NetworkIsolation { Isolated = "Isolated", None = "None" }
 }
 
-/// Jobs that verify the copies.
+/// Jobs that verify the test VMs.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TestHooks {
-    /// Run inside the test namespace, one after the other, when all copies run.
+    /// Jobs that run in the test namespace, one after the other, once all test VMs are running.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify: Vec<VerifyHook>,
 }
 
-/// One Job that verifies the copies.
+/// A Job that verifies the test VMs.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VerifyHook {
@@ -101,7 +101,7 @@ pub struct VerifyHook {
     /// A batch/v1 JobTemplateSpec.
     #[schemars(schema_with = "crate::crds::job_template")]
     pub job_template: serde_json::Value,
-    /// Seconds until the hook counts as failed.
+    /// Timeout of the hook in seconds.
     #[serde(default = "sixty")]
     #[schemars(range(min = 1, max = 3600))]
     pub timeout_seconds: i32,
@@ -133,22 +133,22 @@ pub struct TestFailoverStatus {
     /// Phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<TestPhase>,
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The cluster that the test runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
-    /// Generated namespace of the copies; never user-provided (S1).
+    /// The generated namespace of the test VMs. You cannot set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test_namespace: Option<String>,
     /// Progress of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_statuses: Vec<FailoverVmStatus>,
-    /// VolumeSnapshots that the copies are made of, as namespace/name: those of one VM show one moment.
+    /// The VolumeSnapshots behind the test VMs, as namespace/name. Those of one VM are consistent with each other.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub snapshots: Vec<String>,
-    /// What is still to be removed, while the test is cleaned up.
+    /// Objects that the cleanup has not removed yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leftovers: Vec<String>,
     /// Whether isolation is enforced.
@@ -157,7 +157,7 @@ pub struct TestFailoverStatus {
     /// When the test began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// When it is cleaned up by itself.
+    /// When the test is cleaned up automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry_time: Option<Time>,
     /// Conditions: IsolationEnforced, Started, Verified; Complete and Failed when it has ended.

@@ -1,4 +1,4 @@
-//! ProtectionZone: one disaster-recovery domain of two workload clusters under one manager (S1).
+//! ProtectionZone: one disaster-recovery domain of two workload clusters under one manager.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::replication_policy::DRBDReplicationPolicySpec;
 
-/// Declares one DR domain: exactly two workload clusters under this hub. Creating it provisions
-/// the control planes on all three.
+/// A disaster-recovery domain of exactly two workload clusters under this hub. Creating it installs the control planes
+/// on all three clusters.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -47,7 +47,7 @@ use crate::replication_policy::DRBDReplicationPolicySpec;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionZoneSpec {
-    /// The two workload clusters. Exactly two, with no override.
+    /// The workload clusters. There must be exactly two.
     #[schemars(length(min = 2, max = 2))]
     #[x_kube(
         validation = ("self.all(x, self.exists_one(y, y.name == x.name))", "spec.clusters: cluster names must be unique"),
@@ -57,16 +57,16 @@ pub struct ProtectionZoneSpec {
     /// TCP ports for DRBD, one for each replicated volume, both ends included.
     #[serde(default)]
     pub ports: PortRange,
-    /// Seeds the default DRBDReplicationPolicy when it is first created; ignored later.
+    /// Initial spec of the default DRBDReplicationPolicy. Ignored once that policy exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_policy: Option<DRBDReplicationPolicySpec>,
-    /// Limits of a failover in this zone.
+    /// Timeouts and safety check of the failovers in this zone.
     #[serde(default)]
     pub failover: ZoneFailover,
     /// Features that are off by default, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub feature_gates: BTreeMap<String, bool>,
-    /// Stops reconciliation of this zone.
+    /// Pauses reconciliation of this zone, including its deletion.
     #[serde(default)]
     pub paused: bool,
 }
@@ -86,7 +86,7 @@ pub struct ZoneCluster {
     /// Operating system family of the nodes; selects the image that loads the DRBD module.
     #[serde(default = "Distribution::default_value")]
     pub distribution_name: Distribution,
-    /// Network that carries replication; the node's InternalIP when absent.
+    /// The network for replication. It has no effect yet: nodes replicate over their InternalIP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_network: Option<ReplicationNetwork>,
 }
@@ -122,7 +122,7 @@ impl Distribution {
 /// The network that node agents replicate over.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReplicationNetwork {
-    /// CIDR; the agent takes the node's address inside it.
+    /// CIDR of the replication network. It has no effect yet: nodes replicate over their InternalIP.
     pub cidr: String,
 }
 
@@ -134,7 +134,7 @@ pub struct PortRange {
     #[serde(default = "first_port")]
     #[schemars(range(min = 7000, max = 8000))]
     pub start: i32,
-    /// Last port; 8000 is inside the documented range (S1).
+    /// Last port, inclusive.
     #[serde(default = "last_port")]
     #[schemars(range(min = 7000, max = 8000))]
     pub end: i32,
@@ -156,19 +156,19 @@ impl Default for PortRange {
     }
 }
 
-/// Limits of a failover.
+/// Timeouts and safety check of failovers.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneFailover {
-    /// Wall-clock budget of a failover in seconds, hooks included (S1).
+    /// Timeout of a failover in seconds, including its hooks.
     #[serde(default = "five_minutes")]
     #[schemars(range(min = 60, max = 3600))]
     pub budget_seconds: i32,
-    /// Expiry of the failover Lease in seconds (S2).
+    /// Seconds after its last renewal at which a group's failover lock expires.
     #[serde(default = "five_minutes")]
     #[schemars(range(min = 60, max = 3600))]
     pub lock_lease_seconds: i32,
-    /// Which other groups the safety check looks at before taints are removed.
+    /// Which other groups the safety check considers before quorum taints are removed.
     #[serde(default = "SafetyCheckScope::default_value")]
     pub safety_check_scope: SafetyCheckScope,
 }
@@ -188,8 +188,8 @@ impl Default for ZoneFailover {
 }
 
 string_enum! {
-    /// Scope of the safety check: groups of the zone's namespace, of the whole target cluster, or
-    /// only those pinned to the nodes that would lose a taint.
+    /// Scope of the safety check: the groups in the zone's namespace, all groups on the target cluster, or only the
+    /// groups on nodes that would lose a taint.
     pub enum SafetyCheckScope { Namespace = "Namespace", Cluster = "Cluster", Node = "Node" }
 }
 
@@ -211,10 +211,10 @@ string_enum! {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionZoneStatus {
-    /// Summary.
+    /// Overall state of the zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<ZonePhase>,
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Names of the clusters, joined by a comma, for listings.
@@ -223,14 +223,14 @@ pub struct ProtectionZoneStatus {
     /// Result of the probes of each cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ZoneClusterStatus>,
-    /// ProtectionRequests of this zone.
+    /// Number of protected VMs in this zone.
     #[serde(
         default,
         rename = "protectedVMs",
         skip_serializing_if = "Option::is_none"
     )]
     pub protected_vms: Option<i32>,
-    /// DRBD ports taken.
+    /// Number of DRBD ports in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ports_in_use: Option<i32>,
     /// Credentials in use.
@@ -251,13 +251,13 @@ pub struct ProtectionZoneStatus {
 pub struct ZoneClusterStatus {
     /// Name of the cluster.
     pub name: String,
-    /// Whether its API server answered the last probe.
+    /// Whether its API server responded to the last probe.
     #[serde(default)]
     pub reachable: bool,
     /// Version of its API server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_version: Option<String>,
-    /// Whether KubeVirt serves its API there, as group/version.
+    /// Group and version of its KubeVirt API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubevirt_version: Option<String>,
     /// UID of the cluster's kube-system namespace: its identity.
@@ -267,31 +267,31 @@ pub struct ZoneClusterStatus {
         skip_serializing_if = "Option::is_none"
     )]
     pub cluster_uid: Option<String>,
-    /// Whether the exclusivity annotations carry this zone.
+    /// Whether this zone has claimed the cluster.
     #[serde(default)]
     pub lease_held: bool,
-    /// Ready nodes.
+    /// Number of Ready nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes_ready: Option<i32>,
-    /// All nodes.
+    /// Number of nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes_total: Option<i32>,
-    /// When the answer of the probe last changed.
+    /// When the result of the probe last changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_probe_time: Option<Time>,
-    /// What is wrong, in words.
+    /// Why the probe failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
-/// The certificate that the webhooks of one control plane are served with.
+/// The serving certificate of one control plane's webhooks.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WebhookCertificateStatus {
     /// Workload cluster of the control plane; absent for the one on the hub.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// When it ends. It is renewed 30 days before.
+    /// When it expires. It is renewed 30 days before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_after: Option<Time>,
 }
@@ -300,7 +300,7 @@ pub struct WebhookCertificateStatus {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CredentialStatus {
-    /// Cluster that it opens.
+    /// The cluster that it gives access to.
     pub cluster: String,
     /// resourceVersion of the Secret whose content is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]

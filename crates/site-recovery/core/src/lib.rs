@@ -10,11 +10,28 @@ pub mod explain;
 pub mod failover;
 pub mod group;
 pub mod kinds;
+mod message;
 pub mod needs;
 pub mod placement;
 pub mod protection;
+mod refs;
 pub mod remedy;
 pub mod replication;
 pub mod test_failover;
 pub mod vm;
 pub mod zone;
+
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+/// Whether the first sync of a request is complete, so that its VM runs from the replicated disks.
+fn is_replicated(request: &ProtectionRequest) -> bool {
+    use ProtectionPhase::{Degraded, FailingOver, Protected};
+    let phase = request.status.as_ref().and_then(|s| s.phase);
+    matches!(phase, Some(Protected | Degraded | FailingOver))
+}
+
+fn has_finalizer(of: &ObjectMeta, finalizer: &str) -> bool {
+    of.finalizers.iter().flatten().any(|f| f == finalizer)
+}

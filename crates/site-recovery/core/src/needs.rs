@@ -1,4 +1,4 @@
-//! What a VM refers to beside its disks, and does not start without.
+//! A VM's dependencies: the objects that it refers to besides its disks.
 
 use std::collections::BTreeMap;
 

@@ -213,7 +213,7 @@ async fn crash(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
     // Its DRBDResource still says Primary.
     east.restart().await?;
     east.until("leaves the role to west", |s| {
-        says(s, "its peer in cluster west still is")
+        says(s, "its peer on west is still Primary")
     })
     .await?;
     give(east, Role::Secondary, 8).await?;

@@ -32,10 +32,7 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
     follow("2-vms.yaml");
     let walk = follow("zone create");
     let (plan, progress) = walk.split_once("to west (planned)? [y/N]").unwrap();
-    says(
-        plan,
-        &["Stop VMs shop/web01, then shop/db01 on cluster east"],
-    );
+    says(plan, &["Stop VMs shop/web01, then shop/db01 on east"]);
     says(progress, &["\x1b[2K", "Completed", "shop/web01  Running"]);
     assert_eq!((running("east"), running("west")), (0, 2));
     follow("failback");
@@ -60,7 +57,7 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
     );
     t.fault("link cut");
     requests("jsonpath='{.status.phase}'=Degraded pr/db01 pr/web01");
-    says(&follow("abort"), &["It waits in", "Aborted"]);
+    says(&follow("abort"), &["The failover would wait in", "Aborted"]);
     assert_eq!((running("east"), running("west")), (2, 0));
 
     // The site is cut off and lives on: both sides write.

@@ -191,7 +191,10 @@ fn waits_that_end_badly(t: &Terminal) {
     t.does(
         "kubectl -n dr-metro wait --for=jsonpath='{.status.phase}'=Degraded pr/db01 --timeout=120s",
     );
-    says(&t.exits(4, "pgctl plan shop --to west"), &["It waits in"]);
+    says(
+        &t.exits(4, "pgctl plan shop --to west"),
+        &["The failover would wait in"],
+    );
     let out = t.exits(
         5,
         "pgctl failover shop --to west --yes --wait --timeout 1s --skip-plan --queue --budget 9m",

@@ -146,7 +146,10 @@ fn a_bad_configuration_is_refused_before_drbdadm_sees_it() {
             "no minor number",
         ),
         (spec(json!({"peerCluster": "east"})), "are both east"),
-        (spec(json!({"peerCluster": "far west"})), "not a valid DRBD host name"),
+        (
+            spec(json!({"peerCluster": "far west"})),
+            "not a valid DRBD host name",
+        ),
         (
             spec(json!({"local": {"nodeName": "ghost"}})),
             "binds another node",

@@ -1,11 +1,11 @@
 //! DRBDResources, on a workload cluster.
 //!
-//! | rule | what | from |
-//! | --- | --- | --- |
-//! | DR-1 | `nodeName` stays once it is set | (S1) |
-//! | DR-2 | only the manager makes and deletes them and gives them roles, or whoever sets [`BREAK_GLASS`] | proposed |
-//! | DR-4 | every volume has a port of its own | one port for each volume (S1), the rule proposed |
-//! | – | `vmRef`, `zone`, `cluster`, `peerCluster` stay; `roleEpoch` does not go back | proposed |
+//! | rule | what |
+//! | --- | --- |
+//! | DR-1 | `nodeName` stays once it is set |
+//! | DR-2 | only the manager makes and deletes them and gives them roles, or whoever sets [`BREAK_GLASS`] |
+//! | DR-4 | every volume has a port of its own |
+//! | – | `vmRef`, `zone`, `cluster`, `peerCluster` stay; `roleEpoch` does not go back |
 //!
 //! At most 15 volumes (DR-3) and ports between 7000 and 8000 (DR-4) are the schema's alone, in words of
 //! its own. DR-1 and `vmRef` are in the CRD too, and are said here again for API servers that do not know
@@ -23,7 +23,7 @@ use farshore_site_recovery_api::drbd::Role;
 
 use super::{Asked, Change, Denial, OwnIdentities, Verdict, fixed, known_all, name, namespace};
 
-/// Annotation with the value `true`: a person makes or deletes this DRBDResource by hand. Proposed.
+/// Annotation with the value `true`: a person makes or deletes this DRBDResource by hand.
 pub const BREAK_GLASS: &str = "siterecovery.trilio.io/break-glass";
 
 /// What the answers depend on. Creation and changed volumes: others. The rest: none.
@@ -49,7 +49,8 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
         Change::Update { old, new } => {
             let mut warnings = Vec::new();
             if !facts.ours.has(&asked.by) {
-                warnings.push("the spec of a DRBDResource is written by Site Recovery, from its ProtectionRequest: what was changed by hand is changed back".into());
+                warnings
+                    .push("Site Recovery writes the spec of a DRBDResource from its ProtectionRequest and reverts manual changes".into());
             }
             let roles =
                 (old.spec.role, old.spec.role_epoch) == (new.spec.role, new.spec.role_epoch);
@@ -60,11 +61,11 @@ pub fn judge(asked: &Asked<DRBDResource>, facts: &Facts) -> Verdict {
             let mut warnings = Vec::new();
             if !ours {
                 let next = match old.spec.role {
-                    Role::Secondary => "it is made anew, and every block is copied again",
-                    _ => "a DRBDResource of the source is never made anew",
+                    Role::Secondary => "the DRBDResource is recreated, with a full resync",
+                    _ => "the DRBDResource of a primary is never recreated",
                 };
                 warnings.push(format!(
-                    "the disks of VirtualMachine {}/{} are replicated no more; {next}",
+                    "the disks of VirtualMachine {}/{} are no longer replicated; {next}",
                     namespace(&old.metadata),
                     old.spec.vm_ref.name
                 ));
@@ -85,7 +86,7 @@ fn made_by(resource: &DRBDResource, ours: bool) -> Result<(), Denial> {
     }
     let message = "DRBDResource is managed by Site Recovery";
     Err(Denial::forbidden("", message).help(format!(
-        "Create or delete a ProtectionRequest instead. If none is left that could do it, set the annotation {BREAK_GLASS} to true on DRBDResource {}/{} first.",
+        "Create or delete a ProtectionRequest instead. If none is left, first set the annotation {BREAK_GLASS} to true on DRBDResource {}/{}.",
         namespace(&resource.metadata),
         name(&resource.metadata)
     )))
@@ -110,7 +111,7 @@ fn update(old: &DRBDResource, new: &DRBDResource, facts: &Facts) -> Result<(), D
     )?;
     if is.role_epoch < was.role_epoch {
         let message = format!(
-            "spec.roleEpoch cannot go back from {} to {}: the agent has carried out the later one",
+            "spec.roleEpoch cannot decrease from {} to {}",
             was.role_epoch, is.role_epoch
         );
         return Err(Denial::invalid("spec.roleEpoch", message));
@@ -146,7 +147,7 @@ fn ports(new: &DRBDResource, facts: &Facts) -> Result<(), Denial> {
         let field = format!("{path}.port");
         if let Some(holder) = taken.get(&volume.port) {
             let message = format!(
-                "{field}: port {} is taken by {holder}; choose one that no other volume of this cluster has",
+                "{field}: port {} is taken by {holder}; choose a port that is free on this cluster",
                 volume.port
             );
             return Err(Denial::invalid(&field, message));

@@ -1,10 +1,10 @@
-//! Evictions of pods, on a workload cluster: how a node is emptied. The disks of a protected VM are on one node (S1),
+//! Evictions of pods, on a workload cluster: how a node is emptied. The disks of a protected VM are on one node,
 //! and a pod keeps them attached there; DRBD would lose them with it. So both that pod and the VM's own are refused at
 //! once, with what to do instead: `kubectl drain` ends at a refusal, and tries for ever where a disruption budget says no.
 //!
 //! What could not be read refuses nothing: an outage of the product never keeps a node from being emptied.
 
-use farshore_common::Seen;
+use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, names};
@@ -35,7 +35,7 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
         let unread = facts.resources.unknown().or_else(|| facts.pod.unknown());
         let warning = unread.map(|why| {
             format!(
-                "whether Pod {} holds disks of a VM that is protected by Site Recovery could not be read ({why}): nothing was checked",
+                "cannot check whether Pod {} holds the disks of a protected VM ({why}); the eviction is allowed unchecked",
                 title(new)
             )
         });
@@ -47,7 +47,7 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
 
 /// Whether the pod keeps the disks attached, or runs the VM.
 fn is_held(resource: &DRBDResource, pod: &Pod) -> bool {
-    let anchor = names::anchor_pod(resource.metadata.name.as_deref().unwrap_or_default());
+    let anchor = names::anchor_pod(meta::name(&resource.metadata));
     let runs = pod.metadata.labels.as_ref().and_then(|l| l.get(VM_NAME));
     pod.metadata
         .name
@@ -57,22 +57,21 @@ fn is_held(resource: &DRBDResource, pod: &Pod) -> bool {
 }
 
 fn refusal(resource: &DRBDResource) -> Denial {
-    let namespace = resource.metadata.namespace.as_deref().unwrap_or_default();
+    let namespace = meta::namespace(&resource.metadata);
     let vm = format!("VirtualMachine {namespace}/{}", resource.spec.vm_ref.name);
-    let node = resource.spec.node_name.as_deref().unwrap_or("(not known)");
+    let node = resource.spec.node_name.as_deref().unwrap_or("(unknown)");
     if resource.spec.role == Role::Primary {
         let message = format!(
-            "node {node} cannot be emptied: {vm} is protected by Site Recovery, and its disks are there alone on this cluster"
+            "node {node} cannot be drained: {vm} is protected by Site Recovery and pinned to it"
         );
-        return Denial::forbidden("metadata.name", message).help(
-            "Move the VM's group to the other site with a FailoverRequest first. A node that holds standby disks alone can be restarted at any time.",
-        );
+        return Denial::forbidden("metadata.name", message)
+            .help("Fail over the VM's group first. A node with only standby disks can be restarted at any time.");
     }
     let message = format!(
-        "node {node} holds the standby disks of {vm}, which is protected by Site Recovery: this pod keeps them attached"
+        "this pod keeps the standby disks of {vm} attached to node {node}; the VM is protected by Site Recovery"
     );
     Denial::forbidden("metadata.name", message).help(format!(
-        "Leave it there: kubectl drain {node} --ignore-daemonsets --pod-selector='!{}'. What the node misses is copied when it is back.",
+        "Drain the node without this pod; the disks resync when the node is back. Run: kubectl drain {node} --ignore-daemonsets --pod-selector='!{}'",
         labels::PROTECTION_REQUEST
     ))
 }

@@ -1,18 +1,18 @@
 //! FailoverRequests.
 //!
-//! | rule | what | from |
-//! | --- | --- | --- |
-//! | FR-1 | `drainTimeoutSeconds` has a range | (S1), its bounds proposed |
-//! | FR-2 | the group exists | proposed |
-//! | FR-3 | the target is a cluster of the zone, and the group is not there already | proposed |
-//! | FR-4 | the spec stays, but for `abort` | proposed |
-//! | FR-5 | a second request for a group is accepted and waits for its turn | the lock (S2), the choice proposed |
+//! | rule | what |
+//! | --- | --- |
+//! | FR-1 | `drainTimeoutSeconds` has a range |
+//! | FR-2 | the group exists |
+//! | FR-3 | the target is a cluster of the zone, and the group is not there already |
+//! | FR-4 | the spec stays, but for `abort` |
+//! | FR-5 | a second request for a group is accepted and waits for its turn |
 //!
 //! A request comes in a disaster, so only what is surely wrong is refused. A zone that is not validated
 //! does not count: its source may be what was lost. "There already" is said only of a group at rest there
 //! that no failover moves: a request to the same target is how one that ended half way goes on, and one
-//! that waits for its turn is judged when it has it. FR-1 and FR-4 are in the CRD too; (S1) names the
-//! webhook for the first, and API servers before Kubernetes 1.25 do not know the second. Deletion needs no
+//! that waits for its turn is judged when it has it. FR-1 and FR-4 are in the CRD too; API
+//! servers before Kubernetes 1.25 do not know such rules. Deletion needs no
 //! rule: the finalizer brings the failover to an end.
 
 use farshore_common::Seen;
@@ -91,7 +91,7 @@ pub(super) fn existing_group<'a>(
     known(group, &format!("ProtectionGroup {named}"))?.ok_or_else(|| {
         let message = format!("ProtectionGroup {named} not found in namespace {namespace}");
         Denial::invalid("spec.protectionGroupRef.name", message).help(format!(
-            "Name one of: kubectl -n {namespace} get protectiongroups"
+            "Name an existing group. Run: kubectl -n {namespace} get protectiongroups"
         ))
     })
 }
@@ -135,12 +135,12 @@ fn at_rest_on(target: &str, group: &ProtectionGroup, facts: &Facts) -> Result<bo
 fn creation_warnings(new: &FailoverRequest, facts: &Facts) -> Vec<String> {
     let mut warnings = Vec::new();
     if new.spec.drain_timeout_seconds.is_some() {
-        // The source's words [S1].
+        // This text is part of the API.
         warnings.push("spec.drainTimeoutSeconds has no effect".into());
     }
     if let Seen::Present(failover) = &facts.failover {
         warnings.push(format!(
-            "FailoverRequest {failover} has ProtectionGroup {} now: this request waits for its turn",
+            "FailoverRequest {failover} holds the lock of ProtectionGroup {}: this request waits for its turn",
             new.spec.protection_group_ref.name
         ));
     }
@@ -153,9 +153,8 @@ fn update(old: &FailoverRequest, new: &FailoverRequest) -> Result<(), Denial> {
     kept.abort = old.spec.abort;
     if kept != old.spec {
         let message = "FailoverRequest spec is immutable";
-        return Err(Denial::invalid("spec", message).help(
-            "Create a new FailoverRequest; spec.abort can be set to true to stop this one.",
-        ));
+        return Err(Denial::invalid("spec", message)
+            .help("Create a new FailoverRequest. To stop this one, set spec.abort to true."));
     }
     if old.spec.abort && !new.spec.abort {
         let message = "spec.abort cannot be taken back";
@@ -173,7 +172,7 @@ fn abort_warnings(old: &FailoverRequest, new: &FailoverRequest) -> Vec<String> {
     if new.spec.abort && !old.spec.abort && late {
         let state = state.map_or("", |s| s.as_str());
         return vec![format!(
-            "spec.abort comes too late and is ignored: the failover is in state {state}"
+            "spec.abort is ignored: the failover is already in state {state}"
         )];
     }
     Vec::new()

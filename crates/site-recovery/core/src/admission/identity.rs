@@ -1,4 +1,4 @@
-//! Who asks: the product, Kubernetes, or anybody else.
+//! The product's own identities, which admission treats differently from users.
 
 use std::collections::BTreeSet;
 

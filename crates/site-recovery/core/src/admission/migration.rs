@@ -1,6 +1,6 @@
 //! KubeVirt VirtualMachineInstanceMigrations, on a workload cluster: VM-1, the live migration of a
-//! protected VM is denied, since its disks are on one node (S1). That is denied to everybody, the product
-//! included, and to KubeVirt's own evacuation: a drain of that node does not complete (S1).
+//! protected VM is denied, since its disks are on one node. That is denied to everybody, the product
+//! included, and to KubeVirt's own evacuation: a drain of that node does not complete.
 //!
 //! Unlike a change of a VM, a migration whose VM could not be looked at is refused: it is asked for again
 //! by whoever needs it, and one that has begun breaks the replication.
@@ -46,11 +46,10 @@ fn create(new: &Value, facts: &Facts) -> Result<(), Denial> {
         Protection::Yes => {
             let message = format!(
                 "live migration of {vm} is not allowed: it is protected by Site Recovery and pinned to node {}",
-                node(facts).unwrap_or("(not known)")
+                node(facts).unwrap_or("(unknown)")
             );
-            return Err(Denial::forbidden("spec.vmiName", message).help(
-                "To empty the node, move the VM's group to the other site with a FailoverRequest, or stop the VM.",
-            ));
+            return Err(Denial::forbidden("spec.vmiName", message)
+                .help("To drain the node, fail over the VM's group or stop the VM."));
         }
     }
     known(&facts.vm, &vm)?;

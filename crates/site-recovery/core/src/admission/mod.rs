@@ -1,6 +1,6 @@
 //! What the validating webhooks answer, as pure decisions: those of the manager about the hub's kinds, and
 //! those of the workload control plane about DRBDResources, VirtualMachines, their migrations and
-//! evictions from their nodes (S1).
+//! evictions from their nodes.
 //! A server in front of them reads the facts and carries the answer; nothing here asks anybody.
 //!
 //! Admission is an early voice. What it refuses, a reconciler would say in a condition later; what it
@@ -43,9 +43,9 @@ use farshore_common::Seen;
 pub use farshore_common::admission::{
     Asked, Change, Reason, Refusal, Requester, Reviewed, Verdict,
 };
+use farshore_common::meta::{name, namespace};
 use farshore_site_recovery_api::ProtectionZone;
 pub use identity::{OwnIdentities, Subjects};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// The verdict of rules that ran until the first refusal.
 fn verdict(rules: Result<(), Denial>, warnings: Vec<String>) -> Verdict {
@@ -107,9 +107,7 @@ fn known<'a, T>(fact: &'a Seen<T>, what: &str) -> Result<Option<&'a T>, Denial> 
         Seen::Unknown(why) => Err(Denial::new(
             Reason::Unavailable,
             "",
-            format!(
-                "{what} could not be read ({why}), and the answer depends on it. Nothing was changed; try again in a moment"
-            ),
+            format!("cannot read {what} ({why}). Nothing was changed; try again"),
         )),
     }
 }
@@ -127,15 +125,7 @@ fn fixed<T: PartialEq>(old: &T, new: &T, field: &str, message: &str) -> Result<(
     Err(Denial::invalid(field, message))
 }
 
-fn name(metadata: &ObjectMeta) -> &str {
-    metadata.name.as_deref().unwrap_or_default()
-}
-
-fn namespace(metadata: &ObjectMeta) -> &str {
-    metadata.namespace.as_deref().unwrap_or_default()
-}
-
-/// The zone that a new object of its namespace needs (S1): there, staying, its clusters validated.
+/// The zone that a new object of its namespace needs: there, staying, its clusters validated.
 fn open_zone<'a>(
     zone: &'a Seen<ProtectionZone>,
     namespace: &str,
@@ -144,15 +134,17 @@ fn open_zone<'a>(
     let named = name(&zone.metadata);
     if zone.is_leaving() {
         let message = format!(
-            "ProtectionZone {named} is being deleted; create nothing new in namespace {namespace} until it is made again"
+            "ProtectionZone {named} is being deleted; recreate it before you create objects in namespace {namespace}"
         );
         return Err(Denial::forbidden("metadata.namespace", message));
     }
     match crate::protection::zone_refusal(zone) {
         None => Ok(zone),
-        Some(message) => Err(Denial::forbidden("metadata.namespace", message).help(format!(
-            "Try again when its condition ClustersValidated is True: kubectl -n {namespace} describe protectionzone {named}"
-        ))),
+        Some(message) => Err(
+            Denial::forbidden("metadata.namespace", message).help(format!(
+                "Try again when the condition ClustersValidated is True. Run: kubectl -n {namespace} describe protectionzone {named}"
+            )),
+        ),
     }
 }
 
@@ -163,9 +155,7 @@ fn any_zone<'a>(
 ) -> Result<&'a ProtectionZone, Denial> {
     let what = format!("the ProtectionZone of namespace {namespace}");
     known(zone, &what)?.ok_or_else(|| {
-        let message = format!(
-            "there is no ProtectionZone in namespace {namespace}; create one first, or use the namespace of a zone"
-        );
+        let message = format!("there is no ProtectionZone in namespace {namespace}; create one first, or use the namespace of a zone");
         Denial::forbidden("metadata.namespace", message)
     })
 }

@@ -1,11 +1,11 @@
 //! DRBDReplicationPolicies.
 //!
-//! | what | from |
-//! | --- | --- |
-//! | protocol A is accepted; a ProtectionRequest is where it is refused | (S1) |
-//! | a namespace has one default | proposed |
-//! | the zone's own default stays, and stays the default, as long as the zone does | it is the zone controller's (S1), the rule proposed |
-//! | `net.sharedSecretRef` stays | proposed |
+//! | what |
+//! | --- |
+//! | protocol A is accepted; a ProtectionRequest is where it is refused |
+//! | a namespace has one default |
+//! | the zone's own default stays, and stays the default, as long as the zone does |
+//! | `net.sharedSecretRef` stays |
 //!
 //! The zone controller may make its default beside another: it makes it once, and it is the one that
 //! governs. Where metadata lies has one value, so the schema keeps it.
@@ -104,7 +104,7 @@ fn only_default(new: &DRBDReplicationPolicy, facts: &Facts) -> Result<(), Denial
                 name(&other.metadata)
             );
             Err(Denial::forbidden("spec.isDefault", message)
-                .help("Change the parameters of that one, or set spec.isDefault to false here."))
+                .help("Edit that policy, or set spec.isDefault to false in this one."))
         }
     }
 }
@@ -125,7 +125,7 @@ fn not_of_zone(old: &DRBDReplicationPolicy, field: &str, facts: &Facts) -> Resul
                 name(&zone.metadata)
             );
             Err(Denial::forbidden(field, message)
-                .help("Its parameters may be changed; it goes with the zone."))
+                .help("You can change its parameters. It is deleted with the zone."))
         }
         _ => Ok(()),
     }
@@ -141,11 +141,11 @@ fn warnings(old: Option<&DRBDReplicationPolicy>, new: &DRBDReplicationPolicy) ->
     };
     came(
         |p| !p.spec.is_default,
-        "this policy is kept and not used: only the default DRBDReplicationPolicy of a namespace governs",
+        "this policy is stored but not used: only the default DRBDReplicationPolicy of a namespace applies",
     );
     came(
         |p| p.spec.protocol == Protocol::A,
-        "spec.protocol has no effect: spec.replicationProtocol of each ProtectionRequest decides, and A is not supported yet there",
+        "spec.protocol has no effect: each ProtectionRequest sets spec.replicationProtocol, where A is not supported yet",
     );
     came(
         |p| p.spec.options.on_no_quorum != OnNoQuorum::SuspendIo,
@@ -153,7 +153,7 @@ fn warnings(old: Option<&DRBDReplicationPolicy>, new: &DRBDReplicationPolicy) ->
     );
     came(
         |p| p.spec.split_brain.policy != SplitBrainPolicy::Manual,
-        "spec.splitBrain.policy has no effect: a person decides whose data is kept",
+        "spec.splitBrain.policy has no effect: you choose which data to keep",
     );
     warnings
 }

@@ -1,13 +1,13 @@
 //! ProtectionGroups of the hub. A group's copy on a workload cluster is the manager's own writing and is
 //! not asked about.
 //!
-//! | rule | what | from |
-//! | --- | --- | --- |
-//! | PG-1 | a group needs a zone whose clusters are validated | (S1) |
-//! | PG-2 | a request is in one group at most | proposed |
-//! | PG-3 | the name is a DNS-1123 label: it is a label's value and part of names | proposed |
-//! | PG-4 | members and SLA stay while a failover runs | proposed |
-//! | PG-5 | all members have one source cluster | proposed |
+//! | rule | what |
+//! | --- | --- |
+//! | PG-1 | a group needs a zone whose clusters are validated |
+//! | PG-2 | a request is in one group at most |
+//! | PG-3 | the name is a DNS-1123 label: it is a label's value and part of names |
+//! | PG-4 | members and SLA stay while a failover runs |
+//! | PG-5 | all members have one source cluster |
 //!
 //! PG-2 and PG-5 look at the members that a change adds: to take one out is how a person mends what these
 //! rules are about. Deletion needs no rule, since the finalizer waits for a failover. Ranges and that a
@@ -93,12 +93,12 @@ fn same(a: &GroupMember, b: &GroupMember) -> bool {
 /// PG-4.
 fn unlocked(group: &ProtectionGroup, field: &str, facts: &Facts) -> Result<(), Denial> {
     let named = name(&group.metadata);
-    let what = format!("whether a failover moves ProtectionGroup {named}");
+    let what = format!("the failover lock of ProtectionGroup {named}");
     match known(&facts.failover, &what)? {
         None => Ok(()),
         Some(failover) => Err(
             Denial::conflict(field, locked(named, failover)).help(format!(
-                "Change it when that has ended: kubectl -n {} get failoverrequest {failover}",
+                "Change it when that failover has ended. Run: kubectl -n {} get failoverrequest {failover}",
                 namespace(&group.metadata)
             )),
         ),
@@ -142,10 +142,10 @@ fn joining<'a>(
             let (namespace, other_name) = (namespace(&new.metadata), name(&other.metadata));
             let help = match other.is_leaving() {
                 true => format!(
-                    "That group is being deleted when its failover has ended; try again then: kubectl -n {namespace} get protectiongroup {other_name}"
+                    "That group is deleted when its failover ends; try again then. Run: kubectl -n {namespace} get protectiongroup {other_name}"
                 ),
                 false => format!(
-                    "Take it out of that group first: kubectl -n {namespace} edit protectiongroup {other_name}"
+                    "Remove it from that group first. Run: kubectl -n {namespace} edit protectiongroup {other_name}"
                 ),
             };
             return Err(Denial::forbidden(&format!("spec.members[{index}]"), message).help(help));
@@ -189,7 +189,7 @@ fn one_source(new: &ProtectionGroup, requests: &[ProtectionRequest]) -> Result<(
                 format!("{} is on {}", name(&r.metadata), r.spec.source_cluster)
             };
             Err(Denial::invalid("spec.members", message).help(format!(
-                "{}, {}: move one with a group of its own first.",
+                "{}, {}. First fail over one of them in a group of its own.",
                 say(first),
                 say(other)
             )))
@@ -225,16 +225,12 @@ fn timeout_warnings(new: &ProtectionGroup, facts: &Facts) -> Vec<String> {
     }
     let long = limits.into_iter().filter(|(_, seconds)| *seconds > budget);
     long.map(|(field, seconds)| {
-        format!("{field} is {seconds}, more than the {budget} seconds that a failover of this zone has by default")
+        format!("{field} is {seconds}, more than the zone's default failover timeout of {budget} s")
     })
     .collect()
 }
 
 /// Whether this is a DNS-1123 label: what Kubernetes takes for the name of a namespace.
-fn is_label(text: &str) -> bool {
-    let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    (1..=63).contains(&text.len())
-        && text.chars().all(inner)
-        && !text.starts_with('-')
-        && !text.ends_with('-')
+fn is_label(name: &str) -> bool {
+    farshore_common::text::is_name(name) && name.len() <= 63 && !name.contains('.')
 }

@@ -1,20 +1,20 @@
 //! ProtectionRequests.
 //!
-//! | rule | what | from |
-//! | --- | --- | --- |
-//! | PR-1 | protocol A is refused, unless the zone's gate `ReplicationProtocolA` is on | (S1), the gate proposed |
-//! | PR-2 | protocol C has `rpo` 0 | (S1) |
-//! | PR-3 | a request needs a zone whose clusters are validated | (S1) |
-//! | PR-4 | `sourceCluster` is a cluster of the zone | proposed |
-//! | PR-5 | a VM has one request | proposed |
-//! | PR-6 | a VM has at most 15 replicated disks | the limit (S1), the place proposed |
-//! | PR-7 | what was chosen at creation stays | proposed |
-//! | PR-8 | only a failover changes `sourceCluster`: see `source_cluster` | proposed on (S1) |
-//! | PR-9 | no deletion during a failover | proposed |
+//! | rule | what |
+//! | --- | --- |
+//! | PR-1 | protocol A is refused, unless the zone's gate `ReplicationProtocolA` is on |
+//! | PR-2 | protocol C has `rpo` 0 |
+//! | PR-3 | a request needs a zone whose clusters are validated |
+//! | PR-4 | `sourceCluster` is a cluster of the zone |
+//! | PR-5 | a VM has one request |
+//! | PR-6 | a VM has at most 15 replicated disks |
+//! | PR-7 | what was chosen at creation stays |
+//! | PR-8 | only a failover changes `sourceCluster`: see `source_cluster` |
+//! | PR-9 | no deletion during a failover |
 //!
 //! PR-7 is also in the CRD for the name of the VM, the protocol and `syncMode`, and is said here again for
 //! API servers that do not know such rules (before Kubernetes 1.25). The length of names, the enumerations
-//! and `rpo` below 0 are the schema's alone. Whether the VM exists is told in phase Validating (S1) (S2);
+//! and `rpo` below 0 are the schema's alone. Whether the VM exists is told in phase Validating;
 //! here it is a warning.
 
 use farshore_site_recovery_api::drbd::Protocol;
@@ -28,11 +28,8 @@ use super::{
     Asked, Change, Denial, Verdict, fixed, known, known_all, name, namespace, open_zone,
     source_cluster,
 };
-use crate::protection::{disks, policy};
+use crate::protection::{MOST_DISKS, disks, policy};
 use crate::vm::Source;
-
-/// Most replicated disks of a VM (S1).
-const MOST_DISKS: usize = 15;
 
 /// Answers.
 pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
@@ -42,7 +39,7 @@ pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
     match &asked.change {
         Change::Create { new } => super::verdict(create(new, facts), creation_warnings(new, facts)),
         Change::Update { old, new } => {
-            let rules = chosen(old, new).and_then(|()| {
+            let rules = immutable_fields(old, new).and_then(|()| {
                 let changed = old.spec.source_cluster != new.spec.source_cluster;
                 if changed {
                     source_cluster::judge(old, new, &asked.by, facts)
@@ -58,15 +55,15 @@ pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
 }
 
 fn create(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
-    terms(new, facts)?;
+    protocol(new, facts)?;
     let zone = open_zone(&facts.zone, namespace(&new.metadata))?;
     in_zone(&new.spec.source_cluster, zone)?;
-    alone(new, facts)?;
+    only_request(new, facts)?;
     few_disks(new, facts)
 }
 
 /// PR-1 and PR-2: what no state of the world makes possible comes first.
-fn terms(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
+fn protocol(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let spec = &new.spec;
     if spec.replication_protocol == Protocol::A {
         let what = format!(
@@ -77,7 +74,7 @@ fn terms(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
         if !zone.is_some_and(|z| policy::gate(z, "ReplicationProtocolA")) {
             let message = "ReplicationProtocolA is not supported yet";
             return Err(Denial::invalid("spec.replicationProtocol", message)
-                .help("Leave spec.replicationProtocol out, or set it to C."));
+                .help("Omit spec.replicationProtocol, or set it to C."));
         }
     }
     if spec.rpo != 0 && spec.replication_protocol == Protocol::C {
@@ -88,7 +85,7 @@ fn terms(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
 }
 
 /// PR-5. A request that was refused holds nothing and does not keep out the one that corrects it.
-fn alone(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
+fn only_request(new: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let what = format!(
         "the ProtectionRequests of namespace {}",
         namespace(&new.metadata)
@@ -137,14 +134,14 @@ fn creation_warnings(new: &ProtectionRequest, facts: &Facts) -> Vec<String> {
     if facts.vm.is_absent() {
         let VmRef { namespace, name } = new.vm();
         warnings.push(format!(
-            "VirtualMachine {namespace}/{name} does not exist on cluster {}: this request fails its validation until it does",
+            "VirtualMachine {namespace}/{name} does not exist on cluster {}: validation fails until it does",
             new.spec.source_cluster
         ));
     }
     warnings
 }
 
-/// A policy that is named and does not govern (S1), in the words of the condition `PolicyIgnored`.
+/// A policy that is named and does not govern, in the words of the condition `PolicyIgnored`.
 fn ignored_policy(new: &ProtectionRequest, facts: &Facts) -> Option<String> {
     let (zone, policies) = (facts.zone.present()?, facts.policies.present()?);
     let mut status = ProtectionRequestStatus::default();
@@ -154,7 +151,7 @@ fn ignored_policy(new: &ProtectionRequest, facts: &Facts) -> Option<String> {
 }
 
 /// PR-7.
-fn chosen(old: &ProtectionRequest, new: &ProtectionRequest) -> Result<(), Denial> {
+fn immutable_fields(old: &ProtectionRequest, new: &ProtectionRequest) -> Result<(), Denial> {
     let (was, is) = (&old.spec, &new.spec);
     const VM: &str = "spec.vmName and spec.vmNamespace are immutable";
     fixed(&was.vm_name, &is.vm_name, "spec.vmName", VM)?;
@@ -189,14 +186,14 @@ fn chosen(old: &ProtectionRequest, new: &ProtectionRequest) -> Result<(), Denial
 /// PR-9. The finalizer waits for the same; this says so before the deletion has begun for good.
 fn delete(old: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let request = name(&old.metadata);
-    let what = format!("whether a failover moves ProtectionRequest {request}");
+    let what = format!("the failover lock of ProtectionRequest {request}");
     match known(&facts.failover, &what)? {
         None => Ok(()),
         Some(failover) => {
             let message =
                 format!("ProtectionRequest {request} is part of active FailoverRequest {failover}");
             Err(Denial::conflict("", message).help(format!(
-                "Delete it when that has ended: kubectl -n {} get failoverrequest {failover}",
+                "Delete it when that failover has ended. Run: kubectl -n {} get failoverrequest {failover}",
                 namespace(&old.metadata)
             )))
         }

@@ -1,4 +1,4 @@
-//! RPOEvents: records, never rewritten (S1).
+//! RPOEvents: records, never rewritten.
 //!
 //! Their CRD has the rule too. API servers before Kubernetes 1.25 do not know such rules; for them this is
 //! the only voice. Anybody may delete an event whom RBAC lets; the replication monitor does, for those

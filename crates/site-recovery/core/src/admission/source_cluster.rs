@@ -1,5 +1,5 @@
 //! PR-8: who may change `spec.sourceCluster` of a ProtectionRequest, the one field that is the role flip
-//! (S1).
+//!
 //!
 //! **The manager** may while a FailoverRequest may move the request's group. When it is known that none
 //! may, its write is that of a process that has lost the lock without knowing, and is refused. When the
@@ -20,8 +20,7 @@
 //! | a DRBDResource of it is gone | health, and a failover that ends for good |
 //! | a member of its group has lost a DRBDResource, or stands on that cluster | a failover that ends for good: "and in those of the other members" |
 //!
-//! Each of these passes with a warning. Proposed as a whole; the sources only say that a failover makes
-//! the change.
+//! Each of these passes with a warning.
 
 use farshore_common::conditions;
 use farshore_site_recovery_api::conditions::request as condition;
@@ -58,18 +57,18 @@ pub(super) fn judge(
     if facts.ours.manager.has(by) {
         // A failover takes its target from the zone; nothing else is to be checked while it writes.
         return if facts.failover.is_absent() {
-            Err(refuse().help("No FailoverRequest holds the lock of a group of this request now."))
+            Err(refuse().help("No FailoverRequest holds the lock of this request's group."))
         } else {
             Ok(())
         };
     }
     let what = format!(
-        "whether a failover moves ProtectionRequest {}",
+        "the failover lock of ProtectionRequest {}",
         name(&old.metadata)
     );
     if let Some(failover) = known(&facts.failover, &what)? {
         return Err(refuse().help(format!(
-            "FailoverRequest {failover} is active: wait until it has ended."
+            "FailoverRequest {failover} is active. Wait until it has ended."
         )));
     }
     let zone = any_zone(&facts.zone, namespace(&old.metadata))?;
@@ -79,7 +78,7 @@ pub(super) fn judge(
         return Ok(());
     }
     Err(refuse().help(format!(
-        "Create a FailoverRequest whose spec.targetCluster is {} for a ProtectionGroup that has this request as a member.",
+        "Create a FailoverRequest to {} for this VM's ProtectionGroup.",
         new.spec.source_cluster
     )))
 }
@@ -151,6 +150,6 @@ pub(super) fn warnings(
         return Vec::new();
     }
     vec![format!(
-        "spec.sourceCluster becomes {to} without a FailoverRequest: no hook runs, nothing is checked, and the disks on cluster {to} are taken for the newest"
+        "spec.sourceCluster becomes {to} without a FailoverRequest: no hooks or checks run, and the disks on {to} are assumed to be the newest"
     )]
 }

@@ -1,10 +1,10 @@
 //! TestFailovers.
 //!
-//! | what | from |
-//! | --- | --- |
-//! | the group exists, and the target is not where it runs | proposed |
-//! | one test of a group at a time, and none while a failover runs | proposed |
-//! | `status.testNamespace` is the manager's | that users do not touch it (S1), the rule proposed |
+//! | what |
+//! | --- |
+//! | the group exists, and the target is not where it runs |
+//! | one test of a group at a time, and none while a failover runs |
+//! | `status.testNamespace` is the manager's |
 //!
 //! The last one is about the subresource `status`, so that one must be asked about as well; a status that
 //! leaves the field alone passes. Nothing keeps a test from being deleted.
@@ -60,7 +60,9 @@ fn without_effect(new: &TestFailover) -> Vec<String> {
                 (None, Some(_)) => "onFailure has",
                 (Some(_), Some(_)) => "namespace and onFailure have",
             };
-            Some(format!("spec.hooks.verify[{i}].{fields} no effect: the Job runs in the namespace of the test, and its failure is told in the condition Verified"))
+            Some(format!(
+                "spec.hooks.verify[{i}].{fields} no effect: the Job runs in the test namespace, and the condition Verified reports its failure"
+            ))
         })
         .collect()
 }
@@ -76,13 +78,13 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {
         && active == Some(target.as_str())
     {
         return Err(already_active(target, group)
-            .help("A test runs on the standby side; leave spec.targetCluster out."));
+            .help("A test runs on the standby cluster. Omit spec.targetCluster."));
     }
-    let what = format!("whether a failover moves ProtectionGroup {named}");
+    let what = format!("the failover lock of ProtectionGroup {named}");
     if let Some(failover) = known(&facts.failover, &what)? {
         let message = locked(named, failover);
         return Err(Denial::forbidden("spec.protectionGroupRef.name", message)
-            .help("Create it anew when that has ended."));
+            .help("Create the test when that failover has ended."));
     }
     let what = format!(
         "the TestFailovers of namespace {}",
@@ -102,10 +104,10 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {
                 name(&other.metadata)
             );
             let help = if other.is_leaving() {
-                "It is being deleted: create this one when it is gone.".into()
+                "That test is being deleted. Create this one when it is gone.".into()
             } else {
                 format!(
-                    "End it first: kubectl -n {} delete testfailover {}",
+                    "End that test first. Run: kubectl -n {} delete testfailover {}",
                     namespace(&new.metadata),
                     name(&other.metadata)
                 )
@@ -120,6 +122,6 @@ fn namespace_kept(old: &TestFailover, new: &TestFailover) -> Result<(), Denial> 
     if of(old) == of(new) {
         return Ok(());
     }
-    let message = "status.testNamespace is written by Site Recovery alone; leave it as it is";
+    let message = "status.testNamespace can only be set by Site Recovery";
     Err(Denial::forbidden("status.testNamespace", message))
 }

@@ -1,16 +1,16 @@
 //! KubeVirt VirtualMachines that are protected, on a workload cluster.
 //!
-//! | rule | what | from |
-//! | --- | --- | --- |
-//! | VM-2 | where it runs stays | cold migration is denied (S1), the rule proposed |
-//! | VM-3 | its replicated volumes stay | proposed |
-//! | VM-4 | the standby copy is started by a failover alone | proposed |
-//! | VM-5 | it is not deleted | proposed |
+//! | rule | what |
+//! | --- | --- |
+//! | VM-2 | where it runs stays |
+//! | VM-3 | its replicated volumes stay |
+//! | VM-4 | the standby copy is started by a failover alone |
+//! | VM-5 | it is not deleted |
 //!
 //! A VM is protected when it says so itself, by the annotation `protected-by`, which is written before
 //! anything else is done to it; or when a DRBDResource that stays is there for it. So it is known without
 //! the resource in all but one case, and of an unmarked VM whose resource could not be read nothing is
-//! refused: an outage of the product never blocks VMs that have nothing to do with it (proposed). It gets a
+//! refused: an outage of the product never blocks VMs that have nothing to do with it. It gets a
 //! warning. The run state needs the resource itself, which alone says whose turn it is.
 //!
 //! The product's own processes pass: they swap volumes, pin, start and delete. A VM that is being deleted
@@ -19,7 +19,7 @@
 //! off by hand; that is the way out when the ProtectionRequest is lost, and the refusal of a deletion says
 //! so.
 
-use farshore_common::Seen;
+use farshore_common::{Cause, Seen};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, names};
@@ -43,7 +43,7 @@ pub struct Facts {
 pub(super) enum Protection {
     Yes,
     No,
-    Unknown(farshore_common::Cause),
+    Unknown(Cause),
 }
 
 impl Protection {
@@ -85,7 +85,7 @@ fn guarded(vm: &Value, facts: &Facts, rules: impl FnOnce() -> Result<(), Denial>
         Protection::Unknown(why) => super::verdict(
             Ok(()),
             vec![format!(
-                "whether VirtualMachine {} is protected by Site Recovery could not be read ({why}): nothing was checked",
+                "cannot check whether VirtualMachine {} is protected by Site Recovery ({why}); the change is allowed unchecked",
                 title(vm)
             )],
         ),
@@ -172,7 +172,7 @@ fn added(old: &Value, new: &Value) -> Vec<String> {
     });
     came.map(|v| {
         format!(
-            "volume {} is not replicated yet: the ProtectionRequest is Degraded and its group does not fail over until both sides have it or it is detached",
+            "volume {} is not replicated yet: the ProtectionRequest is Degraded and its group cannot fail over until the volume is in sync or detached",
             v.name
         )
     })
@@ -185,11 +185,11 @@ fn start(vm: &Value, facts: &Facts) -> Result<(), Denial> {
     match known(&facts.resource, &what)? {
         Some(resource) if resource.spec.role == Role::Secondary => {
             let message = format!(
-                "VirtualMachine {} is the standby copy; it can only be started by a failover",
+                "VirtualMachine {} is a standby; it can only be started by a failover",
                 title(vm)
             );
             Err(Denial::forbidden("spec", message).help(format!(
-                "Create a FailoverRequest whose spec.targetCluster is {} in namespace {} of the hub.",
+                "Create a FailoverRequest to {} on the hub, in namespace {}.",
                 resource.spec.cluster,
                 names::zone_namespace(&resource.spec.zone)
             )))
@@ -206,7 +206,7 @@ fn no_deletion(vm: &Value) -> Denial {
     );
     let owner = disks::owner(vm).unwrap_or("of this VM");
     Denial::forbidden("", message).help(format!(
-        "ProtectionRequest {owner} is on the hub. If it is gone for good: remove the DRBDResource of this VM and the annotation {}.",
+        "ProtectionRequest {owner} is on the hub. If the hub is permanently lost, remove this VM's DRBDResource and the annotation {}.",
         annotations::PROTECTED_BY
     ))
 }

@@ -1,15 +1,15 @@
 //! ProtectionZones. Asked of whoever serves webhooks before a zone has a manager of its own.
 //!
-//! | what | from |
-//! | --- | --- |
-//! | names and order of the clusters stay, and are unique | proposed; in the CRD too, for servers that know such rules |
-//! | the distribution of a cluster stays; its replication network while VMs are protected | proposed |
-//! | `ports` only grows | proposed |
-//! | only feature gates that exist are set | proposed |
-//! | its namespace is named `dr-<name>` | the name (S1), the rule proposed |
-//! | no deletion while VMs are protected | proposed |
+//! | what |
+//! | --- |
+//! | names and order of the clusters stay, and are unique |
+//! | the distribution of a cluster stays; its replication network while VMs are protected |
+//! | `ports` only grows |
+//! | only feature gates that exist are set |
+//! | its namespace is named `dr-<name>` |
+//! | no deletion while VMs are protected |
 //!
-//! Exactly two clusters (S1) is the schema's alone. The finalizer waits for the same as the last rule does.
+//! Exactly two clusters is the schema's alone. The finalizer waits for the same as the last rule does.
 
 use farshore_common::{Seen, words};
 use farshore_site_recovery_api::ProtectionZone;
@@ -37,9 +37,8 @@ pub fn judge(asked: &Asked<ProtectionZone>, facts: &Facts) -> Verdict {
         Change::Update { old, new } => {
             let mut warnings = warnings(&old.spec.clusters, new);
             if old.spec.default_policy != new.spec.default_policy {
-                warnings.push(
-                    "spec.defaultPolicy has no effect once the default DRBDReplicationPolicy exists: change that one".into(),
-                );
+                warnings
+                    .push("spec.defaultPolicy has no effect once the default DRBDReplicationPolicy exists; edit that policy instead".into());
             }
             super::verdict(update(old, new, facts), warnings)
         }
@@ -51,7 +50,8 @@ fn create(new: &ProtectionZone) -> Result<(), Denial> {
     let (namespace, zone) = (namespace(&new.metadata), name(&new.metadata));
     if let Some(fault) = crate::zone::namespace_fault(namespace, zone) {
         let message = "a ProtectionZone must be created in a namespace named dr-<name>";
-        return Err(Denial::forbidden("metadata.namespace", message).help(fault.command));
+        return Err(Denial::forbidden("metadata.namespace", message)
+            .help(format!("{}. Run: {}", fault.advice, fault.command)));
     }
     unique(&new.spec.clusters)?;
     gates(None, new)
@@ -142,7 +142,7 @@ fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(
     let (was, is) = (&old.spec.ports, &new.spec.ports);
     if is.start > was.start || is.end < was.end {
         let message = format!(
-            "spec.ports can only be widened: it must hold {} to {}",
+            "spec.ports can only be widened: it must include {} to {}",
             was.start, was.end
         );
         return Err(Denial::invalid("spec.ports", message));
@@ -172,7 +172,7 @@ fn delete(old: &ProtectionZone, facts: &Facts) -> Result<(), Denial> {
                 words::count(n, "ProtectionRequest")
             );
             Err(Denial::conflict("", message).help(format!(
-                "Look with: kubectl -n {} get protectionrequests",
+                "Run: kubectl -n {} get protectionrequests",
                 namespace(&old.metadata)
             )))
         }

@@ -1,6 +1,25 @@
-//! DRBD: what a node's kernel is told and what it says.
+//! DRBD on one node: its configuration, its state, and the decisions of the node agent.
 
 pub mod history;
 pub mod model;
 pub mod node;
 pub mod res_file;
+
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::conditions::resource as resource_condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+/// Reason of a condition of a DRBDResource: a PVC that was in use is gone.
+pub const VOLUME_LOST: &str = "VolumeLost";
+
+/// What placement says of a DRBDResource of which a volume is gone.
+pub(crate) fn volume_lost(resource: &DRBDResource) -> Option<&Condition> {
+    let status = resource.status.as_ref()?;
+    let mut volumes = [
+        resource_condition::BACKING_READY,
+        resource_condition::METADATA_READY,
+    ]
+    .into_iter()
+    .filter_map(|type_| farshore_common::conditions::get(&status.conditions, type_));
+    volumes.find(|c| c.status == "False" && c.reason == VOLUME_LOST)
+}

@@ -1,6 +1,6 @@
 //! One DRBD resource on one node: its configuration and its state as `drbdsetup status` tells it.
 //! Each replicated volume is a resource of its own with one volume 0, since each has a port of its
-//! own (S1).
+//! own.
 
 use farshore_site_recovery_api::drbd::{
     ConnectionState, DiskState, Protocol, ReplicationState, Role,

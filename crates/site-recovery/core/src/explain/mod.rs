@@ -1,4 +1,4 @@
-//! Why an object is not well: the chains of causes from it down to what nothing else explains.
+//! Why an object is unhealthy: the chains of causes from it down to their root causes.
 //!
 //! Every kind says what is wrong with it ([`symptom`]), and the reason of that says which others it comes from
 //! (`part`). The last one of a chain is what a person has to mend.
@@ -12,7 +12,7 @@ mod tests;
 
 use std::fmt;
 
-use farshore_common::words::{self, moment};
+use farshore_common::words::moment;
 use jiff::Timestamp;
 pub use objects::{ClusterObjects, ZoneObjects, unreachable_since};
 use part::Part;
@@ -80,7 +80,7 @@ impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let chains = match self {
             Self::NotFound => return f.write_str("there is no such object"),
-            Self::Healthy => return f.write_str("nothing was found to be wrong with it"),
+            Self::Healthy => return f.write_str("no problem found"),
             Self::Unhealthy(chains) => chains,
         };
         for (n, chain) in chains.iter().enumerate() {
@@ -91,7 +91,7 @@ impl fmt::Display for Explanation {
             let Some((cause, suffers)) = chain.split_last() else {
                 continue;
             };
-            write!(f, "{cause}\n{}", words::advice(&cause.look))?;
+            write!(f, "{cause}\nRun: {}", cause.look)?;
             for (depth, link) in suffers.iter().rev().enumerate() {
                 write!(f, "\n{}{link}", "  ".repeat(depth + 1))?;
             }
@@ -114,7 +114,7 @@ pub fn explain(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Explanation
         descend(world, part, None, &mut Vec::new(), &mut found);
     }
     if let Some(since) = world.manager_down_since {
-        found.insert(0, vec![silent_manager(world, since)]);
+        found.insert(0, vec![manager_down(world, since)]);
     }
     if found.is_empty() {
         return Explanation::Healthy;
@@ -131,15 +131,16 @@ pub fn explain(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Explanation
     Explanation::Unhealthy(causes.into_iter().map(|(_, chain)| chain).collect())
 }
 
-/// Nobody looks at anything, and nothing fails over, while the manager does not run.
-fn silent_manager(world: &ZoneObjects, since: Timestamp) -> Link {
+/// The root cause of everything while the manager is down.
+fn manager_down(world: &ZoneObjects, since: Timestamp) -> Link {
     let zone = world.zones.first().map(|z| &z.metadata);
     let namespace = zone
         .and_then(|m| m.namespace.as_deref())
         .unwrap_or_default();
     Link {
         object: format!("Deployment {namespace}/manager-control-plane"),
-        trouble: "the zone's manager has not been heard of, so nothing fails over, and what all objects of the zone say of themselves is as old".into(),
+        trouble: "The zone manager is down. Failover is unavailable and all statuses are stale."
+            .into(),
         since: Some(since),
         look: format!("kubectl -n {namespace} get pods -o wide"),
     }
@@ -160,7 +161,7 @@ fn descend(
     if until.is_some_and(|end| trouble.since.is_none_or(|since| since > end)) {
         return;
     }
-    let below = part.leans_on(world, &trouble.reason);
+    let below = part.depends_on(world, &trouble.reason);
     let link = part.link(world, trouble);
     if path.iter().any(|l| l.object == link.object) {
         return;

@@ -1,22 +1,19 @@
-//! Everything that can be a cause, as it was read.
+//! The objects of a zone, as they were read.
 
 use std::collections::BTreeMap;
 
-use farshore_common::{Seen, conditions, words};
-use farshore_site_recovery_api::conditions::replication::REACHABLE;
+use farshore_common::{Cause, Seen, conditions};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
-    ReplicationGroupStatus, TestFailover, names,
+    ReplicationGroupStatus, TestFailover,
 };
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::ObjectKind;
-use super::part::Part;
-use crate::failover::resolve_members;
-use crate::zone::access;
+use crate::replication;
+use crate::zone::{Fault, access};
 
 /// A zone: the objects of its namespace on the hub, and its workload clusters.
 #[derive(Clone, Debug, Default)]
@@ -42,61 +39,12 @@ pub struct ClusterObjects {
 }
 
 impl ZoneObjects {
-    pub(super) fn find(&self, kind: ObjectKind, name: &str) -> Option<Part<'_>> {
-        Some(match kind {
-            ObjectKind::ProtectionZone => Part::Zone(named(&self.zones, name, |o| &o.metadata)?),
-            ObjectKind::ProtectionGroup => Part::Group(named(&self.groups, name, |o| &o.metadata)?),
-            ObjectKind::ProtectionRequest => {
-                Part::Request(named(&self.requests, name, |o| &o.metadata)?)
-            }
-            ObjectKind::FailoverRequest => {
-                Part::Failover(named(&self.failovers, name, |o| &o.metadata)?)
-            }
-            ObjectKind::VirtualMachine => {
-                let names =
-                    |r: &&ProtectionRequest| r.spec.vm_name == name || r.vm().to_string() == name;
-                Part::Request(self.requests.iter().find(names)?)
-            }
-            ObjectKind::TestFailover => Part::Test(named(&self.tests, name, |o| &o.metadata)?),
-            ObjectKind::ReplicationGroupStatus => {
-                Part::Replication(named(&self.replication, name, |o| &o.metadata)?)
-            }
-            ObjectKind::DRBDResource => {
-                let is = |r: &&DRBDResource| r.metadata.name.as_deref() == Some(name);
-                self.worst(self.resources().filter(is).map(Part::Resource))?
-            }
-            ObjectKind::DRBDVolume => {
-                let of = |r: &&ProtectionRequest| {
-                    let status = r.status.as_ref();
-                    let resource = status.and_then(|s| s.drbd_resource_name.as_deref());
-                    let volumes = status.map_or(0, |s| s.volumes.len());
-                    let mut indices = 0..i32::try_from(volumes).unwrap_or(i32::MAX);
-                    resource.is_some_and(|r| indices.any(|i| names::drbd_volume(r, i) == name))
-                };
-                Part::Request(self.requests.iter().find(of)?)
-            }
-            ObjectKind::Node => {
-                let on = |r: &&DRBDResource| r.spec.node_name.as_deref() == Some(name);
-                self.worst(self.resources().filter(on).map(Part::Node))?
-            }
-        })
-    }
-
-    /// The first that is not well; the first of all if they are.
-    fn worst<'a>(&'a self, all: impl Iterator<Item = Part<'a>>) -> Option<Part<'a>> {
-        let mut all: Vec<Part> = all.collect();
-        let ill = all.iter().position(|part| part.trouble(self).is_some());
-        (!all.is_empty()).then(|| all.swap_remove(ill.unwrap_or(0)))
-    }
-
-    pub(super) fn zones(&self) -> Vec<Part<'_>> {
-        self.zones.iter().map(Part::Zone).collect()
-    }
-
-    /// The clusters that do not answer. What only this look does not reach says more of who looks.
-    pub(super) fn silent(&self) -> Vec<Part<'_>> {
-        let silent = |(name, why)| Some(Part::Cluster(name, why, self.unreachable_since(name)?));
-        self.unknown().filter_map(silent).collect()
+    /// Why a cluster could not be read, and the next command.
+    pub(super) fn fault(&self, cluster: &str, why: &Cause) -> Fault {
+        match self.zones.first() {
+            Some(zone) => access::unreadable(zone, cluster, why),
+            None => access::unreachable("ZONE", cluster, why),
+        }
     }
 
     /// What was not looked at although it may be well, a sentence each.
@@ -105,30 +53,17 @@ impl ZoneObjects {
             .unknown()
             .filter(|(name, _)| self.unreachable_since(name).is_none());
         here.map(|(name, why)| {
-            format!(
-                "Cluster {name} could not be looked at from here ({why}). The hub has not reported it as unreachable; the above relies on what the hub knows."
-            )
+            format!("Cannot read cluster {name} from here ({why}). The hub does not report it as unreachable, so this explanation relies on the hub.")
         })
         .collect()
     }
 
-    /// Why a cluster could not be read, and the next command.
-    pub(super) fn describe(&self, cluster: &str, why: &farshore_common::Cause) -> (String, String) {
-        match self.zones.first() {
-            Some(zone) => access::describe(zone, cluster, why),
-            None => (
-                words::unavailable(cluster, why),
-                crate::remedy::for_cluster("ZONE", cluster, why),
-            ),
-        }
-    }
-
-    fn unknown(&self) -> impl Iterator<Item = (&str, &farshore_common::Cause)> {
+    pub(super) fn unknown(&self) -> impl Iterator<Item = (&str, &Cause)> {
         let sites = self.sites.iter();
         sites.filter_map(|(name, site)| Some((name.as_str(), site.unknown()?)))
     }
 
-    fn unreachable_since(&self, cluster: &str) -> Option<Timestamp> {
+    pub(super) fn unreachable_since(&self, cluster: &str) -> Option<Timestamp> {
         unreachable_since(cluster, &self.zones, &self.groups, &self.replication)
     }
 
@@ -139,7 +74,7 @@ impl ZoneObjects {
             (Some(site), Some(name)) => {
                 named(&site.nodes, name, |n| &n.metadata).map_or(Seen::Absent, Seen::Present)
             }
-            _ => Seen::Unknown("it was not looked at".into()),
+            _ => Seen::Unknown("it was not read".into()),
         }
     }
 
@@ -165,25 +100,13 @@ impl ZoneObjects {
         })
     }
 
-    fn resources(&self) -> impl Iterator<Item = &DRBDResource> {
+    pub(super) fn resources(&self) -> impl Iterator<Item = &DRBDResource> {
         let sites = self.sites.values().filter_map(Seen::present);
         sites.flat_map(|site| &site.resources)
     }
 
-    /// The requests of a group.
-    pub(super) fn members(&self, group: &str) -> Vec<Part<'_>> {
-        let Some(group) = named(&self.groups, group, |g| &g.metadata) else {
-            return vec![];
-        };
-        let (members, _) = resolve_members(group, &self.requests);
-        let is_member =
-            |r: &&ProtectionRequest| members.iter().any(|m| m.metadata.name == r.metadata.name);
-        let all = self.requests.iter().filter(is_member);
-        all.map(Part::Request).collect()
-    }
-
     /// The FailoverRequest that moves a group, or will before all others.
-    pub(super) fn mover(&self, group: &str) -> Option<&FailoverRequest> {
+    pub(super) fn active_failover(&self, group: &str) -> Option<&FailoverRequest> {
         let state = |f: &FailoverRequest| f.status.as_ref().and_then(|s| s.state);
         let goes_on = |f: &&FailoverRequest| {
             f.spec.protection_group_ref.name == group
@@ -220,8 +143,7 @@ pub fn unreachable_since<'a>(
     // The monitor asks most often. A watch outlives a revoked token, so it is the first to be refused.
     let monitors = monitors.into_iter().filter_map(|r| r.status.as_ref());
     let by_monitors = monitors
-        .filter_map(|s| conditions::get(&s.conditions, REACHABLE))
-        .filter(|c| c.status == "False" && c.message.contains(&format!("cluster {cluster} (")))
+        .filter_map(|s| conditions::get(&s.conditions, &replication::reachable_condition(cluster)))
         .map(|c| &c.last_transition_time);
     by_zones
         .chain(by_groups)
@@ -230,6 +152,10 @@ pub fn unreachable_since<'a>(
         .min()
 }
 
-fn named<'a, T>(all: &'a [T], name: &str, meta: impl Fn(&T) -> &ObjectMeta) -> Option<&'a T> {
+pub(super) fn named<'a, T>(
+    all: &'a [T],
+    name: &str,
+    meta: impl Fn(&T) -> &ObjectMeta,
+) -> Option<&'a T> {
     all.iter().find(|o| meta(o).name.as_deref() == Some(name))
 }

@@ -1,18 +1,20 @@
-//! What can be a cause or an effect, and what each leans on.
+//! The nodes of the cause graph, and what each depends on.
 
-use farshore_common::{conditions, words};
+use farshore_common::{Cause, conditions};
 use farshore_site_recovery_api::conditions::{
     failover, group, replication, request, resource, test,
 };
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
-    ReplicationGroupStatus, TestFailover,
+    ReplicationGroupStatus, TestFailover, names,
 };
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use super::objects::{ZoneObjects, named};
 use super::symptom::{self, Symptom};
-use super::{Link, ZoneObjects};
+use super::{Link, ObjectKind};
+use crate::failover::resolve_members;
+use crate::refs;
 
 /// Reasons that speak of the members of a group, or of the two sides of a VM.
 const OF_PARTS: [&str; 14] = [
@@ -41,7 +43,7 @@ pub(super) enum Part<'a> {
     Test(&'a TestFailover),
     Replication(&'a ReplicationGroupStatus),
     /// A workload cluster that does not answer, why, and since when.
-    Cluster(&'a str, &'a farshore_common::Cause, Timestamp),
+    Cluster(&'a str, &'a Cause, Timestamp),
     /// One side of a pair, on the cluster that its spec names.
     Resource(&'a DRBDResource),
     /// The node of such a side.
@@ -61,7 +63,13 @@ impl<'a> Part<'a> {
             Self::Test(o) => symptom::test(o),
             Self::Replication(o) => symptom::replication(o),
             Self::Cluster(name, why, since) => Some(Symptom {
-                what: world.describe(name, why).0,
+                what: {
+                    let fault = world.fault(name, why);
+                    match fault.advice.as_str() {
+                        "" => fault.cause.into(),
+                        advice => format!("{}. {advice}.", fault.cause),
+                    }
+                },
                 since: Some(*since),
                 ..Symptom::default()
             }),
@@ -73,14 +81,14 @@ impl<'a> Part<'a> {
 
     /// What its trouble can come from: the reason says where to look. Whatever has a reason that is not named here
     /// says itself what to do.
-    pub fn leans_on(&self, world: &'a ZoneObjects, reason: &str) -> Vec<Self> {
+    pub fn depends_on(&self, world: &'a ZoneObjects, reason: &str) -> Vec<Self> {
         match reason {
             symptom::UNTOUCHED | request::ZONE_NOT_VALIDATED | request::NO_DEFAULT_POLICY => {
                 world.zones()
             }
-            request::CLUSTER_UNREACHABLE | group::MIRRORS_NOT_IN_STEP => world.silent(),
+            request::CLUSTER_UNREACHABLE | group::MIRRORS_NOT_IN_STEP => world.unreachable(),
             group::FAILOVER_IN_PROGRESS | failover::LOCK_HELD => {
-                let first = self.group().and_then(|group| world.mover(group));
+                let first = self.group().and_then(|group| world.active_failover(group));
                 first.map(Self::Failover).into_iter().collect()
             }
             reason if OF_PARTS.contains(&reason) => self.parts(world),
@@ -100,7 +108,7 @@ impl<'a> Part<'a> {
                 .parts(world)
                 .into_iter()
                 .chain(world.zones())
-                .chain(world.silent())
+                .chain(world.unreachable())
                 .collect(),
         }
     }
@@ -120,12 +128,12 @@ impl<'a> Part<'a> {
             match world.peer(side) {
                 Some(peer) => all.extend([
                     Self::Node(peer),
-                    match symptom::apart_since(peer) {
+                    match symptom::disconnected_since(peer) {
                         Some(_) => Self::Connection(side, peer),
                         None => Self::Resource(peer),
                     },
                 ]),
-                None => all.extend(world.silent().into_iter().filter(
+                None => all.extend(world.unreachable().into_iter().filter(
                     |c| matches!(c, Self::Cluster(name, ..) if *name == side.spec.peer_cluster),
                 )),
             }
@@ -157,77 +165,106 @@ impl<'a> Part<'a> {
     }
 
     pub fn link(&self, world: &ZoneObjects, trouble: Symptom) -> Link {
-        Link {
-            object: self.name(),
+        let link = |object: String, look: String| Link {
+            object,
             trouble: trouble.what,
             since: trouble.since,
-            look: self.look(world),
-        }
-    }
-
-    fn name(&self) -> String {
-        match self {
-            Self::Zone(o) => format!("ProtectionZone {}", path(&o.metadata)),
-            Self::Group(o) => format!("ProtectionGroup {}", path(&o.metadata)),
-            Self::Request(o) => format!("ProtectionRequest {}", path(&o.metadata)),
-            Self::Failover(o) => format!("FailoverRequest {}", path(&o.metadata)),
-            Self::Test(o) => format!("TestFailover {}", path(&o.metadata)),
-            Self::Replication(o) => format!("ReplicationGroupStatus {}", path(&o.metadata)),
-            Self::Cluster(name, ..) => format!("Cluster {name}"),
-            Self::Resource(o) => {
-                format!(
-                    "DRBDResource {} (cluster {})",
-                    path(&o.metadata),
-                    o.spec.cluster
-                )
-            }
+            look,
+        };
+        let object = match self {
+            Self::Zone(o) => refs::object("ProtectionZone", &o.metadata),
+            Self::Group(o) => refs::object("ProtectionGroup", &o.metadata),
+            Self::Request(o) => refs::object("ProtectionRequest", &o.metadata),
+            Self::Failover(o) => refs::object("FailoverRequest", &o.metadata),
+            Self::Test(o) => refs::object("TestFailover", &o.metadata),
+            Self::Replication(o) => refs::object("ReplicationGroupStatus", &o.metadata),
+            Self::Resource(o) => refs::resource(o),
             Self::Node(o) => {
-                let node = o.spec.node_name.as_deref().unwrap_or("?");
-                format!("Node {node} (cluster {})", o.spec.cluster)
+                refs::node(&o.spec.cluster, o.spec.node_name.as_deref().unwrap_or("?"))
+            }
+            Self::Cluster(name, why, _) => {
+                return link(format!("Cluster {name}"), world.fault(name, why).command);
             }
             Self::Connection(one, other) => {
                 let mut ends = [symptom::end(one), symptom::end(other)];
                 ends.sort();
-                format!("Connection between {}", ends.join(" and "))
+                return link(
+                    format!("Connection between {}", ends.join(" and ")),
+                    refs::resource(one).describe_command(),
+                );
             }
-        }
-    }
-
-    /// The command that shows it.
-    fn look(&self, world: &ZoneObjects) -> String {
-        let on_hub = |kind: &str, meta: &ObjectMeta| {
-            let (namespace, name) = (&meta.namespace, &meta.name);
-            format!(
-                "kubectl -n {} describe {kind} {}",
-                namespace.as_deref().unwrap_or_default(),
-                name.as_deref().unwrap_or_default()
-            )
         };
-        match self {
-            Self::Zone(o) => on_hub("protectionzone", &o.metadata),
-            Self::Group(o) => on_hub("protectiongroup", &o.metadata),
-            Self::Request(o) => on_hub("protectionrequest", &o.metadata),
-            Self::Failover(o) => on_hub("failoverrequest", &o.metadata),
-            Self::Test(o) => on_hub("testfailover", &o.metadata),
-            Self::Replication(o) => on_hub("replicationgroupstatus", &o.metadata),
-            Self::Cluster(name, why, _) => world.describe(name, why).1,
-            Self::Resource(o) | Self::Connection(o, _) => {
-                let there = on_hub("drbdresource", &o.metadata);
-                words::in_context(&there, &o.spec.cluster)
-            }
-            Self::Node(o) => {
-                let node = o.spec.node_name.as_deref().unwrap_or_default();
-                format!("kubectl --context {} describe node {node}", o.spec.cluster)
-            }
-        }
+        link(object.to_string(), object.describe_command())
     }
 }
 
-fn path(meta: &ObjectMeta) -> String {
-    let (namespace, name) = (&meta.namespace, &meta.name);
-    format!(
-        "{}/{}",
-        namespace.as_deref().unwrap_or_default(),
-        name.as_deref().unwrap_or_default()
-    )
+impl ZoneObjects {
+    pub(super) fn find(&self, kind: ObjectKind, name: &str) -> Option<Part<'_>> {
+        Some(match kind {
+            ObjectKind::ProtectionZone => Part::Zone(named(&self.zones, name, |o| &o.metadata)?),
+            ObjectKind::ProtectionGroup => Part::Group(named(&self.groups, name, |o| &o.metadata)?),
+            ObjectKind::ProtectionRequest => {
+                Part::Request(named(&self.requests, name, |o| &o.metadata)?)
+            }
+            ObjectKind::FailoverRequest => {
+                Part::Failover(named(&self.failovers, name, |o| &o.metadata)?)
+            }
+            ObjectKind::VirtualMachine => {
+                let names =
+                    |r: &&ProtectionRequest| r.spec.vm_name == name || r.vm().to_string() == name;
+                Part::Request(self.requests.iter().find(names)?)
+            }
+            ObjectKind::TestFailover => Part::Test(named(&self.tests, name, |o| &o.metadata)?),
+            ObjectKind::ReplicationGroupStatus => {
+                Part::Replication(named(&self.replication, name, |o| &o.metadata)?)
+            }
+            ObjectKind::DRBDResource => {
+                let is = |r: &&DRBDResource| r.metadata.name.as_deref() == Some(name);
+                self.worst(self.resources().filter(is).map(Part::Resource))?
+            }
+            ObjectKind::DRBDVolume => {
+                let of = |r: &&ProtectionRequest| {
+                    let status = r.status.as_ref();
+                    let resource = status.and_then(|s| s.drbd_resource_name.as_deref());
+                    let volumes = status.map_or(0, |s| s.volumes.len());
+                    let mut indices = 0..i32::try_from(volumes).unwrap_or(i32::MAX);
+                    resource.is_some_and(|r| indices.any(|i| names::drbd_volume(r, i) == name))
+                };
+                Part::Request(self.requests.iter().find(of)?)
+            }
+            ObjectKind::Node => {
+                let on = |r: &&DRBDResource| r.spec.node_name.as_deref() == Some(name);
+                self.worst(self.resources().filter(on).map(Part::Node))?
+            }
+        })
+    }
+
+    /// The first that is not well; the first of all if they are.
+    fn worst<'a>(&'a self, all: impl Iterator<Item = Part<'a>>) -> Option<Part<'a>> {
+        let mut all: Vec<Part> = all.collect();
+        let ill = all.iter().position(|part| part.trouble(self).is_some());
+        (!all.is_empty()).then(|| all.swap_remove(ill.unwrap_or(0)))
+    }
+
+    fn zones(&self) -> Vec<Part<'_>> {
+        self.zones.iter().map(Part::Zone).collect()
+    }
+
+    /// The clusters that do not answer. What only this look does not reach says more of who looks.
+    fn unreachable(&self) -> Vec<Part<'_>> {
+        let part = |(name, why)| Some(Part::Cluster(name, why, self.unreachable_since(name)?));
+        self.unknown().filter_map(part).collect()
+    }
+
+    /// The requests of a group.
+    fn members(&self, group: &str) -> Vec<Part<'_>> {
+        let Some(group) = named(&self.groups, group, |g| &g.metadata) else {
+            return vec![];
+        };
+        let (members, _) = resolve_members(group, &self.requests);
+        let is_member =
+            |r: &&ProtectionRequest| members.iter().any(|m| m.metadata.name == r.metadata.name);
+        let all = self.requests.iter().filter(is_member);
+        all.map(Part::Request).collect()
+    }
 }

@@ -1,4 +1,4 @@
-//! What is wrong with an object, as it says itself.
+//! What is wrong with an object, according to its own status.
 
 use farshore_common::{Seen, conditions};
 use farshore_site_recovery_api::conditions::{
@@ -64,7 +64,7 @@ fn said(all: &[Condition], type_: &str) -> Option<Symptom> {
 fn untouched(meta: &ObjectMeta, by: &str) -> Option<Symptom> {
     Some(Symptom {
         reason: UNTOUCHED.into(),
-        what: format!("{by} has said nothing of it yet"),
+        what: format!("{by} has not reconciled it yet"),
         since: meta.creation_timestamp.as_ref().map(|t| t.0),
     })
 }
@@ -80,10 +80,17 @@ pub fn zone(o: &ProtectionZone) -> Option<Symptom> {
 /// What is wrong with a group, if anything.
 pub fn group(o: &ProtectionGroup) -> Option<Symptom> {
     let Some(status) = &o.status else {
-        return untouched(&o.metadata, "the zone's manager");
+        return untouched(&o.metadata, "the zone manager");
     };
     let idle = || {
-        let message = status.vms.iter().find_map(|vm| vm.message.clone());
+        let message = status.vms.iter().find_map(|vm| {
+            Some(format!(
+                "VM {}/{}: {}",
+                vm.namespace,
+                vm.name,
+                vm.message.as_ref()?
+            ))
+        });
         message.map(|what| Symptom {
             reason: failover::IN_PROGRESS.into(),
             what,
@@ -96,7 +103,7 @@ pub fn group(o: &ProtectionGroup) -> Option<Symptom> {
 /// What is wrong with a VM's protection, if anything.
 pub fn request(o: &ProtectionRequest) -> Option<Symptom> {
     let Some(status) = o.status.as_ref().filter(|s| !s.conditions.is_empty()) else {
-        return untouched(&o.metadata, "the zone's manager");
+        return untouched(&o.metadata, "the zone manager");
     };
     let all = &status.conditions;
     match status.phase {
@@ -123,7 +130,7 @@ pub fn request(o: &ProtectionRequest) -> Option<Symptom> {
 
 pub(super) fn failover(o: &FailoverRequest) -> Option<Symptom> {
     let Some(status) = &o.status else {
-        return untouched(&o.metadata, "the zone's manager");
+        return untouched(&o.metadata, "the zone manager");
     };
     let state = status.state.unwrap_or(FailoverState::Pending);
     if state == FailoverState::Completed {
@@ -133,14 +140,14 @@ pub(super) fn failover(o: &FailoverRequest) -> Option<Symptom> {
     let cause = first(&status.conditions, &[failover::COMPLETE]);
     Some(Symptom {
         reason: cause.unwrap_or_default().reason,
-        what: format!("it is {state}: {message}"),
+        what: format!("{state}. {message}"),
         since: status.steps.last().map(|s| s.start_time.0),
     })
 }
 
 pub(super) fn test(o: &TestFailover) -> Option<Symptom> {
     let Some(status) = &o.status else {
-        return untouched(&o.metadata, "the zone's manager");
+        return untouched(&o.metadata, "the zone manager");
     };
     let all = &status.conditions;
     said(all, test::FAILED).or_else(|| match status.phase {
@@ -152,7 +159,7 @@ pub(super) fn test(o: &TestFailover) -> Option<Symptom> {
 /// What is wrong with a group's replication, if anything.
 pub fn replication(o: &ReplicationGroupStatus) -> Option<Symptom> {
     match &o.status {
-        None => untouched(&o.metadata, "the zone's manager"),
+        None => untouched(&o.metadata, "the zone manager"),
         Some(status) => first(
             &status.conditions,
             &[replication::REACHABLE, replication::HEALTHY],
@@ -192,7 +199,7 @@ pub(super) fn resource(o: &DRBDResource) -> Option<Symptom> {
 }
 
 /// Since when a side of a pair that is up lacks its peer, if it does.
-pub(super) fn apart_since(o: &DRBDResource) -> Option<Timestamp> {
+pub(super) fn disconnected_since(o: &DRBDResource) -> Option<Timestamp> {
     let apart = resource(o).filter(|t| t.reason == resource::PEER_NOT_CONNECTED);
     apart?.since
 }
@@ -212,7 +219,7 @@ pub(super) fn node(
     };
     let node = match node {
         Seen::Present(node) => node,
-        Seen::Absent => return told("it is gone".into(), None),
+        Seen::Absent => return told("the node no longer exists".into(), None),
         // Its cluster is silent, and that is what is wrong.
         Seen::Unknown(_) => return None,
     };
@@ -220,18 +227,19 @@ pub(super) fn node(
     let conditions = status.and_then(|s| s.conditions.as_deref());
     let ready = conditions.and_then(|all| all.iter().find(|c| c.type_ == "Ready"));
     let Some(ready) = ready else {
-        return told("its kubelet has never reported".into(), None);
+        return told("the kubelet has never reported".into(), None);
     };
     if ready.status != "True" {
         let why = ready.message.as_deref().unwrap_or_default();
         let since = ready.last_transition_time.as_ref().map(|t| t.0);
-        return told(format!("it is not Ready: {why}"), since);
+        return told(format!("the node is not Ready: {why}"), since);
     }
     // A node that lost power is called Ready for another 40 s, and its DRBD Connected for as long as it is away.
-    let since = peer.and_then(apart_since)?;
+    let since = peer.and_then(disconnected_since)?;
     let state = side.status.as_ref().and_then(|s| s.connection_state);
     (state == Some(ConnectionState::Connected)).then(|| Symptom {
-        what: "it has not reported that its peer lost the connection, and may be down".into(),
+        what: "the node may be down: its peer lost the connection, and it has not reported that"
+            .into(),
         since: Some(since),
         ..Symptom::default()
     })
@@ -247,14 +255,14 @@ pub(super) fn connection(one: &DRBDResource, other: &DRBDResource) -> Symptom {
     let ports: Vec<String> = volumes.map(|v| v.port.to_string()).collect();
     Symptom {
         what: if refuses(one) || refuses(other) {
-            "DRBD is up on both nodes and refuses the connection: they do not share one secret, or not one history of the data".into()
+            "DRBD is up on both nodes but refuses the connection: the shared secrets differ, or the data is unrelated".into()
         } else {
             format!(
-                "DRBD is up on both nodes and they do not reach each other on TCP port {}",
+                "DRBD is up on both nodes, but they cannot reach each other on TCP port {}",
                 farshore_common::words::list(&ports)
             )
         },
-        since: apart_since(one).min(apart_since(other)),
+        since: disconnected_since(one).min(disconnected_since(other)),
         ..Symptom::default()
     }
 }

@@ -119,7 +119,7 @@ fn a_connection_is_blamed_when_both_ends_are_up_and_miss_it() {
         "Connection between Node east-1 (cluster east) and Node west-1 (cluster west)",
     ]];
     for (state, what) in [
-        (ConnectionState::Connecting, "do not reach each other"),
+        (ConnectionState::Connecting, "cannot reach each other"),
         (ConnectionState::StandAlone, "refuses the connection"),
     ] {
         let mut world = world();

@@ -1,6 +1,5 @@
-//! A failover does what it was asked when it was first seen. A spec is immutable where API servers enforce
-//! rules in CEL (1.25 and later); elsewhere anybody can turn it while roles change hands, and a target that
-//! turns in the middle would leave half of a group on either side.
+//! `status.accepted`: the spec of a FailoverRequest as it was first seen. API servers before Kubernetes 1.25 do not enforce
+//! its immutability, and a target that changed midway would leave half of a group on each cluster.
 
 use farshore_site_recovery_api::failover_request::{
     FailoverRequest, FailoverRequestSpec, FailoverTerms,

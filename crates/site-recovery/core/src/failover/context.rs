@@ -1,4 +1,4 @@
-//! What was seen, with the VMs that the failover is about.
+//! The observed state together with the VMs that the failover covers.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;

@@ -1,55 +1,52 @@
-//! What counts as seen. Everything that lets a failover go on is asked here, of a fresh look, and
-//! the answer is yes or a clause that says what was seen instead. Unknown is never a yes.
+//! The evidence that lets a failover continue. Each check passes, or returns what was seen instead. Unknown never passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::{Seen, conditions, words};
+use farshore_common::{Cause, Problem, Seen, conditions, words};
 use farshore_site_recovery_api::conditions::request;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
 
 use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
-use crate::protection::health::volume_lost;
+use crate::drbd::volume_lost;
+use crate::zone::access;
+use crate::{message, refs};
 
-/// Whether the source's mirror was told to stop and reports that all its VMs have stopped. Err says
-/// what was seen instead; unknown is not stopped.
-pub fn source_stopped(seen: &FailoverContext) -> Result<(), String> {
-    if let Some(gap) = mirror_gap(seen, &seen.source) {
-        return Err(gap);
-    }
-    match &seen.source.mirror {
-        Seen::Present(mirror) if reports(mirror, DesiredState::Stopped, CurrentState::Stopped) => {
-            Ok(())
-        }
-        _ => Err(mirror_says(seen, &seen.source, "stopped")),
-    }
+/// Whether the source's mirror was told to stop and reports that all its VMs have stopped.
+pub fn source_stopped(seen: &FailoverContext) -> Result<(), Problem> {
+    group_reports(
+        seen,
+        &seen.source,
+        DesiredState::Stopped,
+        CurrentState::Stopped,
+    )
 }
 
-/// Whether DRBD is Primary on this side for every VM. Err tells how both sides are.
-pub fn all_primary(seen: &FailoverContext, side: &Side) -> Result<(), String> {
-    // VMs of one group are mostly in the same state: it is told once.
-    let mut lagging: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for Member { vm, .. } in &seen.vms {
-        if is_primary(side, vm).is_err() {
-            lagging
-                .entry(both_sides(seen, vm))
-                .or_default()
-                .push(vm.to_string());
-        }
-    }
+/// Whether DRBD is Primary on this side for every VM. The problem shows the state of both sides.
+pub fn all_primary(seen: &FailoverContext, side: &Side) -> Result<(), Problem> {
+    let vms = seen.vms.iter().map(|m| &m.vm);
+    let lagging: Vec<&VmRef> = vms.filter(|vm| is_primary(side, vm).is_err()).collect();
     if lagging.is_empty() && !seen.vms.is_empty() {
         return Ok(());
     }
-    let lagging: Vec<_> = lagging.into_iter().collect();
-    let told = words::list_by(&lagging, |(how, vms)| {
-        format!("VM {} ({how})", words::list(vms))
-    });
-    Err(format!(
-        "DRBD is not Primary on cluster {} yet: {told}",
-        side.cluster
-    ))
+    let fact = format!("The disks are not Primary on {}", side.cluster);
+    let cause = message::by_cause(lagging.iter().map(|vm| (vm, both_sides(seen, vm))));
+    Err(about_disks(fact, cause, side, lagging.first().copied()))
+}
+
+/// A problem whose object is the DRBDResource of this VM, if that exists.
+pub fn about_disks(fact: String, cause: String, side: &Side, vm: Option<&VmRef>) -> Problem {
+    match vm.map(|vm| side.resource(vm)) {
+        Some(Seen::Present(resource)) => {
+            Problem::new(fact, Cause::from(cause).about(refs::resource(resource)))
+        }
+        _ => Problem::new(fact, cause).run(format!(
+            "kubectl --context {} get drbdresource -A",
+            side.cluster
+        )),
+    }
 }
 
 /// What DRBD is instead of Primary.
@@ -58,7 +55,7 @@ pub enum NotPrimary<'a> {
     /// There is no resource.
     NoResource,
     /// The cluster did not answer, for this reason.
-    Unreadable(&'a str),
+    Unreadable(&'a Cause),
     /// The agent has not reported a role.
     NoRole,
     /// The agent reported it before the roles changed: it is no answer to the flip.
@@ -70,10 +67,10 @@ pub enum NotPrimary<'a> {
 impl std::fmt::Display for NotPrimary<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::NoResource => f.write_str("has no DRBDResource"),
+            Self::NoResource => f.write_str("is not configured"),
             Self::Unreadable(why) => write!(f, "cannot be read ({why})"),
             Self::NoRole => f.write_str("has no role yet"),
-            Self::OldEpoch => f.write_str("is Primary of an older epoch"),
+            Self::OldEpoch => f.write_str("has not confirmed the new role"),
             Self::Role(role) => write!(f, "is {role}"),
         }
     }
@@ -95,24 +92,17 @@ pub fn is_primary<'a>(side: &'a Side, vm: &VmRef) -> Result<(), NotPrimary<'a>> 
     }
 }
 
-/// Why DRBD on the target can have been Primary for a VM since the roles changed, or None when it was
-/// seen that it was not: its agent reports Secondary and has not carried out what it is asked for.
-pub fn may_have_been_primary(target: &Side, vm: &VmRef) -> Option<String> {
-    let resource = match target.resource(vm) {
-        Seen::Present(resource) => resource,
-        Seen::Absent => return Some("has no DRBDResource".into()),
-        Seen::Unknown(why) => return Some(format!("cannot be read ({why})")),
+/// Whether DRBD on the target can have been Primary for a VM since the roles changed. It was not if its agent reports
+/// Secondary and has not carried out a promotion.
+pub fn may_have_been_primary(target: &Side, vm: &VmRef) -> bool {
+    let Seen::Present(resource) = target.resource(vm) else {
+        return true;
     };
     let status = resource.status.as_ref();
-    let role = status.and_then(|s| s.role);
     let carried_out = status.and_then(|s| s.role_epoch);
-    let asked = resource.spec.role == Role::Primary;
-    match role {
-        Some(Role::Secondary) if !asked || carried_out < Some(resource.spec.role_epoch) => None,
-        Some(Role::Secondary) => Some("was Primary there".into()),
-        Some(role) => Some(format!("is {role}")),
-        None => Some("has no role yet".into()),
-    }
+    let promoted =
+        resource.spec.role == Role::Primary && carried_out >= Some(resource.spec.role_epoch);
+    promoted || status.and_then(|s| s.role) != Some(Role::Secondary)
 }
 
 /// Whether the disks of a VM on this side hold everything that was written.
@@ -132,13 +122,14 @@ fn both_sides(seen: &FailoverContext, vm: &VmRef) -> String {
     let side = |side: &Side| {
         let told = match side.resource(vm) {
             Seen::Absent => "no DRBDResource".into(),
-            Seen::Unknown(why) => format!("not known ({why})"),
+            Seen::Unknown(why) => format!("unknown, {why}"),
             Seen::Present(resource) => {
                 let status = resource.status.clone().unwrap_or_default();
-                let leaving = match &resource.metadata.deletion_timestamp {
-                    Some(since) => format!(", being deleted since {}", words::moment(since.0)),
-                    None => String::new(),
-                };
+                let leaving = resource
+                    .metadata
+                    .deletion_timestamp
+                    .as_ref()
+                    .map_or("", |_| ", being deleted");
                 let or = |word: Option<&'static str>| word.unwrap_or("not reported");
                 format!(
                     "{}, disk {}, connection {}{leaving}",
@@ -148,7 +139,7 @@ fn both_sides(seen: &FailoverContext, vm: &VmRef) -> String {
                 )
             }
         };
-        format!("cluster {}: {told}", side.cluster)
+        format!("{}: {told}", side.cluster)
     };
     format!("{}; {}", side(&seen.source), side(&seen.target))
 }
@@ -160,21 +151,17 @@ pub fn out_of_sync(side: &Side, vm: &VmRef) -> Option<String> {
         Seen::Absent => return Some("no DRBDResource".into()),
         Seen::Unknown(why) => return Some(format!("DRBDResource cannot be read ({why})")),
     };
-    if let Some(since) = &resource.metadata.deletion_timestamp {
-        return Some(format!(
-            "DRBDResource {} is being deleted since {}",
-            resource.metadata.name.as_deref().unwrap_or_default(),
-            words::moment(since.0)
-        ));
+    if resource.metadata.deletion_timestamp.is_some() {
+        return Some("DRBDResource is being deleted".into());
     }
     if resource.spec.paused {
-        return Some("replication suspended by spec.paused of its ProtectionRequest".into());
+        return Some("replication paused by spec.paused of the ProtectionRequest".into());
     }
     let Some(status) = &resource.status else {
-        return Some("nothing reported".into());
+        return Some("no status reported".into());
     };
     if volume_lost(resource).is_some() {
-        return Some("its volume is lost".into());
+        return Some("volume lost".into());
     }
     if status.split_brain == Some(true) {
         return Some("split brain".into());
@@ -214,7 +201,7 @@ pub fn unreplicated(seen: &Observed) -> Vec<(VmRef, String)> {
     let told = |member: &ProtectionRequest| {
         let conditions = &member.status.as_ref()?.conditions;
         let told = conditions::get(conditions, request::UNREPLICATED_VOLUME)?;
-        Some((member.vm(), told.message.clone()))
+        Some((member.vm(), told.message.trim_end_matches('.').to_owned()))
     };
     let stays = seen.members.iter().filter(|m| !seen.flipped(m));
     stays.filter_map(told).collect()
@@ -274,87 +261,121 @@ pub fn reports(mirror: &ProtectionGroup, told: DesiredState, state: CurrentState
         && mirror.metadata.generation.is_some()
 }
 
-/// Whether a side's mirror names every VM of this failover, was told this and reports that. Err says
-/// what is missing.
+/// Whether a side's mirror lists every VM of this failover, has this desired state and reports that it is reached.
 pub fn group_reports(
     seen: &FailoverContext,
     side: &Side,
-    told: DesiredState,
+    desired: DesiredState,
     state: CurrentState,
-) -> Result<(), String> {
-    if let Some(gap) = mirror_gap(seen, side) {
-        return Err(gap);
-    }
-    match &side.mirror {
-        Seen::Present(mirror) if reports(mirror, told, state) => Ok(()),
-        _ => Err(mirror_says(seen, side, state.as_str())),
-    }
-}
-
-/// What a side's mirror lacks.
-pub fn mirror_gap(seen: &FailoverContext, side: &Side) -> Option<String> {
-    let title = format!("{} (cluster {})", seen.group_title(), side.cluster);
-    let mirror = match &side.mirror {
-        Seen::Present(mirror) => mirror,
-        Seen::Absent => return Some(format!("{title} does not exist")),
-        Seen::Unknown(why) => return Some(format!("{title} cannot be read ({why})")),
+) -> Result<(), Problem> {
+    let cluster = &side.cluster;
+    let verb = match desired {
+        DesiredState::Running => "started",
+        DesiredState::Stopped => "stopped",
     };
-    let mut named = mirror.spec.members.iter().filter_map(|m| m.vm_ref.as_ref());
-    // Mostly it names the same VMs in the same order, and then no set is needed.
-    if seen.vms.iter().all(|m| named.any(|vm| *vm == m.vm)) {
-        return None;
+    let fact = format!("Cannot confirm that the VMs on {cluster} have {verb}");
+    let mirror = complete_mirror(seen, side, &fact)?;
+    if reports(mirror, desired, state) {
+        return Ok(());
     }
-    let members = mirror.spec.members.iter();
-    let named: BTreeSet<&VmRef> = members.filter_map(|m| m.vm_ref.as_ref()).collect();
-    let lacking: Vec<&VmRef> = seen
+    let unconfirmed = |why: &str| Problem::new(&fact, Cause::of(seen.mirror_ref(cluster), why));
+    if mirror.spec.desired_state != desired {
+        return Err(unconfirmed(&format!(
+            "has desiredState {}",
+            mirror.spec.desired_state
+        )));
+    }
+    let status = mirror.status.as_ref();
+    let Some(status) = status.filter(|s| s.observed_generation >= mirror.metadata.generation)
+    else {
+        return Err(unconfirmed("has not reported on its new desiredState"));
+    };
+    // The first wave that lags holds up the others.
+    let wave = |status: &&GroupVmStatus| {
+        let is_it = |vm: &VmRef| vm.namespace == status.namespace && vm.name == status.name;
+        let member = mirror
+            .spec
+            .members
+            .iter()
+            .find(|m| m.vm_ref.as_ref().is_some_and(is_it));
+        let order = member.map_or(0, |m| i64::from(m.start_order));
+        if desired == DesiredState::Running {
+            order
+        } else {
+            -order
+        }
+    };
+    let Some(lagging) = status
         .vms
         .iter()
-        .map(|m| &m.vm)
-        .filter(|vm| !named.contains(vm))
+        .filter(|vm| vm.state != state)
+        .min_by_key(wave)
+    else {
+        return Err(unconfirmed(&format!("does not report {state}")));
+    };
+    let vm = VmRef {
+        namespace: lagging.namespace.clone(),
+        name: lagging.name.clone(),
+    };
+    let cause = lagging
+        .message
+        .clone()
+        .unwrap_or_else(|| format!("its state is {}", lagging.state));
+    let object = match lagging.state {
+        CurrentState::Mixed if desired == DesiredState::Stopped => refs::instance(cluster, &vm),
+        _ => refs::vm(cluster, &vm),
+    };
+    Err(Problem::new(
+        format!("VM {vm} has not {verb} on {cluster}"),
+        Cause::from(cause).about(object),
+    ))
+}
+
+/// A side's mirror, if it lists every VM of this failover. `fact` is what follows if it does not.
+pub fn complete_mirror<'a>(
+    seen: &FailoverContext,
+    side: &'a Side,
+    fact: &str,
+) -> Result<&'a ProtectionGroup, Problem> {
+    let object = seen.mirror_ref(&side.cluster);
+    let mirror = match &side.mirror {
+        Seen::Present(mirror) => mirror,
+        Seen::Absent => {
+            let command =
+                seen.hub_command(&format!("describe protectiongroup {}", seen.group_name()));
+            return Err(Problem::new(fact, Cause::of(object, "does not exist")).run(command));
+        }
+        Seen::Unknown(why) => {
+            return Err(access::unreadable(&seen.zone, &side.cluster, why).problem(fact));
+        }
+    };
+    let listed = || mirror.spec.members.iter().filter_map(|m| m.vm_ref.as_ref());
+    // Mostly it lists the same VMs in the same order, and then no set is needed.
+    let mut in_order = listed();
+    if seen.vms.iter().all(|m| in_order.any(|vm| *vm == m.vm)) {
+        return Ok(mirror);
+    }
+    let listed: BTreeSet<&VmRef> = listed().collect();
+    let lacking: Vec<&Member> = seen
+        .vms
+        .iter()
+        .filter(|m| !listed.contains(&m.vm))
         .collect();
     if lacking.is_empty() {
-        return None;
+        return Ok(mirror);
     }
-    let names = words::list_by(&lacking, |vm| vm.to_string());
-    let left = |vm: &&VmRef| seen.vms.iter().any(|m| m.vm == **vm && !m.in_group);
-    let left: Vec<&VmRef> = lacking.iter().copied().filter(left).collect();
-    let advice = if left.is_empty() {
-        String::new()
-    } else {
-        format!(
-            " (VM {} was taken out of the group meanwhile: put it back into spec.members of the group, or start it by hand where it shall run)",
-            words::list_by(&left, |vm| vm.to_string())
-        )
-    };
-    Some(format!("{title} does not name VM {names}{advice}"))
-}
-
-/// What a mirror says that is not what is waited for.
-pub fn mirror_says(seen: &FailoverContext, side: &Side, wanted: &str) -> String {
-    let title = format!("{} (cluster {})", seen.group_title(), side.cluster);
-    let mirror = match &side.mirror {
-        Seen::Present(mirror) => mirror,
-        Seen::Absent => return format!("{title} does not exist"),
-        Seen::Unknown(why) => return format!("{title} cannot be read ({why})"),
-    };
-    let Some(status) = &mirror.status else {
-        return format!("{title} has not reported yet");
-    };
-    if status.observed_generation < mirror.metadata.generation {
-        return format!("{title} has not reported on its new desiredState yet");
-    }
-    let lagging: Vec<String> = status
-        .vms
+    let names = words::list_by(&lacking, |m| m.vm.to_string());
+    let problem = Problem::new(fact, Cause::of(object, format!("does not list VM {names}")));
+    let removed: Vec<String> = lacking
         .iter()
-        .filter(|vm| vm.state.as_str() != wanted)
-        .map(|vm| format!("{}/{}", vm.namespace, vm.name))
+        .filter(|m| !m.in_group)
+        .map(|m| m.vm.to_string())
         .collect();
-    let state = status.current_state.map_or("nothing", CurrentState::as_str);
-    if lagging.is_empty() {
-        return format!("{title} reports {state}, not {wanted}");
-    }
-    format!(
-        "{title} reports {state}, not {wanted}; VM {}",
-        words::list(&lagging)
-    )
+    Err(match removed.is_empty() {
+        true => problem,
+        false => problem.advise(format!(
+            "VM {} was removed from the group. Add it to spec.members again, or start it manually",
+            words::list(&removed)
+        )),
+    })
 }

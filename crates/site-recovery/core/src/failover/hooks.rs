@@ -1,7 +1,6 @@
-//! Hooks around a failover: Jobs on the target cluster, one after the other (S1).
+//! Hooks around a failover: Jobs on the target cluster, one after the other.
 
-use farshore_common::Seen;
-use farshore_common::words::moment;
+use farshore_common::{Cause, ObjectRef, Seen, meta};
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_group::{Hook, Hooks, OnFailure};
@@ -11,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::observed::Observed;
 use super::step::Step;
+use farshore_common::conditions::whole_second;
 
 /// Before the source is stopped, or after the target runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub enum Progress {
     /// One runs, or is to be created by the step.
     Running {
         hook: String,
-        fact: String,
+        cause: Cause,
         step: Option<Step>,
         passed_over: Vec<String>,
     },
@@ -74,23 +74,21 @@ pub fn follow(seen: &Observed, when: When, since: Timestamp, now: Timestamp) -> 
         let timeout = SignedDuration::from_secs(i64::from(hook.timeout_seconds));
         latest_start += timeout;
         let name = names::hook_job(seen.name(), seen.uid(), when.as_str(), index);
-        let title = format!(
-            "Job {}/{name} (cluster {})",
-            hook.namespace, seen.target.cluster
-        );
-        let running = |fact: String, step| Progress::Running {
+        let title = ObjectRef::new("Job", &hook.namespace, &name).on(&seen.target.cluster);
+        let running = |state: &str, step| Progress::Running {
             hook: hook.name.clone(),
-            fact,
+            cause: Cause::of(title.clone(), state),
             step,
             passed_over: passed_over.clone(),
         };
         let failure = match seen.jobs.get(&name) {
-            None => return running(format!("{title} is next"), None),
+            None => return running("is next", None),
             Some(Seen::Unknown(why)) => {
-                return running(format!("{title} cannot be read ({why})"), None);
+                return running(&format!("cannot be read ({why})"), None);
             }
             Some(Seen::Absent) if now >= latest_start => {
-                format!("{title} could not be created{}", trouble(seen))
+                let error = seen.trouble.as_ref().map(|error| format!(" ({error})"));
+                format!("{title} could not be created{}", error.unwrap_or_default())
             }
             Some(Seen::Absent) => {
                 let step = Step::CreateHookJob {
@@ -99,17 +97,15 @@ pub fn follow(seen: &Observed, when: When, since: Timestamp, now: Timestamp) -> 
                     name: name.clone(),
                     job: job(seen, hook, &name, now + timeout),
                 };
-                let until = moment(latest_start);
-                let fact = format!("{title} is to be created, which is tried until {until}");
-                return running(fact, Some(step));
+                return running("is not created yet", Some(step));
             }
             Some(Seen::Present(job)) => match outcome(job) {
                 Some(Ok(())) => continue,
                 Some(Err(why)) => format!("{title} failed: {why}"),
                 None if deadline(job).unwrap_or(latest_start) <= now => {
-                    format!("{title} did not end within {} s", hook.timeout_seconds)
+                    format!("{title} timed out after {} s", hook.timeout_seconds)
                 }
-                None => return running(format!("{title} runs"), None),
+                None => return running("is still running", None),
             },
         };
         let failure = format!("hook {}: {failure}", hook.name);
@@ -135,19 +131,16 @@ pub fn cut_off(seen: &Observed, when: When) -> Result<Vec<String>, String> {
         if ended.is_some() {
             continue;
         }
-        let failure = format!("hook {}: had not ended when the budget was over", hook.name);
+        let failure = format!(
+            "hook {}: still running when the failover timed out",
+            hook.name
+        );
         match when.on_failure(hook) {
             OnFailure::Abort => return Err(failure),
             OnFailure::Continue => passed_over.push(failure),
         }
     }
     Ok(passed_over)
-}
-
-fn trouble(seen: &Observed) -> String {
-    seen.trouble
-        .as_ref()
-        .map_or_else(String::new, |t| format!(" ({t})"))
 }
 
 /// Success, failure with its reason, or not ended.
@@ -179,7 +172,7 @@ pub(crate) fn deadline(job: &Job) -> Option<Timestamp> {
 
 /// The Job of a hook of this run.
 fn job(seen: &Observed, hook: &Hook, name: &str, until: Timestamp) -> Value {
-    let zone = seen.zone.metadata.name.as_deref().unwrap_or_default();
+    let zone = meta::name(&seen.zone.metadata);
     let marks = [
         (labels::ZONE, zone.to_owned()),
         (labels::PROTECTION_GROUP, seen.group_name().to_owned()),
@@ -207,7 +200,7 @@ pub(crate) fn manifest<'a>(
         "metadata": template.get("metadata").cloned().unwrap_or_else(|| json!({})),
         "spec": template.get("spec").cloned().unwrap_or_else(|| json!({})),
     });
-    let until = Timestamp::from_second(until.as_second()).unwrap_or(until);
+    let until = whole_second(until);
     let metadata = &mut job["metadata"];
     metadata["name"] = name.into();
     metadata["namespace"] = namespace.into();

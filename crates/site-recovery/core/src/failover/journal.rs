@@ -1,11 +1,9 @@
-//! The record that a failover keeps of itself in the request's status: the state, the trail of
-//! states, conditions, and one sentence about where it stands.
+//! Writes the status of a FailoverRequest: its state, the states passed, conditions and message.
 
 use std::time::Duration;
 
 use farshore_common::Note;
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::words::moment;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::{
     FailoverRequestStatus, FailoverState, FailoverStep, SafetyCheckStatus, StepState,
@@ -74,13 +72,13 @@ impl Journal {
     fn tell_changes(&mut self, changed: &[&str]) {
         if changed.is_empty() {
             if conditions::is_true(&self.status.conditions, reason::SPEC_CHANGED) {
-                let sentence = "spec is again as it was when the request was first seen.";
+                let sentence = "spec matches status.accepted again.";
                 self.fact(reason::SPEC_CHANGED, Truth::False, "AsAccepted", sentence);
             }
             return;
         }
         let sentence = format!(
-            "Changed after the request was first seen, and ignored: {}. This request holds to what it was asked then (status.accepted). To ask for something else, create a new FailoverRequest.",
+            "Changes to {} are ignored: the request follows status.accepted. Create a new FailoverRequest instead.",
             changed.join(", ")
         );
         let told = conditions::get(&self.status.conditions, reason::SPEC_CHANGED);
@@ -147,10 +145,9 @@ impl Journal {
         self.status.start_time = Some(Time(start));
         self.status.deadline = Some(Time(deadline));
         let sentence = format!(
-            "Holds Lease {}/{} since {}.",
+            "This request holds Lease {}/{}.",
             seen.namespace(),
-            seen.lease_name(),
-            moment(start)
+            seen.lease_name()
         );
         self.fact(reason::LOCKED, Truth::True, "Acquired", &sentence);
     }
@@ -158,7 +155,7 @@ impl Journal {
     /// The lock was let go.
     pub fn released(&mut self) {
         if conditions::is_true(&self.status.conditions, reason::LOCKED) {
-            let sentence = "The lock was released at the end.";
+            let sentence = "The lock is released.";
             self.fact(reason::LOCKED, Truth::False, "Released", sentence);
         }
     }
@@ -177,7 +174,7 @@ impl Journal {
                 reason::BLOCKED,
                 Truth::False,
                 "WayIsClear",
-                &format!("It goes on: {because}."),
+                &format!("No longer blocked: {because}."),
             );
         }
         self.finish_step(StepState::Done, because);
@@ -191,11 +188,11 @@ impl Journal {
             let sentence = if self.reason_of(reason::TARGET_RUNNING) == Some(reason::GROUP_STOPPED)
             {
                 format!(
-                    "The group is on cluster {} and stays stopped, as its spec.desiredState says.",
+                    "The group is on {} and stays stopped, because its desiredState is stopped.",
                     self.target
                 )
             } else {
-                format!("The group runs on cluster {}.", self.target)
+                format!("The group is running on {}.", self.target)
             };
             self.status.message = Some(sentence.clone());
             self.fact(reason::COMPLETE, Truth::True, "Completed", &sentence);

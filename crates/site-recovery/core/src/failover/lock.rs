@@ -1,11 +1,10 @@
-//! The lock of a group: a Lease in the zone namespace, held by the UID of one FailoverRequest (S2).
+//! The lock of a group: a Lease in the zone namespace, held by the UID of one FailoverRequest.
 //!
 //! The Lease outlives its holder: released, it has no `holderIdentity`; expired, `renewTime` plus
 //! `leaseDurationSeconds` is past, and another request may take it with a write that names the
 //! resourceVersion it read. It belongs to the group and is collected with it; until then it keeps the
 //! record of who held it. All times are the manager's.
 
-use farshore_common::words::{self, moment};
 use farshore_site_recovery_api::failover_request::LockStatus;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -13,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, OwnerReference};
 
 use super::observed::Observed;
 use super::step::{LockPurpose, Step};
+use crate::refs;
 
 /// Seconds between renewals while a failover is active.
 pub const RENEW_SECONDS: i64 = 60;
@@ -151,17 +151,8 @@ fn write(seen: &Observed, purpose: LockPurpose, spec: LeaseSpec) -> Step {
 fn owners(seen: &Observed) -> Vec<OwnerReference> {
     let group = seen.group.as_ref();
     let owned = group.and_then(|group| {
-        Some(OwnerReference {
-            api_version: format!(
-                "{}/{}",
-                farshore_site_recovery_api::GROUP,
-                farshore_site_recovery_api::VERSION
-            ),
-            kind: "ProtectionGroup".into(),
-            name: group.metadata.name.clone()?,
-            uid: group.metadata.uid.clone()?,
-            ..OwnerReference::default()
-        })
+        group.metadata.uid.as_ref()?;
+        Some(refs::owner("ProtectionGroup", &group.metadata))
     });
     match owned {
         Some(owner) => vec![owner],
@@ -187,61 +178,26 @@ pub fn audit(seen: &Observed, acquired: Timestamp) -> LockStatus {
     }
 }
 
-/// What a request says while it waits for its turn, and until when it does.
-pub fn pending_sentence(
-    seen: &Observed,
-    lock_state: &LockState,
-    fail_or_roll_back: Timestamp,
-) -> String {
-    let ahead = seen.ahead.as_ref().map(|name| {
-        format!(
-            "FailoverRequest {}/{name} was made earlier and goes first",
-            seen.namespace()
-        )
-    });
+/// Which request has its turn before this one.
+pub fn waits_for(seen: &Observed, lock_state: &LockState) -> String {
     let held = match lock_state {
-        LockState::Held { holder, until } => Some(format!(
-            "{} holds Lease {}/{} until {} unless it renews",
+        LockState::Held { holder, .. } => Some(format!(
+            "{} holds the lock, Lease {}",
             seen.holder_name(holder),
-            seen.namespace(),
-            seen.lease_name(),
-            moment(*until)
+            seen.lease_name()
         )),
         LockState::Free | LockState::Expired { .. } | LockState::Ours { .. } => None,
     };
-    let by: Vec<String> = held.into_iter().chain(ahead).collect();
-    let next = format!(
-        "This request is evaluated when its turn comes, and fails without having done anything if that is not before {}",
-        moment(fail_or_roll_back)
-    );
-    words::Wait {
-        what: format!("Failover of {} has not begun", seen.group_title()),
-        by: by.join(", and "),
-        since: None,
-        next: &next,
-        command: format!("kubectl get failoverrequest -n {}", seen.namespace()),
-    }
-    .to_string()
-}
-
-/// Why a request ends whose turn did not come.
-pub fn too_long_sentence(seen: &Observed, lock_state: &LockState, since: Timestamp) -> String {
-    let by = match (lock_state, &seen.ahead) {
-        (LockState::Held { holder, .. }, _) => {
-            format!("{} still holds the lock", seen.holder_name(holder))
-        }
-        (_, Some(name)) => format!(
-            "FailoverRequest {}/{name} was made earlier and has not begun either",
+    let ahead = seen.ahead.iter().map(|name| {
+        format!(
+            "FailoverRequest {}/{name} was created earlier",
             seen.namespace()
-        ),
-        _ => "its turn did not come".into(),
-    };
-    format!(
-        "The failover of {} did not begin: it waited for its turn since {}, and {by}. Nothing was changed. If the group shall still move, create a new FailoverRequest when that one has ended; look with: kubectl get failoverrequest -n {}",
-        seen.group_title(),
-        moment(since),
-        seen.namespace()
-    )
+        )
+    });
+    held.into_iter()
+        .chain(ahead)
+        .collect::<Vec<_>>()
+        .join(", and ")
 }
 
 #[cfg(test)]
@@ -257,7 +213,7 @@ mod tests {
         let lock_state = lock_state(Some(&lease), "me", Timestamp::UNIX_EPOCH);
         assert!(
             matches!(lock_state, LockState::Ours { expired: false, .. }),
-            "{standing:?}"
+            "{lock_state:?}"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! How a failover works.
+//! The failover state machine.
 //!
 //! A FailoverRequest moves the VMs of one ProtectionGroup from the cluster that runs them (the
 //! *source*) to the other cluster of the zone (the *target*). It passes these states, and leaves
@@ -11,7 +11,7 @@
 //! | `RunningPreHooks` | creates Jobs on the target ([`hooks`]); skipped without hooks | every Job has ended |
 //! | `StoppingOnSource` | mirror on the source: `desiredState: stopped` | that mirror reports `stopped` |
 //! | `RemovingTaints` | takes the quorum taints off the target's nodes | none is left, and the disks are still equal |
-//! | `PromotingTarget` | **the flip**: every member's `sourceCluster` becomes the target | DRBD reports every member Primary on the target |
+//! | `PromotingTarget` | **the role change**: every member's `sourceCluster` becomes the target | DRBD reports every member Primary on the target |
 //! | `StartingOnTarget` | mirror on the target: `desiredState: running` | that mirror reports `running` |
 //! | `RunningPostHooks` | creates Jobs on the target; skipped without hooks | every Job has ended |
 //! | `Completed` | releases the Lease | never |
@@ -19,17 +19,17 @@
 //! What can go wrong, and where it leads ([`stages`]):
 //!
 //! - Before anything is stopped, the request just ends: `Failed`, or `Blocked` by another group.
-//! - Once the source may have been stopped and until the flip, it goes through `RollingBack`: the
+//! - Once the source may have been stopped and until the role change, it goes through `RollingBack`: the
 //!   source is started again, and that must end too, within [`ROLLBACK_LIMIT`].
 //! - From `PromotingTarget` on it only goes forward: `Failed` with `resumable: true`, and a new
-//!   request to the same target continues. One exception: when the budget ends in `PromotingTarget`,
+//!   request to the same target continues. One exception: when it times out in `PromotingTarget`,
 //!   the disks of the target do not let it be promoted, and it was seen that nothing was promoted or
 //!   started there ([`stages::may_return`]), the roles go back and `RollingBack` starts the source.
-//! - A target whose DRBDResource was seen gone after the flip is not waited for: the roles go back at
+//! - A target whose DRBDResource was seen gone after the role change is not waited for: the roles go back at
 //!   once where nothing was started and the source holds everything ([`stages::may_return_without`]),
 //!   else it ends and names the way out.
 //!
-//! An unplanned failover passes the same states and does not wait for a source that is silent
+//! An unplanned failover passes the same states and does not wait for an unreachable source
 //! ([`unplanned`]).
 //!
 //! Four rules keep this true whatever dies on the way:
@@ -40,14 +40,12 @@
 //!    gone.
 //! 2. **No lock, no step.** If the Lease is not ours, or ours but expired, the only step is about
 //!    the Lease itself.
-//! 3. **Unknown is never good news.** A cluster that does not answer has not stopped its VMs, has
+//! 3. **Unknown is never good news.** An unreachable cluster has not stopped its VMs, has
 //!    not lost its taints and is not Primary.
-//! 4. **It ends.** The budget runs from the moment the lock was taken; what still waits when it is
+//! 4. **It ends.** The timeout runs from the moment the lock was taken; what still waits when it is
 //!    over is given up.
 //!
-//! The sequence reconciles (S1) (the one field `sourceCluster` is the flip, hooks, 300 s) with
-//! (S2) (Lease, `desiredState` contract, taints after a safety check). This process never writes a
-//! VirtualMachine.
+//! This reconciler never writes a VirtualMachine.
 
 pub mod accepted;
 pub mod context;
@@ -69,6 +67,7 @@ use std::time::Duration;
 
 use context::FailoverContext;
 use farshore_common::conditions::Truth;
+use farshore_common::{Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use jiff::Timestamp;
@@ -139,7 +138,7 @@ fn walk(
         match stages::look(&Stage::new(seen, journal, now), journal) {
             Next::Enter(next, because) => journal.enter(next, &because),
             Next::Wait(wait, steps) => {
-                journal.wait(wait.reason, &wait.sentence);
+                journal.wait(wait.obstacle.reason, &wait.message);
                 return if state == stored {
                     (steps, wait.again)
                 } else {
@@ -184,7 +183,7 @@ fn take_the_lock(
     match lock_state {
         LockState::Ours { acquired, .. } => {
             journal.locked(seen, *acquired);
-            journal.enter(FailoverState::Validating, "the lock is taken");
+            journal.enter(FailoverState::Validating, "the group is locked");
             keep_the_lock(seen, lock_state, journal, now)
         }
         LockState::Held { holder, .. } if journal.began_at_target() => {
@@ -202,7 +201,7 @@ fn take_the_lock(
             Err(Box::new(wait_for_the_turn(seen, lock_state, journal, now)))
         }
         LockState::Free | LockState::Expired { .. } => {
-            journal.wait(reason::IN_PROGRESS, "Takes the lock of the group.");
+            journal.wait(reason::IN_PROGRESS, "Locking the group.");
             let step = if seen.has_finalizer() {
                 lock::take(seen, now)
             } else {
@@ -222,13 +221,31 @@ fn wait_for_the_turn(
 ) -> Decision {
     let since = journal.since();
     let until = since + PENDING_LIMIT;
+    let (limit, cause) = (PENDING_LIMIT.as_secs(), lock::waits_for(seen, lock_state));
+    let command = seen.hub_command("get failoverrequests");
     if now >= until {
-        let message = lock::too_long_sentence(seen, lock_state, since);
-        let cause = Failure::new(reason::PENDING_TOO_LONG, message);
+        let problem = Problem::new(
+            format!("Timed out after {limit} s waiting for another failover"),
+            cause,
+        )
+        .advise("Nothing was changed. Create a new FailoverRequest when the other has ended")
+        .run(command);
+        let cause = Failure::new(reason::PENDING_TOO_LONG, problem);
         journal.end(FailoverState::Failed, cause, None, None);
         return journal.close(vec![], Some(Duration::ZERO));
     }
-    journal.not_locked(&lock::pending_sentence(seen, lock_state, until));
+    let mut problem = Problem::new("Waiting for another failover", cause).run(command);
+    if let LockState::Held { until, .. } = lock_state {
+        problem = problem.advise(format!(
+            "The lock expires at {} unless it is renewed",
+            words::moment(*until)
+        ));
+    }
+    journal.not_locked(
+        &problem
+            .advise(format!("This request waits up to {limit} s"))
+            .to_string(),
+    );
     let left = until.duration_since(now).unsigned_abs();
     journal.close(vec![], Some(LOCK_AGAIN.min(left)))
 }
@@ -254,7 +271,7 @@ fn keep_the_lock(
         LockState::Held { holder, .. } | LockState::Expired { holder } => {
             let past = stages::may_have_flipped(seen, journal.state());
             let message = format!(
-                "Lost the lock: {} took Lease {}/{} after it had expired while this request did not run. Nothing more is done here; that request carries on with the group.",
+                "Lost the lock: {} took Lease {}/{} after it expired. That request now controls the group; this one does nothing more.",
                 seen.holder_name(holder),
                 seen.namespace(),
                 seen.lease_name(),
@@ -282,7 +299,10 @@ fn after_the_end(
     // What was said on the way, that it goes on, holds no longer.
     let answered = journal.reason_of(reason::ABORTED) == Some(reason::ABORTED);
     if ended && seen.request.spec.abort && !answered {
-        journal.ignore_abort(&stages::abort_after_the_end(seen, journal.state()));
+        journal.ignore_abort(&format!(
+            "Abort ignored: the failover has already ended as {}. To fail over again, create a new FailoverRequest.",
+            journal.state()
+        ));
     }
     if let LockState::Ours { .. } = lock_state {
         steps.extend(lock::release(seen, now));

@@ -1,8 +1,8 @@
-//! All that a failover looks at, in one owned value.
+//! Everything that the decision about a FailoverRequest reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::Seen;
+use farshore_common::{Cause, ObjectRef, Seen, meta};
 use farshore_site_recovery_api::failover_request::{FailoverRequest, FailoverState};
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::protection_group::CurrentState;
@@ -100,7 +100,7 @@ pub struct Side {
 
 impl Side {
     /// A cluster of which nothing is known.
-    pub fn unknown(cluster: &str, why: impl Into<farshore_common::Cause>) -> Self {
+    pub fn unknown(cluster: &str, why: impl Into<Cause>) -> Self {
         let why = &why.into();
         Self {
             cluster: cluster.into(),
@@ -134,16 +134,12 @@ impl Observed {
 
     /// Name of the request.
     pub fn name(&self) -> &str {
-        self.request.metadata.name.as_deref().unwrap_or_default()
+        meta::name(&self.request.metadata)
     }
 
     /// The zone namespace: that of the request, the group, the Lease and both mirrors.
     pub fn namespace(&self) -> &str {
-        self.request
-            .metadata
-            .namespace
-            .as_deref()
-            .unwrap_or_default()
+        meta::namespace(&self.request.metadata)
     }
 
     /// Name of the group.
@@ -161,21 +157,26 @@ impl Observed {
         format!("ProtectionGroup {}/{}", self.namespace(), self.group_name())
     }
 
+    /// The mirror of the group on a cluster.
+    pub fn mirror_ref(&self, cluster: &str) -> ObjectRef {
+        ObjectRef::new("ProtectionGroup", self.namespace(), self.group_name()).on(cluster)
+    }
+
+    /// A kubectl command for the zone's namespace on the hub.
+    pub fn hub_command(&self, arguments: &str) -> String {
+        format!("kubectl -n {} {arguments}", self.namespace())
+    }
+
     /// Whether the request carries the finalizer.
     pub fn has_finalizer(&self) -> bool {
-        self.request
-            .metadata
-            .finalizers
-            .iter()
-            .flatten()
-            .any(|f| f == finalizers::FAILOVER_LOCK)
+        crate::has_finalizer(&self.request.metadata, finalizers::FAILOVER_LOCK)
     }
 
     /// The holder of a lock for a person: its name, or that it no longer exists.
     pub fn holder_name(&self, uid: &str) -> String {
         match self.others.get(uid) {
             Some(name) => format!("FailoverRequest {}/{name}", self.namespace()),
-            None => format!("a FailoverRequest that no longer exists (UID {uid})"),
+            None => format!("a deleted FailoverRequest (UID {uid})"),
         }
     }
 

@@ -1,9 +1,9 @@
-//! What must hold before anything is stopped. A planned failover needs both sides and equal disks, an
-//! unplanned one the target and whole disks there.
+//! Preflight checks: what must hold before anything is stopped. A planned failover needs both clusters and disks in
+//! sync. An unplanned one needs the target, with consistent disks.
 
 use std::collections::BTreeSet;
 
-use farshore_common::{Seen, conditions, words};
+use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::conditions::{
     failover as reason, group as group_condition, request as condition,
 };
@@ -12,31 +12,37 @@ use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_site_recovery_api::meta::{components, labels, taints};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_api::{ProtectionRequest, VmRef};
+use farshore_site_recovery_api::{ProtectionRequest, VmRef, names};
 use k8s_openapi::api::core::v1::Node;
 
 use super::context::{FailoverContext, Member};
-use super::evidence::{is_primary, mirror_gap, out_of_sync, reports};
+use super::evidence::{about_disks, complete_mirror, is_primary, out_of_sync, reports};
 use super::journal::Failure;
 use super::observed::Side;
 use super::{scheduling, unplanned};
-use crate::placement;
+use crate::zone::access;
+use crate::{message, placement, refs};
 
-/// Something that may heal by itself or by a person: the failover waits for it within its budget.
+/// A problem that the failover waits for, until its timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
     /// Reason of the condition `Complete`.
     pub reason: &'static str,
-    /// The fact, as a clause that names its objects.
-    pub fact: String,
-    /// A command that shows it.
-    pub command: String,
+    /// What is wrong.
+    pub problem: Problem,
+}
+
+impl Obstacle {
+    /// An obstacle.
+    pub fn new(reason: &'static str, problem: Problem) -> Self {
+        Self { reason, problem }
+    }
 }
 
 /// An error in the request itself, which waiting cannot heal. Needs no lock.
 pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
     let spec = &seen.request.spec;
-    let zone = seen.zone.metadata.name.as_deref().unwrap_or_default();
+    let zone = meta::name(&seen.zone.metadata);
     let clusters: Vec<&str> = seen
         .zone
         .spec
@@ -46,22 +52,23 @@ pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
         .collect();
     if seen.group.is_none() {
         let message = format!(
-            "ProtectionGroup {} not found in namespace {1}. Nothing was changed. Create a new FailoverRequest whose spec.protectionGroupRef names one of: kubectl get protectiongroup -n {1}",
+            "ProtectionGroup {} not found in namespace {}. Nothing was changed. Create a new FailoverRequest for an existing group. Run: {}",
             seen.group_name(),
-            seen.namespace()
+            seen.namespace(),
+            seen.hub_command("get protectiongroups")
         );
         return Some(Failure::new(reason::GROUP_NOT_FOUND, message));
     }
     if !clusters.contains(&spec.target_cluster.as_str()) {
         let message = format!(
-            "spec.targetCluster {:?} is not a cluster of ProtectionZone {zone}. Nothing was changed. Create a new FailoverRequest whose spec.targetCluster is one of: {}",
+            "spec.targetCluster {:?} is not a cluster of ProtectionZone {zone}. Nothing was changed. Create a new FailoverRequest to one of: {}.",
             spec.target_cluster,
             words::list(&clusters)
         );
         return Some(Failure::new(reason::UNKNOWN_CLUSTER, message));
     }
     if spec.abort {
-        let message = "Aborted by spec.abort before anything was begun. Nothing was changed.";
+        let message = "Aborted by spec.abort before the failover began. Nothing was changed.";
         return Some(Failure::new(reason::ABORTED, message));
     }
     None
@@ -82,37 +89,26 @@ pub fn already_active(seen: &FailoverContext) -> Option<Failure> {
     let at_rest =
         reports(mirror, DesiredState::Running, CurrentState::Running) || stopped_on_purpose;
     let message = format!(
-        "{}. Nothing was changed. To move the group away from there, create a FailoverRequest whose spec.targetCluster is {}; look with: kubectl get protectiongroup -n {} {}",
-        active_sentence(seen),
-        seen.source.cluster,
-        seen.namespace(),
-        seen.group_name()
+        "spec.targetCluster {:?} is already the active cluster of ProtectionGroup {}. Nothing was changed. To fail over, create a FailoverRequest to {}.",
+        seen.target.cluster,
+        seen.group_name(),
+        seen.source.cluster
     );
     (all_flipped && at_rest).then(|| Failure::new(reason::ALREADY_ACTIVE, message))
 }
 
-/// The group was on the target when this request was first seen, and another request moves it away,
-/// or has. To wait for that one and then undo it is nothing that anybody asked for.
+/// The group was on the target when this request was first seen, and another request is failing it over, or has.
+/// Waiting for that one and then undoing it would surprise its author.
 pub fn overtaken(seen: &FailoverContext, by: Option<&str>) -> Failure {
-    let (by, when) = match by {
-        Some(by) => (format!("{by} has its lock now"), "when that one has ended"),
-        None => ("another request has moved it since".into(), "now"),
-    };
+    let by = by.map_or("another request has failed it over since".into(), |by| {
+        format!("{by} is failing it over now")
+    });
     let message = format!(
-        "{} when this request was made, and {by}. This request ends and does nothing; if the group shall be on cluster {1} after that, create a new one {when}. Look with: kubectl get failoverrequest -n {2}",
-        active_sentence(seen).replacen(" is already ", " was already ", 1),
+        "The group was already on {0} when this request was created, and {by}. This request changed nothing. To bring the group back to {0}, create a new FailoverRequest when no other is active. Run: {1}",
         seen.target.cluster,
-        seen.namespace()
+        seen.hub_command("get failoverrequests")
     );
     Failure::new(reason::ALREADY_ACTIVE, message)
-}
-
-fn active_sentence(seen: &FailoverContext) -> String {
-    format!(
-        "spec.targetCluster {:?} is already the active cluster of ProtectionGroup {}",
-        seen.target.cluster,
-        seen.group_name()
-    )
 }
 
 /// The first thing in the way of a failover that has stopped nothing yet.
@@ -140,14 +136,17 @@ fn behind(seen: &FailoverContext) -> Option<Obstacle> {
         told.is_some_and(|c| c.reason == condition::HUB_BEHIND) && !there
     };
     let elsewhere: Vec<&ProtectionRequest> = seen.members.iter().filter(is_elsewhere).collect();
-    (!elsewhere.is_empty()).then(|| Obstacle {
-        reason: condition::HUB_BEHIND,
-        fact: format!(
-            "the hub has older data than its clusters, where VM {} runs on the other side; move the group there with failoverType unplanned first, which stops nothing",
-            words::list_by(&elsewhere, |m| m.vm().to_string())
-        ),
-        command: format!("kubectl describe protectionrequest -n {}", seen.namespace()),
-    })
+    let cause = format!(
+        "VM {} runs on the other cluster",
+        words::list_by(&elsewhere, |m| m.vm().to_string())
+    );
+    let cause = Cause::from(cause).about(refs::object(
+        "ProtectionRequest",
+        &elsewhere.first()?.metadata,
+    ));
+    let problem = Problem::new("The hub has older data than its clusters", cause)
+        .advise("First create an unplanned failover to that cluster; it stops nothing there");
+    Some(Obstacle::new(condition::HUB_BEHIND, problem))
 }
 
 /// The clusters that must answer before anything is stopped: an unplanned failover asks its target alone.
@@ -161,7 +160,7 @@ fn asked<'a>(seen: &'a FailoverContext) -> Vec<&'a Side> {
 /// What the disks lack: they must be equal, and for an unplanned failover whole on the target.
 pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
     if unplanned::is(seen) {
-        return whole(seen);
+        return consistent(seen);
     }
     in_sync(seen)
 }
@@ -182,31 +181,29 @@ pub fn resync_runs(seen: &FailoverContext) -> bool {
     resources.any(|s| s.volumes.iter().any(syncs))
 }
 
-/// The clusters answer.
+/// The clusters are reachable.
 fn reachable(seen: &FailoverContext) -> Option<Obstacle> {
-    let fault = |side: &Side| crate::zone::access::kubeconfig_fault(&seen.zone, &side.cluster);
-    let unknown = |side: &Side| {
+    let fault = |side: &Side| {
         let why = side.mirror.unknown().or(side.resources.unknown())?;
-        Some(fault(side).map_or_else(
-            || format!("cluster {} does not answer ({why})", side.cluster),
-            |fault| fault.by,
-        ))
+        Some(
+            access::kubeconfig_fault(&seen.zone, &side.cluster)
+                .unwrap_or_else(|| access::unreadable(&seen.zone, &side.cluster, why)),
+        )
     };
-    let unreachable: Vec<String> = asked(seen).into_iter().filter_map(unknown).collect();
-    let look = format!("kubectl get protectionzone -n {} -o yaml", seen.namespace());
-    let lost =
-        !unplanned::is(seen) && unknown(&seen.source).is_some() && fault(&seen.source).is_none();
-    (!unreachable.is_empty()).then(|| Obstacle {
-        reason: reason::CLUSTER_UNREACHABLE,
-        fact: unreachable.join(" and "),
-        command: match lost {
-            true => format!(
-                "{look}; if the site of cluster {} is lost, abort this request, if it still waits, and create one with failoverType unplanned",
-                seen.source.cluster
-            ),
-            false => look,
-        },
-    })
+    let mut faults = asked(seen).into_iter().filter_map(fault);
+    let mut problem = faults
+        .next()?
+        .problem(format!("Cannot fail over to {}", seen.target.cluster));
+    if let Some(other) = faults.next() {
+        problem = problem.advise(format!("Also, {}", other.cause));
+    }
+    let source = &seen.source.cluster;
+    if !unplanned::is(seen) && fault(&seen.source).is_some_and(|f| f.may_be_lost_site()) {
+        problem = problem.advise(format!(
+            "If the site of {source} is lost, use a new request with failoverType unplanned; abort this one if it is still waiting"
+        ));
+    }
+    Some(Obstacle::new(reason::CLUSTER_UNREACHABLE, problem))
 }
 
 /// Every VM whose role is on the source can be seen stopped there: it exists. One that does not run there
@@ -227,14 +224,15 @@ fn stoppable(seen: &FailoverContext) -> Option<Obstacle> {
         .filter(|vm| vm.state == CurrentState::Unknown && stays(vm))
         .map(|vm| format!("{}/{}", vm.namespace, vm.name))
         .collect();
-    (!gone.is_empty()).then(|| Obstacle {
-        reason: reason::MEMBERS_NOT_PROTECTED,
-        fact: format!(
-            "cluster {} has no VirtualMachine {}, so the group cannot be seen stopped there; create it again from its disks, or delete its ProtectionRequest and take it out of the group",
-            seen.source.cluster,
-            words::list(&gone)
-        ),
-        command: format!("kubectl --context {} get vm -A", seen.source.cluster),
+    let source = &seen.source.cluster;
+    (!gone.is_empty()).then(|| {
+        let problem = Problem::new(
+            format!("Cannot stop the group on {source}"),
+            format!("VM {} does not exist there", words::list(&gone)),
+        )
+        .advise("Recreate the VM from its disks, or delete its ProtectionRequest and remove it from the group")
+        .run(format!("kubectl --context {source} get vm -A"));
+        Obstacle::new(reason::MEMBERS_NOT_PROTECTED, problem)
     })
 }
 
@@ -257,11 +255,11 @@ fn protected(seen: &FailoverContext) -> Option<Obstacle> {
         };
         let leaving = leaves(seen, member);
         if !good || leaving {
-            let name = member.metadata.name.as_deref().unwrap_or_default();
+            let name = meta::name(&member.metadata);
             let phase = match phase {
                 _ if leaving => "being deleted",
                 Some(phase) => phase.as_str(),
-                None => "without phase",
+                None => "no phase yet",
             };
             let conditions = member.status.as_ref().map_or(&[][..], |s| &s.conditions);
             let why = conditions::get(conditions, condition::PROTECTED)
@@ -276,17 +274,15 @@ fn protected(seen: &FailoverContext) -> Option<Obstacle> {
     let others = seen.members.len() + seen.unresolved.len() > bad.len();
     let way_out = match unplanned::is(seen) && others {
         true => {
-            "; a VM that has no whole copy cannot be moved: take it out of spec.members of the group, and the others can"
+            "A VM without a consistent replica cannot fail over. Remove it from spec.members of the group to fail over the others"
         }
         false => "",
     };
-    (!bad.is_empty()).then(|| Obstacle {
-        reason: reason::MEMBERS_NOT_PROTECTED,
-        fact: format!(
-            "not every member is Protected: {}{way_out}",
-            words::list(&bad)
-        ),
-        command: format!("kubectl get protectionrequest -n {}", seen.namespace()),
+    (!bad.is_empty()).then(|| {
+        let problem = Problem::new("Not every member is Protected", words::list(&bad))
+            .advise(way_out)
+            .run(seen.hub_command("get protectionrequests"));
+        Obstacle::new(reason::MEMBERS_NOT_PROTECTED, problem)
     })
 }
 
@@ -303,7 +299,7 @@ fn leaves(seen: &FailoverContext, request: &ProtectionRequest) -> bool {
 pub fn protection_lost(seen: &FailoverContext) -> Option<String> {
     let lost = |member: &Member| {
         let Some(request) = member.request.filter(|_| member.in_group) else {
-            return Some("has no ProtectionRequest in the group any more");
+            return Some("no longer has a ProtectionRequest in the group");
         };
         if leaves(seen, request) {
             return Some("is being unprotected");
@@ -325,27 +321,19 @@ pub fn protection_lost(seen: &FailoverContext) -> Option<String> {
 
 /// The clusters have the mirror of the group, and it names every member.
 fn mirrored(seen: &FailoverContext) -> Option<Obstacle> {
-    let gaps = asked(seen)
-        .into_iter()
-        .filter_map(|side| mirror_gap(seen, side));
-    let bad: Vec<String> = gaps.collect();
-    // A member that another group has is in no mirror: the group itself knows why.
+    let gap = |side| complete_mirror(seen, side, "The group's mirrors are not ready").err();
+    let mut problem = asked(seen).into_iter().find_map(gap)?;
+    // A member of another group is in no mirror: the group's own condition has the cause.
     let group = seen.group.as_ref().and_then(|g| g.status.as_ref());
-    let own = group
-        .and_then(|s| conditions::get(&s.conditions, group_condition::MEMBERS_PROTECTED))
-        .filter(|c| c.status == "False")
-        .map_or_else(String::new, |c| {
-            format!(" ({} says: {})", seen.group_title(), c.message)
-        });
-    (!bad.is_empty()).then(|| Obstacle {
-        reason: reason::MIRROR_NOT_READY,
-        fact: format!("{}{own}", bad.join(" and ")),
-        command: format!(
-            "kubectl get protectiongroup -n {} {} -o yaml",
-            seen.namespace(),
-            seen.group_name()
-        ),
-    })
+    let members =
+        group.and_then(|s| conditions::get(&s.conditions, group_condition::MEMBERS_PROTECTED));
+    if let Some(members) = members.filter(|c| c.status == "False") {
+        let command = seen.hub_command(&format!("describe protectiongroup {}", seen.group_name()));
+        problem = problem
+            .advise(message::without_command(&members.message))
+            .run(command);
+    }
+    Some(Obstacle::new(reason::MIRROR_NOT_READY, problem))
 }
 
 /// The target has what the VMs refer to beside their disks. A site that is lost is left all the same: its other VMs start.
@@ -359,20 +347,16 @@ fn complete(seen: &FailoverContext) -> Option<Obstacle> {
     };
     let bad: Vec<&Member> = seen.vms.iter().filter(lacks).collect();
     let first = bad.first().filter(|_| !unplanned::is(seen))?;
-    let request = first.request.and_then(|r| r.metadata.name.as_deref())?;
-    Some(Obstacle {
-        reason: condition::DEPENDENCIES_MISSING,
-        fact: format!(
-            "cluster {} lacks what VirtualMachine {} refers to, so that it would not start there; the condition {} of its ProtectionRequest names it",
-            seen.target.cluster,
-            words::list_by(&bad, |m| m.vm.to_string()),
-            condition::DEPENDENCIES_MISSING
-        ),
-        command: format!(
-            "kubectl -n {} describe protectionrequest {request}",
-            seen.namespace()
-        ),
-    })
+    let fact = format!(
+        "VM {} cannot start on {}",
+        words::list_by(&bad, |m| m.vm.to_string()),
+        seen.target.cluster
+    );
+    let cause = Cause::from("objects that it refers to are missing there")
+        .about(refs::object("ProtectionRequest", &first.request?.metadata));
+    let problem = Problem::new(fact, cause)
+        .advise("The condition DependenciesMissing of the ProtectionRequest lists them");
+    Some(Obstacle::new(condition::DEPENDENCIES_MISSING, problem))
 }
 
 /// On the target nothing of the group runs or stops any more. Its VMs would start late: KubeVirt ends the old instances first.
@@ -392,124 +376,139 @@ fn at_rest(seen: &FailoverContext) -> Option<Obstacle> {
         .filter(|(_, r)| !seen.flipped(r) && stops(r))
         .collect();
     let (_, first) = busy.first()?;
-    Some(Obstacle {
-        reason: reason::STANDBY_NOT_READY,
-        fact: format!(
-            "VirtualMachine {} is not halted yet on cluster {}",
-            words::list_by(&busy, |(vm, _)| vm.to_string()),
-            seen.target.cluster
-        ),
-        command: format!(
-            "kubectl -n {} describe protectionrequest {}",
-            seen.namespace(),
-            first.metadata.name.as_deref().unwrap_or_default()
-        ),
-    })
+    let cause = format!(
+        "standby VM {} is not halted",
+        words::list_by(&busy, |(vm, _)| vm.to_string())
+    );
+    let cause = Cause::from(cause).about(refs::object("ProtectionRequest", &first.metadata));
+    Some(Obstacle::new(
+        reason::STANDBY_NOT_READY,
+        Problem::new(not_ready(seen), cause),
+    ))
 }
 
 /// On the target every member has a VirtualMachine that can be started, and disks on a node.
 fn standby_ready(seen: &FailoverContext) -> Option<Obstacle> {
+    let cluster = &seen.target.cluster;
+    let listed = |cause: String| {
+        Problem::new(not_ready(seen), cause).run(format!(
+            "kubectl --context {cluster} get vm,drbdresource -A"
+        ))
+    };
     let mut bad = Vec::new();
     for Member { vm, .. } in &seen.vms {
         match &seen.standby {
             Seen::Present(there) if there.contains_key(vm) => {}
-            Seen::Present(_) | Seen::Absent => {
-                bad.push(format!("VirtualMachine {vm} does not exist"))
-            }
-            Seen::Unknown(why) => bad.push(format!("VirtualMachine {vm} cannot be read ({why})")),
+            Seen::Present(_) | Seen::Absent => bad.push(listed(format!("VM {vm} does not exist"))),
+            Seen::Unknown(why) => bad.push(listed(format!("its VMs cannot be read ({why})"))),
         }
         let node = match seen.target.resource(vm) {
             Seen::Present(resource) => resource.spec.node_name.as_deref(),
             Seen::Absent => {
-                bad.push(format!("DRBDResource of VM {vm} does not exist"));
+                bad.push(listed(format!("DRBDResource of VM {vm} does not exist")));
                 continue;
             }
             Seen::Unknown(_) => None,
         };
         let Some(node) = node else {
-            bad.push(format!("DRBDResource of VM {vm} is not bound to a node"));
+            bad.push(listed(format!(
+                "DRBDResource of VM {vm} is not bound to a node"
+            )));
             continue;
         };
         match seen.nodes.get(node) {
             // A lost site is left all the same: its other VMs start.
             Some(Seen::Present(found)) if !unplanned::is(seen) => {
-                let cluster = &seen.target.cluster;
-                let obstacle = closed(cluster, node, found).or_else(|| without_agent(seen, node));
-                bad.extend(obstacle.or_else(|| unschedulable(seen, vm, found)));
+                let problem = closed(seen, node, found).or_else(|| without_agent(seen, node));
+                bad.extend(problem.or_else(|| unschedulable(seen, vm, found)));
             }
-            // Without its agent no disk there becomes Primary, and what is told of it is old.
+            // Without its agent no disk there becomes Primary, and its status is stale.
             Some(Seen::Present(_)) if seen.agents.unknown().is_none() => {
-                bad.extend(without_agent(seen, node));
+                bad.extend(without_agent(seen, node))
             }
             Some(Seen::Present(_)) => {}
-            Some(Seen::Unknown(why)) => bad.push(format!("Node {node} cannot be read ({why})")),
-            Some(Seen::Absent) | None => bad.push(format!("Node {node} of VM {vm} does not exist")),
+            Some(Seen::Unknown(why)) => bad.push(about_node(
+                seen,
+                node,
+                format!("Node {node} cannot be read ({why})"),
+            )),
+            Some(Seen::Absent) | None => bad.push(listed(format!("Node {node} does not exist"))),
         }
     }
     if !unplanned::is(seen) {
-        bad.extend(scheduling::conflicts(seen));
+        bad.extend(scheduling::conflicts(seen).into_iter().map(listed));
     }
     // Several VMs have one node.
-    let mut told = BTreeSet::new();
-    bad.retain(|fact| told.insert(fact.clone()));
-    (!bad.is_empty()).then(|| Obstacle {
-        reason: reason::STANDBY_NOT_READY,
-        fact: format!(
-            "cluster {} is not ready to run the group: {}",
-            seen.target.cluster,
-            words::list(&bad)
-        ),
-        command: format!(
-            "kubectl --context {} get vm,drbdresource -A",
-            seen.target.cluster
-        ),
-    })
+    let mut known = BTreeSet::new();
+    let mut causes: Vec<String> = bad.iter().map(|p| p.cause.to_string()).collect();
+    causes.retain(|cause| known.insert(cause.clone()));
+    let mut problem = bad.into_iter().next()?;
+    let object = problem.cause.object.take();
+    problem.cause = words::list(&causes).into();
+    problem.cause.object = object;
+    Some(Obstacle::new(reason::STANDBY_NOT_READY, problem))
 }
 
-/// Says that nobody would make the disks on a node Primary, if that is so.
-fn without_agent(seen: &FailoverContext, node: &str) -> Option<String> {
-    let cluster = &seen.target.cluster;
-    match &seen.agents {
-        Seen::Present(ready) if ready.contains(node) => None,
-        Seen::Unknown(why) => Some(format!("its drbd-node-agents cannot be read ({why})")),
-        _ => Some(format!(
-            "no drbd-node-agent is Ready on Node {node}, so that no disk becomes Primary there (kubectl --context {cluster} get pods -A -o wide -l {}={})",
-            labels::COMPONENT,
-            components::DRBD_NODE_AGENT
-        )),
-    }
+fn not_ready(seen: &FailoverContext) -> String {
+    format!(
+        "Cluster {} is not ready to run the group",
+        seen.target.cluster
+    )
+}
+
+fn about_node(seen: &FailoverContext, node: &str, cause: String) -> Problem {
+    Problem::new(
+        not_ready(seen),
+        Cause::from(cause).about(refs::node(&seen.target.cluster, node)),
+    )
+}
+
+/// A node without a Ready agent promotes no disk.
+fn without_agent(seen: &FailoverContext, node: &str) -> Option<Problem> {
+    let cause = match &seen.agents {
+        Seen::Present(ready) if ready.contains(node) => return None,
+        Seen::Unknown(why) => format!("its drbd-node-agent pods cannot be read ({why})"),
+        _ => format!("Node {node} has no Ready drbd-node-agent to promote its disks"),
+    };
+    Some(about_node(seen, node, cause).run(format!(
+        "kubectl --context {} get pods -A -o wide -l {}={}",
+        seen.target.cluster,
+        labels::COMPONENT,
+        components::DRBD_NODE_AGENT
+    )))
 }
 
 /// Why the scheduler would not put a standby VM on the node of its disks. The failover itself removes quorum taints.
-fn unschedulable(seen: &FailoverContext, vm: &VmRef, node: &Node) -> Option<String> {
+fn unschedulable(seen: &FailoverContext, vm: &VmRef, node: &Node) -> Option<Problem> {
     let node = placement::Node::of(node);
     let misfits = node.launcher_misfits(seen.standby.present()?.get(vm)?, &taints::QUORUM);
     let misfit = misfits.first()?;
-    Some(format!(
-        "VM {vm} cannot start on Node {}, which holds its disks and {misfit}",
-        node.name
+    Some(about_node(
+        seen,
+        &node.name,
+        format!("Node {} holds the disks of VM {vm} but {misfit}", node.name),
     ))
 }
 
-/// Why no VM can begin on a node, if that is so.
-fn closed(cluster: &str, name: &str, node: &Node) -> Option<String> {
+/// Why no VM can start on a node.
+fn closed(seen: &FailoverContext, name: &str, node: &Node) -> Option<Problem> {
     let spec = node.spec.as_ref()?;
     if spec.unschedulable == Some(true) {
-        return Some(format!(
-            "Node {name} is cordoned, so that no VM starts there (kubectl --context {cluster} uncordon {name})"
-        ));
+        let command = format!("kubectl --context {} uncordon {name}", seen.target.cluster);
+        return Some(about_node(seen, name, format!("Node {name} is cordoned")).run(command));
     }
     let mut taints = spec.taints.iter().flatten();
-    taints.any(|t| t.key == taints::NOT_READY).then(|| {
-        format!(
-            "Node {name} has the taint {}, which its drbd-node-agent takes off when it is ready",
-            taints::NOT_READY
-        )
-    })
+    let cause = format!(
+        "Node {name} has the taint {} until its drbd-node-agent is ready",
+        taints::NOT_READY
+    );
+    taints
+        .any(|t| t.key == taints::NOT_READY)
+        .then(|| about_node(seen, name, cause))
 }
 
-/// Whether the target holds a whole state of every VM whose role is still on the source.
-fn whole(seen: &FailoverContext) -> Option<Obstacle> {
+/// Whether the target has consistent disks for every VM whose role is still on the source.
+fn consistent(seen: &FailoverContext) -> Option<Obstacle> {
     let force = seen.request.spec.force;
     let (mut bad, mut split) = (Vec::new(), Vec::new());
     for member in &seen.vms {
@@ -519,11 +518,11 @@ fn whole(seen: &FailoverContext) -> Option<Obstacle> {
         let resource = match seen.target.resource(&member.vm) {
             Seen::Present(resource) => resource,
             Seen::Absent => {
-                bad.push(format!("VM {}: no DRBDResource", member.vm));
+                bad.push((&member.vm, "no DRBDResource".to_owned()));
                 continue;
             }
             Seen::Unknown(why) => {
-                bad.push(format!("VM {}: cannot be read ({why})", member.vm));
+                bad.push((&member.vm, format!("DRBDResource cannot be read: {why}")));
                 continue;
             }
         };
@@ -543,52 +542,40 @@ fn whole(seen: &FailoverContext) -> Option<Obstacle> {
         }
         let volumes = status.map(|s| s.volumes.as_slice()).unwrap_or_default();
         if volumes.len() < resource.spec.volumes.len() {
-            bad.push(format!("VM {}: not every disk is reported", member.vm));
+            bad.push((&member.vm, "not every disk is reported".into()));
         }
         let usable = |disk: DiskState| match disk {
             DiskState::UpToDate | DiskState::Consistent => true,
             DiskState::Outdated | DiskState::Inconsistent => force,
             _ => false,
         };
-        bad.extend(
-            volumes
-                .iter()
-                .filter(|v| !usable(v.disk_state))
-                .map(|v| format!("VM {}: volume {} is {}", member.vm, v.index, v.disk_state)),
-        );
+        bad.extend(volumes.iter().filter(|v| !usable(v.disk_state)).map(|v| {
+            (
+                &member.vm,
+                format!("volume {} is {}", v.index, v.disk_state),
+            )
+        }));
     }
     if let Some(first) = split.first() {
-        let request = first.request.and_then(|r| r.metadata.name.as_deref());
-        return Some(Obstacle {
-            reason: reason::TARGET_INCONSISTENT,
-            fact: format!(
-                "VM {} is in split brain: both clusters wrote while apart, and DRBD connects and promotes nothing until you choose whose data is kept",
-                words::list_by(&split, |m| m.vm.to_string())
-            ),
-            command: format!(
-                "kubectl -n {} describe protectionrequest {}",
-                seen.namespace(),
-                request.unwrap_or_default()
-            ),
-        });
+        let fact = format!(
+            "VM {} is in split brain",
+            words::list_by(&split, |m| m.vm.to_string())
+        );
+        let mut cause = Cause::from("both clusters wrote while they were disconnected");
+        cause.object = first
+            .request
+            .map(|r| refs::object("ProtectionRequest", &r.metadata).into());
+        let problem = Problem::new(fact, cause)
+            .advise("DRBD promotes no disk until you choose which cluster's data to keep");
+        return Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem));
     }
-    let advice = if force {
-        ""
-    } else {
-        "; a request with force: true takes what is Outdated or Inconsistent as it is, and the guest may not start from it"
-    };
-    (!bad.is_empty()).then(|| Obstacle {
-        reason: reason::TARGET_INCONSISTENT,
-        fact: format!(
-            "cluster {} does not hold a whole state of each VM: {}{advice}",
-            seen.target.cluster,
-            words::list(&bad)
-        ),
-        command: format!(
-            "kubectl --context {} get drbdresource -A",
-            seen.target.cluster
-        ),
-    })
+    let first = bad.first()?.0;
+    let fact = format!("Cluster {} has inconsistent disks", seen.target.cluster);
+    let mut problem = about_disks(fact, message::by_cause(bad), &seen.target, Some(first));
+    if !force {
+        problem = problem.advise("A request with force: true accepts Outdated and Inconsistent disks, but the guest may not boot from them");
+    }
+    Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
 }
 
 /// The disks of every member whose role is still on the source are equal on both sides. Checked
@@ -601,27 +588,22 @@ fn in_sync(seen: &FailoverContext) -> Option<Obstacle> {
         }
         for side in [&seen.source, &seen.target] {
             if let Some(what) = out_of_sync(side, vm) {
-                bad.push(format!("VM {vm} on cluster {}: {what}", side.cluster));
+                bad.push((vm, format!("{what} on {}", side.cluster)));
             }
         }
         // Before the flip the target is Secondary; a Primary there would mean two writers.
         if is_primary(&seen.target, vm).is_ok() {
-            bad.push(format!(
-                "VM {vm} is Primary on cluster {} before the flip",
-                seen.target.cluster
-            ));
+            bad.push((vm, format!("already Primary on {}", seen.target.cluster)));
         }
     }
-    (!bad.is_empty()).then(|| Obstacle {
-        reason: reason::NOT_IN_SYNC,
-        fact: format!(
-            "the disks are not equal on both sides: {}",
-            words::list(&bad)
-        ),
-        command: format!(
-            "kubectl get replicationgroupstatus -n {} {}-replication -o yaml",
-            seen.namespace(),
-            seen.group_name()
-        ),
+    (!bad.is_empty()).then(|| {
+        let command = seen.hub_command(&format!(
+            "describe replicationgroupstatus {}",
+            names::replication_status(seen.group_name())
+        ));
+        Obstacle::new(
+            reason::NOT_IN_SYNC,
+            Problem::new("The disks are not in sync", message::by_cause(bad)).run(command),
+        )
     })
 }

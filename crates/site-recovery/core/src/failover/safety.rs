@@ -1,4 +1,4 @@
-//! The safety check before quorum taints are removed (S2). Taints belong to nodes, not to groups:
+//! The safety check before quorum taints are removed. Taints belong to nodes, not to groups:
 //! taking one off a node touches every group with VMs there. So another group that runs on the
 //! target, or may run, or that another failover is bringing there, is a conflict, unless the request
 //! says `force`. Without a taint there is nothing to remove and nothing to check.
@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions::Truth;
-use farshore_common::{Seen, words};
+use farshore_common::{Cause, Problem, Seen, meta, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::SafetyCheckStatus;
 use farshore_site_recovery_api::meta::taints;
@@ -14,10 +14,9 @@ use farshore_site_recovery_api::protection_group::CurrentState;
 use farshore_site_recovery_api::zone::SafetyCheckScope;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Taint};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::context::{FailoverContext, Member};
-use super::journal::{Failure, Journal};
+use super::journal::Journal;
 use super::observed::Neighbour;
 use super::step::Step;
 use super::unplanned;
@@ -35,7 +34,7 @@ pub enum Verdict {
     /// Other groups are in the way, as namespace/name; one whose state is not known says so.
     Conflicts(Vec<String>),
     /// The target did not answer what the check needs.
-    CannotTell(String),
+    CannotTell(Cause),
 }
 
 /// Looks at the nodes that the members are pinned to and at the other groups on the target.
@@ -43,16 +42,19 @@ pub fn check(seen: &FailoverContext) -> Verdict {
     let tainted = match tainted_nodes(seen) {
         Ok(tainted) if tainted.is_empty() => return Verdict::NothingToRemove,
         Ok(tainted) => tainted,
-        Err(fact) => return Verdict::CannotTell(fact),
+        Err(cause) => return Verdict::CannotTell(cause.into()),
     };
     let neighbours = match &seen.neighbours {
         Seen::Present(neighbours) => neighbours.as_slice(),
         Seen::Absent => &[],
         Seen::Unknown(why) => {
-            return Verdict::CannotTell(format!(
-                "ProtectionGroups on cluster {} cannot be read ({why})",
-                seen.target.cluster
-            ));
+            return Verdict::CannotTell(
+                format!(
+                    "ProtectionGroups on cluster {} cannot be read ({why})",
+                    seen.target.cluster
+                )
+                .into(),
+            );
         }
     };
     let names: BTreeSet<&str> = tainted.into_keys().collect();
@@ -81,7 +83,7 @@ fn concerns(neighbour: &Neighbour, scope: SafetyCheckScope, tainted: &BTreeSet<&
 fn conflict(neighbour: &Neighbour) -> Option<String> {
     let name = format!("{}/{}", neighbour.namespace, neighbour.name);
     match neighbour.current {
-        Some(CurrentState::Stopped) if neighbour.arrives => Some(format!("{name} (on its way)")),
+        Some(CurrentState::Stopped) if neighbour.arrives => Some(format!("{name} (failing over)")),
         Some(CurrentState::Stopped) => None,
         Some(CurrentState::Running | CurrentState::Mixed) => Some(name),
         Some(CurrentState::Unknown) | None => Some(format!("{name} (state unknown)")),
@@ -96,14 +98,14 @@ pub fn record(seen: &FailoverContext, verdict: &Verdict, journal: &mut Journal, 
         Verdict::NothingToRemove if journal.has_passed_safety() => return,
         Verdict::NothingToRemove => {
             let message = format!(
-                "Skipped: no node of the group on cluster {} carries a quorum taint, so none is removed.",
+                "Skipped: no node of the group on {} has a quorum taint.",
                 seen.target.cluster
             );
             (Truth::True, "NoTaints", message, vec![], false)
         }
         Verdict::Clear { tainted, conflicts } if conflicts.is_empty() => {
             let message = format!(
-                "No other group runs on cluster {}; quorum taints of {} may be removed.",
+                "No other group runs on {}. The quorum taints of {} can be removed.",
                 seen.target.cluster,
                 nodes(tainted)
             );
@@ -111,7 +113,7 @@ pub fn record(seen: &FailoverContext, verdict: &Verdict, journal: &mut Journal, 
         }
         Verdict::Clear { tainted, conflicts } => {
             let message = format!(
-                "Forced: quorum taints of {} are removed although {} may run on cluster {}.",
+                "Forced: the quorum taints of {} are removed although {} may be running on {}.",
                 nodes(tainted),
                 groups(conflicts),
                 seen.target.cluster
@@ -121,7 +123,7 @@ pub fn record(seen: &FailoverContext, verdict: &Verdict, journal: &mut Journal, 
         Verdict::Conflicts(conflicts) => (
             Truth::False,
             reason::CONFLICTING_GROUPS,
-            blocked(seen, conflicts).message,
+            blocked(seen, conflicts).to_string(),
             conflicts.clone(),
             false,
         ),
@@ -130,14 +132,14 @@ pub fn record(seen: &FailoverContext, verdict: &Verdict, journal: &mut Journal, 
                 reason::SAFETY_CHECK_PASSED,
                 Truth::Unknown,
                 reason::CLUSTER_UNREACHABLE,
-                why,
+                &format!("Cannot run the safety check: {why}."),
             );
             return;
         }
     };
     journal.fact(reason::SAFETY_CHECK_PASSED, truth, why, &message);
     journal.checked(SafetyCheckStatus {
-        performed_at: Time(Timestamp::from_second(now.as_second()).unwrap_or(now)),
+        performed_at: meta::time(now),
         scope: seen.zone.spec.failover.safety_check_scope,
         conflicts,
         forced,
@@ -146,24 +148,22 @@ pub fn record(seen: &FailoverContext, verdict: &Verdict, journal: &mut Journal, 
 }
 
 /// Why a failover is blocked, and what can be done.
-pub fn blocked(seen: &FailoverContext, conflicts: &[String]) -> Failure {
-    let next = if seen.request.spec.queue {
-        "It is checked again every 15 s until the budget is over."
+pub fn blocked(seen: &FailoverContext, conflicts: &[String]) -> Problem {
+    let advice = if seen.request.spec.queue {
+        "This is checked again every 15 s until the failover times out"
     } else if unplanned::is(seen) {
-        "This request ends here; create a new one when they have stopped or moved. One with force: true disturbs their VMs, and also takes disks that are known to be out of date or not whole."
+        "Create a new request when those groups have stopped or failed over. With force: true it disrupts their VMs, and also accepts outdated or inconsistent disks"
     } else {
-        "This request ends here; create a new one when they have stopped or moved, or one with force: true if their VMs may be disturbed."
+        "Create a new request when those groups have stopped or failed over. With force: true it disrupts their VMs"
     };
-    Failure::new(
-        reason::CONFLICTING_GROUPS,
-        format!(
-            "{} cannot move to cluster {}: removing quorum taints from its nodes would touch what runs there or may run: {}. {next} Look with: kubectl --context {} get protectiongroup -A",
-            seen.group_title(),
-            seen.target.cluster,
-            groups(conflicts),
-            seen.target.cluster,
-        ),
-    )
+    let target = &seen.target.cluster;
+    let cause = format!(
+        "removing the quorum taints there would affect {}",
+        groups(conflicts)
+    );
+    Problem::new(format!("The failover to {target} is blocked"), cause)
+        .advise(advice)
+        .run(format!("kubectl --context {target} get protectiongroup -A"))
 }
 
 /// The steps that take the quorum taints off, one for each node.
@@ -209,7 +209,7 @@ fn tainted_nodes<'a>(seen: &'a FailoverContext) -> Result<BTreeMap<&'a str, &'a 
                     "Node {name} (cluster {cluster}) cannot be read ({why})"
                 ));
             }
-            None => return Err(format!("Node {name} (cluster {cluster}) was not looked at")),
+            None => return Err(format!("Node {name} (cluster {cluster}) was not read")),
         }
     }
     Ok(tainted)

@@ -1,4 +1,4 @@
-//! What a failover may do to the world, as data: printed, compared and tested before it is done.
+//! The writes of a failover, as data that can be printed, compared and tested.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ pub enum Step {
         removed: Vec<String>,
         resource_version: Option<String>,
     },
-    /// The role flip of one member: its `sourceCluster` becomes the target, or the source again when
+    /// The role change of one member: its `sourceCluster` becomes the target, or the source again when
     /// the target could not be promoted.
     SetSourceCluster {
         protection_request: String,

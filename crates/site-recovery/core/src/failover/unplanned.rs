@@ -1,4 +1,4 @@
-//! What an unplanned failover does otherwise (S2): the source is lost, or nobody can ask it.
+//! How an unplanned failover differs: the source is lost or unreachable.
 //!
 //! - Only the target is asked before it begins. Its disks need not equal the source's, but each must hold a
 //!   whole state of its VM; `force` takes also one that is known to be old or half copied.
@@ -11,12 +11,12 @@
 //!   other side's word ([`roles::declared`]).
 //! - What may be lost by it is said in the condition `DataAtRisk`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_common::Note;
 use farshore_common::conditions::Truth;
 use farshore_common::words::{self, moment};
+use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::{failover as reason, request as condition};
 use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::failover_request::FailoverType;
@@ -29,6 +29,7 @@ use super::evidence::{data_at_risk, hears_peer, source_stopped, unreplicated};
 use super::journal::Journal;
 use super::observed::{Observed, Side};
 use crate::protection::roles;
+use crate::refs;
 
 /// How long a source must have been silent before the failover goes on without it.
 pub const UNREACHABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
@@ -40,15 +41,18 @@ pub fn is(seen: &Observed) -> bool {
     seen.request.spec.failover_type == FailoverType::Unplanned
 }
 
-/// Why nobody answers for the VMs on the source of an unplanned failover, if nobody does: its API server is
-/// silent, or the nodes of all VMs that were not seen stopped are.
-pub fn unreachable(seen: &Observed) -> Option<String> {
+/// Why the state of the source's VMs is unknown in an unplanned failover: its API server is unreachable, or the nodes of
+/// all VMs that were not seen stopped are not reporting.
+pub fn unreachable(seen: &Observed) -> Option<Cause> {
     if !is(seen) {
         return None;
     }
     let source = &seen.source;
     if let Some(why) = source.mirror.unknown().or(source.resources.unknown()) {
-        return Some(why.to_string());
+        return Some(Cause::new(
+            why.kind,
+            words::unavailable(&source.cluster, why),
+        ));
     }
     let mut lost = BTreeSet::new();
     for vm in seen.members.iter().map(|m| m.vm()) {
@@ -58,7 +62,8 @@ pub fn unreachable(seen: &Observed) -> Option<String> {
         }
     }
     let lost: Vec<&String> = lost.into_iter().collect();
-    (!lost.is_empty()).then(|| format!("its node {} does not report", words::list(&lost)))
+    let first = refs::node(&source.cluster, lost.first()?);
+    Some(Cause::from(format!("Node {} is not reporting", words::list(&lost))).about(first))
 }
 
 /// What the mirror on the source says of this VM, since it was told to stop.
@@ -80,13 +85,13 @@ fn stopped(source: &Side, vm: &VmRef) -> bool {
 
 /// Whether the source is out of the way: it was seen stopped, or it is silent and this failover is not to
 /// wait for it. Err says what was seen instead.
-pub fn source_released(seen: &FailoverContext) -> Result<(), String> {
+pub fn source_released(seen: &FailoverContext) -> Result<(), Problem> {
     if is_over(seen) {
         return Ok(());
     }
     source_stopped(seen).or_else(|fact| match (unreachable(seen), alive(seen)) {
         (Some(_), None) => Ok(()),
-        (Some(_), Some(alive)) => Err(format!("{fact}; {alive}")),
+        (Some(_), Some(alive)) => Err(fact.advise(alive)),
         (None, _) => Err(fact),
     })
 }
@@ -112,10 +117,10 @@ pub fn alive(seen: &Observed) -> Option<String> {
         .collect();
     (!linked.is_empty()).then(|| {
         format!(
-            "DRBD of VM {} on cluster {} is connected to cluster {}, so the site is not lost and the VM may run there",
-            words::list_by(&linked, VmRef::to_string),
+            "The site is not lost: DRBD on {} is still connected to {}, so VM {} may be running there",
+            target.cluster,
             source.cluster,
-            target.cluster
+            words::list_by(&linked, VmRef::to_string)
         )
     })
 }
@@ -131,85 +136,88 @@ pub fn flipped(seen: &Observed, member: &ProtectionRequest) -> bool {
     seen.flipped(member) && declared
 }
 
-/// Says, before the roles change, what the target lacks of what the VMs have written.
+/// Sets `DataAtRisk`, before the roles change: which of the VMs' writes the target lacks.
 pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
     if !is(seen) || journal.reason_of(reason::DATA_AT_RISK).is_some() {
         return;
     }
     let (source, target) = (&seen.source.cluster, &seen.target.cluster);
     let (missing, unknown) = data_at_risk(seen);
-    let lacks = missing
-        .iter()
-        .map(|(vm, bytes)| format!("VM {vm}: {}", words::bytes(*bytes)));
-    let lacks: Vec<String> = lacks.collect();
-    let last_seen = |vm| {
-        let request = seen.members.iter().find(|m| m.vm() == vm);
-        let time = request.and_then(|r| r.status.as_ref()?.last_in_sync_time.as_ref());
-        let since = time.map(|t| format!(" (last seen in sync at {})", moment(t.0)));
-        format!("VM {vm}{}", since.unwrap_or_default())
-    };
-    let unknown: Vec<String> = unknown.into_iter().map(last_seen).collect();
-    let (why_unknown, silence) = match seen.source.mirror.unknown() {
-        Some(_) => (reason::CLUSTER_UNREACHABLE, "does not answer".to_owned()),
-        None => (
-            reason::NOT_COUNTED,
-            format!(
-                "has lost its connection to cluster {target} and has not told since what it wrote"
-            ),
-        ),
-    };
-    let (truth, why, sentence) = match (lacks.as_slice(), unknown.as_slice()) {
-        ([], []) => (
-            Truth::False,
-            "NothingMissing",
-            format!(
-                "Cluster {target} held everything that the VMs had written on cluster {source}."
-            ),
-        ),
-        ([_, ..], _) => (
+    let (mut truth, mut why, mut sentence) = if !missing.is_empty() {
+        (
             Truth::True,
             "BlocksMissing",
             format!(
-                "Cluster {target} lacks what cluster {source} wrote while the two were apart: {}. It is still on the disks of cluster {source}.",
-                words::list(&lacks)
+                "Data loss: at least {}. The data is still on the disks of {source}.",
+                missing_bytes(&missing)
             ),
-        ),
-        ([], _) => (
-            Truth::Unknown,
-            why_unknown,
-            format!(
-                "Cluster {source} {silence}. Cluster {target} holds everything that was written while the two were connected; whether cluster {source} wrote more after that, nobody can say: {}.",
-                words::list(&unknown)
+        )
+    } else if unknown.is_empty() {
+        (
+            Truth::False,
+            "NothingMissing",
+            format!("No data loss: {target} has every write from {source}."),
+        )
+    } else {
+        let (why, state) = match seen.source.mirror.unknown() {
+            Some(_) => (reason::CLUSTER_UNREACHABLE, "is unreachable"),
+            None => (
+                reason::NOT_COUNTED,
+                "has not reported its writes since replication stopped",
             ),
-        ),
-    };
-    let waits_for_none = |m: &&ProtectionRequest| m.spec.replication_protocol == Protocol::A;
-    let behind = seen.members.iter().filter(waits_for_none);
-    let behind: Vec<String> = behind.map(|m| m.vm().to_string()).collect();
-    let sentence = match (truth, behind.as_slice()) {
-        (Truth::Unknown, [_, ..]) => format!(
-            "{sentence} That does not hold for the writes of the last moments of VM {}: protocol A does not wait for the other side.",
-            words::list(&behind)
-        ),
-        _ => sentence,
+        };
+        let in_sync = |vm: &VmRef| {
+            seen.members
+                .iter()
+                .find(|m| m.vm() == *vm)?
+                .status
+                .as_ref()?
+                .last_in_sync_time
+                .as_ref()
+                .map(|t| t.0)
+        };
+        let earliest = unknown.iter().filter_map(in_sync).min();
+        let last_seen = earliest
+            .map(|at| format!(" (last seen in sync at {})", moment(at)))
+            .unwrap_or_default();
+        let mut sentence = format!(
+            "Data loss is unknown for VM {}{last_seen}: {source} {state}. Cluster {target} has every write up to the disconnect; later writes are unknown.",
+            words::list_by(&unknown, VmRef::to_string)
+        );
+        let asynchronous = seen
+            .members
+            .iter()
+            .filter(|m| m.spec.replication_protocol == Protocol::A);
+        let asynchronous: Vec<String> = asynchronous.map(|m| m.vm().to_string()).collect();
+        if !asynchronous.is_empty() {
+            sentence += &format!(
+                " VM {} may also lack its last writes before the disconnect: protocol A does not wait for the replica.",
+                words::list(&asynchronous)
+            );
+        }
+        (Truth::Unknown, why, sentence)
     };
     let lost: Vec<String> = unreplicated(seen)
         .into_iter()
         .map(|(_, what)| what)
         .collect();
-    let (truth, why, sentence) = match lost.is_empty() {
-        true => (truth, why, sentence),
-        false => (
-            Truth::True,
-            condition::UNREPLICATED_VOLUME,
-            format!(
-                "Cluster {target} has no copy of some disks: {}. Of the others: {sentence}",
-                words::list(&lost)
-            ),
-        ),
-    };
+    if !lost.is_empty() {
+        (truth, why) = (Truth::True, condition::UNREPLICATED_VOLUME);
+        sentence = format!(
+            "Cluster {target} has no replica of some disks: {}. For the replicated disks: {sentence}",
+            words::list(&lost)
+        );
+    }
     if truth != Truth::False {
         journal.note(Note::warning(reason::DATA_AT_RISK, &sentence));
     }
     journal.fact(reason::DATA_AT_RISK, truth, why, &sentence);
+}
+
+/// `4 KiB of VM shop/db01, 1 MiB of VM shop/web01`.
+pub fn missing_bytes(missing: &BTreeMap<VmRef, i64>) -> String {
+    let all: Vec<_> = missing.iter().collect();
+    words::list_by(&all, |(vm, bytes)| {
+        format!("{} of VM {vm}", words::bytes(**bytes))
+    })
 }

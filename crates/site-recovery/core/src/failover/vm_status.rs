@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::meta;
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::failover_request::{
     FailoverState as State, FailoverVmStatus, VmFailoverPhase as Phase,
 };
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::context::FailoverContext;
 use super::evidence;
@@ -23,7 +23,7 @@ type Reported<'a> = (CurrentState, Option<&'a str>);
 
 /// Brings `vmStatuses` up to date.
 pub fn refresh(seen: &FailoverContext, journal: &mut Journal, now: Timestamp) {
-    let now = Time(Timestamp::from_second(now.as_second()).unwrap_or(now));
+    let now = meta::time(now);
     let state = journal.state();
     let rolled_back = journal.status().rolled_back == Some(true);
     let look = VmStates {
@@ -100,7 +100,7 @@ impl VmStates<'_> {
             State::PromotingTarget => match evidence::is_primary(target, vm) {
                 Ok(()) => (Phase::Promoted, None),
                 Err(why) => {
-                    let message = format!("{why} on cluster {}", target.cluster);
+                    let message = format!("DRBD on {} {why}", target.cluster);
                     (Phase::Promoting, Some(message))
                 }
             },
@@ -109,7 +109,7 @@ impl VmStates<'_> {
             State::StartingOnTarget | State::RunningPostHooks | State::Completed
                 if self.stays_stopped() =>
             {
-                let message = "stays stopped, as desiredState of the group says";
+                let message = "stays stopped, because desiredState of the group is stopped";
                 (Phase::Promoted, Some(message.into()))
             }
             State::StartingOnTarget | State::RunningPostHooks | State::Completed => {
@@ -192,9 +192,14 @@ fn key(vm: &VmRef) -> Key<'_> {
     (&vm.namespace, &vm.name)
 }
 
-fn said(told: Option<Reported>, side: &Side) -> Option<String> {
-    let state = told.map_or("not known", |(state, _)| state.as_str());
-    let why = told.and_then(|(_, why)| why);
-    let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-    Some(format!("is {state} on cluster {}{why}", side.cluster))
+fn said(reported: Option<Reported>, side: &Side) -> Option<String> {
+    let cluster = &side.cluster;
+    match reported {
+        Some((_, Some(why))) => Some(format!("on {cluster}, {why}")),
+        Some((CurrentState::Running, None)) => Some(format!("running on {cluster}")),
+        Some((CurrentState::Stopped | CurrentState::Mixed, None)) => None,
+        Some((CurrentState::Unknown, None)) | None => {
+            Some(format!("its state on {cluster} is unknown"))
+        }
+    }
 }

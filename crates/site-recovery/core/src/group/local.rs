@@ -1,13 +1,13 @@
-//! The group on one workload cluster: carries the mirror's `desiredState` out on this cluster's VMs
-//! and tells what they do (S2). The only decision that starts or stops a member of a group.
+//! The group on one workload cluster: applies the mirror's `desiredState` to the VMs there and reports their state.
+//! No other decision starts or stops a member of a group.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::text::shell;
-use farshore_common::words::{Wait, count, list, moment};
+use farshore_common::words::{count, list};
+use farshore_common::{Cause, Note, ObjectRef, Problem, meta};
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::protection_group::{
@@ -18,7 +18,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::vm;
+use crate::{message, refs, vm};
 
 /// How long until a group on the way is looked at again; changes of its VMs trigger it before.
 const WAITING: Duration = Duration::from_secs(15);
@@ -165,7 +165,7 @@ pub fn not_on_hub(group: &ProtectionGroup, now: Timestamp) -> ProtectionGroupSta
         condition::READY,
         Truth::False,
         "NotOnHub",
-        "nothing is done for this ProtectionGroup: a group is made on the hub, in the namespace of its zone, and its mirrors appear on both clusters by themselves. Create it there, and delete this one",
+        "This ProtectionGroup is ignored: groups belong on the hub, in the zone's namespace, and are mirrored from there. Create it on the hub and delete this one.",
         group.metadata.generation,
         now,
     );
@@ -203,7 +203,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 #[derive(Default)]
 struct Plan {
     steps: Vec<Step>,
-    waits: BTreeMap<VmRef, String>,
+    waits: BTreeMap<VmRef, Problem>,
     /// When a start delay ends.
     again: Option<Duration>,
 }
@@ -265,67 +265,41 @@ fn start_one(
     before: Before,
     now: Timestamp,
     plan: &mut Plan,
-) -> Result<(), String> {
+) -> Result<(), Problem> {
     let vm = &member.vm;
-    let wait = |by: String, next, command: String| {
-        Wait {
-            what: format!("VM {vm} (cluster {}) does not run yet", seen.cluster),
-            by,
-            since: None,
-            next,
-            command,
-        }
-        .to_string()
+    let cluster = &seen.cluster;
+    let wait = |cause: String, object| {
+        Problem::new(
+            format!("VM {vm} has not started on {cluster}"),
+            Cause::from(cause).about(object),
+        )
     };
-    let look = format!(
-        "kubectl --context {} -n {} get vm,vmi {}",
-        seen.cluster,
-        shell(&vm.namespace),
-        shell(&vm.name)
-    );
     let Some(object) = &member.object else {
         return Err(missing(seen, member));
     };
     if let Some(instance) = &member.instance {
         let words = instance.message.as_deref();
-        return match (instance.runs(), instance.ready) {
-            (true, Some(false)) => Err(wait(
-                with_words("its instance runs and is not Ready".into(), words),
-                "The next wave starts when it is",
-                look,
-            )),
-            (true, _) => Ok(()),
-            (false, _) if instance.deleting => Err(wait(
-                "its former instance is still stopping".into(),
-                "It is started when that is gone",
-                look,
-            )),
-            (false, _) => Err(wait(
-                with_words(format!("its instance is {}", instance.phase), words),
-                "KubeVirt brings it up",
-                look,
-            )),
+        let cause = match (instance.runs(), instance.ready) {
+            (true, Some(false)) => {
+                with_words("its instance is running but not Ready".into(), words)
+            }
+            (true, _) => return Ok(()),
+            (false, _) if instance.deleting => "its previous instance is still stopping".into(),
+            (false, _) => with_words(format!("its instance is {}", instance.phase), words),
         };
+        return Err(wait(cause, refs::instance(cluster, vm)));
     }
     if !vm::is_halted(object) && object.pointer("/spec/runStrategy") != Some(&json!("Manual")) {
-        return Err(wait(
-            with_words(
-                "it shall run and KubeVirt has not made an instance of it".into(),
-                complaint(object).as_deref(),
-            ),
-            "KubeVirt makes one",
-            look,
-        ));
+        let cause = with_words(
+            "KubeVirt has not created its instance".into(),
+            complaint(object).as_deref(),
+        );
+        return Err(wait(cause, refs::vm(cluster, vm)));
     }
     if let Before::Blocked(order) = before {
         return Err(wait(
-            format!("the VMs of start order {order} are not all up"),
-            "It is started when they are",
-            format!(
-                "kubectl -n {} get pg {} -o yaml",
-                namespace(seen),
-                name(seen)
-            ),
+            format!("it waits for the VMs of start order {order}"),
+            mirror(seen),
         ));
     }
     if let Before::Up(Some(ready)) = before {
@@ -335,21 +309,21 @@ fn start_one(
         if now < at {
             let rest = Duration::try_from(at.duration_since(now)).unwrap_or_default();
             plan.again = Some(plan.again.map_or(rest, |a| a.min(rest)));
-            return Err(format!(
-                "VM {vm} (cluster {}) is started at {}, {} s after the wave before it was up",
-                seen.cluster,
-                moment(at),
-                member.start_delay_seconds
+            return Err(wait(
+                format!(
+                    "it waits for its start delay of {} s",
+                    member.start_delay_seconds
+                ),
+                mirror(seen),
             ));
         }
     }
-    if let Some(by) = not_primary(member) {
-        let command = format!("kubectl -n {} get drbdresources", vm.namespace);
-        return Err(wait(
-            by,
-            "It is started as soon as the resource is Primary here",
-            command,
-        ));
+    if let Some(cause) = not_primary(member) {
+        let object = member
+            .resource
+            .as_ref()
+            .map_or_else(|| mirror(seen), refs::resource);
+        return Err(wait(cause, object));
     }
     let mut new = object.clone();
     vm::resume(&mut new);
@@ -367,9 +341,9 @@ fn start_one(
 /// Why the VM's disks may not be written here; none when this side is Primary, by the newest epoch.
 fn not_primary(member: &Member) -> Option<String> {
     let Some(resource) = &member.resource else {
-        return Some("it has no DRBDResource here".into());
+        return Some("it has no DRBDResource".into());
     };
-    let name = resource.metadata.name.as_deref().unwrap_or_default();
+    let name = meta::name(&resource.metadata);
     let at = format!("DRBDResource {}/{name}", member.vm.namespace);
     if resource.metadata.deletion_timestamp.is_some() {
         return Some(format!("{at} is being deleted"));
@@ -377,7 +351,7 @@ fn not_primary(member: &Member) -> Option<String> {
     let status = resource.status.as_ref();
     let role = status.and_then(|s| s.role).unwrap_or(Role::Unknown);
     if role != Role::Primary {
-        return Some(format!("{at} is {role}"));
+        return Some(format!("{at} is {role}, not Primary"));
     }
     // A Primary that shall become Secondary, or has not heard of the newest epoch, is no ground to start on.
     if resource.spec.role != Role::Primary {
@@ -414,17 +388,14 @@ fn stop_one(
     member: &Member,
     closed_by: Option<i32>,
     plan: &mut Plan,
-) -> Result<(), String> {
+) -> Result<(), Problem> {
     let vm = &member.vm;
-    let wait = |by: String, next, command: String| {
-        Wait {
-            what: format!("VM {vm} (cluster {}) is not stopped yet", seen.cluster),
-            by,
-            since: None,
-            next,
-            command,
-        }
-        .to_string()
+    let cluster = &seen.cluster;
+    let wait = |cause: &str, object| {
+        Problem::new(
+            format!("VM {vm} has not stopped on {cluster}"),
+            Cause::from(cause).about(object),
+        )
     };
     let Some(object) = &member.object else {
         return Err(missing(seen, member));
@@ -432,15 +403,9 @@ fn stop_one(
     if !vm::is_halted(object) {
         // One without an instance is halted at once: it could appear any moment.
         if let Some(order) = closed_by.filter(|_| member.instance.is_some()) {
-            let command = format!(
-                "kubectl -n {} get pg {} -o yaml",
-                namespace(seen),
-                name(seen)
-            );
             return Err(wait(
-                format!("the VMs of start order {order} are not all stopped"),
-                "It is stopped when they are",
-                command,
+                &format!("it waits for the VMs of start order {order}"),
+                mirror(seen),
             ));
         }
         let mut new = object.clone();
@@ -451,20 +416,21 @@ fn stop_one(
     match &member.instance {
         None => Ok(()),
         Some(instance) => {
-            let phase = if instance.deleting {
-                "is shutting down"
+            let cause = if instance.deleting {
+                "its instance is shutting down"
             } else {
-                "is still there"
+                "its instance still exists"
             };
             let command = format!(
-                "kubectl --context {0} -n {1} get vmi {2}; if the guest does not shut down: virtctl --context {0} -n {1} stop {2} --force --grace-period=0",
-                seen.cluster, vm.namespace, vm.name
+                "virtctl --context {cluster} -n {} stop {} --force --grace-period=0",
+                shell(&vm.namespace),
+                shell(&vm.name)
             );
-            Err(wait(
-                format!("its instance {phase}"),
-                "It counts as stopped when the instance is gone",
-                command,
-            ))
+            Err(wait(cause, refs::instance(cluster, vm))
+                .advise(
+                    "If the guest does not shut down, you can force it off; it loses unsaved data",
+                )
+                .run(command))
         }
     }
 }
@@ -479,46 +445,32 @@ fn push(plan: &mut Plan, vm: &VmRef, to: DesiredState, old: &Value, new: &Value)
     }
 }
 
-fn missing(seen: &Observed, member: &Member) -> String {
+/// A member without a VirtualMachine. The way out is part of the cause, because the hub sees only that.
+fn missing(seen: &Observed, member: &Member) -> Problem {
+    let (cluster, vm) = (&seen.cluster, &member.vm);
     if member.instance.is_some() {
-        return orphaned(seen, member);
+        let cause = "its instance is still running, but its VirtualMachine was deleted. Failover is blocked until you recreate the VirtualMachine from its disks or delete the instance";
+        return Problem::new(
+            format!("VM {vm} cannot be started or stopped on {cluster}"),
+            Cause::from(cause).about(refs::instance(cluster, vm)),
+        );
     }
     let role = member.resource.as_ref().map(|r| r.spec.role);
-    let is_active =
-        role == Some(Role::Primary) || seen.group.spec.desired_state == DesiredState::Running;
-    Wait {
-        what: format!(
-            "state of VM {} (cluster {}) is not known",
-            member.vm, seen.cluster
-        ),
-        by: "there is no such VirtualMachine".into(),
-        since: None,
-        next: if is_active {
-            "Its disks are kept, and the group does not move until it is created again from them, or its ProtectionRequest is deleted"
-        } else {
-            "It is looked at again every 15 s; protection makes a standby VM again"
-        },
-        command: format!(
-            "kubectl --context {} -n {} get vm,vmi",
-            seen.cluster, member.vm.namespace
-        ),
-    }
-    .to_string()
-}
-
-/// Says that nothing controls a VM that runs on: nobody can stop it through its group.
-fn orphaned(seen: &Observed, member: &Member) -> String {
-    let (cluster, VmRef { namespace, name }) = (&seen.cluster, &member.vm);
-    Wait {
-        what: format!("VM {} (cluster {cluster}) cannot be started or stopped", member.vm),
-        by: "its instance runs on though its VirtualMachine was deleted".into(),
-        since: None,
-        next: "Its disks are kept, and the group does not move while the instance is there. Create the VirtualMachine again from them, or end the instance",
-        command: format!(
-            "kubectl --context {cluster} -n {namespace} get vmi {name}; to end it: kubectl --context {cluster} -n {namespace} delete vmi {name}"
-        ),
-    }
-    .to_string()
+    let cause = if role == Some(Role::Primary)
+        || seen.group.spec.desired_state == DesiredState::Running
+    {
+        "the VirtualMachine does not exist. Its disks are kept. Failover is blocked until you recreate it from them or delete its ProtectionRequest"
+    } else {
+        "the standby VirtualMachine does not exist. It is recreated automatically"
+    };
+    Problem::new(
+        format!("The state of VM {vm} on {cluster} is unknown"),
+        Cause::from(cause).about(refs::vm(cluster, vm)),
+    )
+    .run(format!(
+        "kubectl --context {cluster} -n {} get vm,vmi",
+        shell(&vm.namespace)
+    ))
 }
 
 fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> ProtectionGroupStatus {
@@ -535,7 +487,7 @@ fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> ProtectionGroupStatus
         .count();
     status.ready_vms = Some(i32::try_from(running).unwrap_or(i32::MAX));
     status.total_vms = Some(i32::try_from(status.vms.len()).unwrap_or(i32::MAX));
-    let (truth, reason, message) = readiness(seen, current, running, plan);
+    let (truth, reason, message) = readiness(seen, &status, plan, now);
     let generation = seen.group.metadata.generation;
     conditions::set(
         &mut status.conditions,
@@ -562,7 +514,10 @@ fn vm_status(member: &Member, plan: &Plan) -> GroupVmStatus {
             .as_ref()
             .and_then(|i| i.node.clone())
             .or(pinned),
-        message: plan.waits.get(&member.vm).cloned(),
+        message: plan
+            .waits
+            .get(&member.vm)
+            .map(|wait| wait.cause.to_string()),
     }
 }
 
@@ -605,70 +560,52 @@ fn replication(resource: &DRBDResource) -> Option<String> {
 
 fn readiness(
     seen: &Observed,
-    current: CurrentState,
-    running: usize,
+    status: &ProtectionGroupStatus,
     plan: &Plan,
+    now: Timestamp,
 ) -> (Truth, &'static str, String) {
-    let total = seen.members.len();
-    let desired = seen.group.spec.desired_state;
-    if current == CurrentState::Unknown {
-        let waits: Vec<&str> = plan.waits.values().map(String::as_str).collect();
-        let message = if total == 0 {
-            "the mirror names no VM".to_string()
-        } else {
-            first(&waits)
-        };
-        return (Truth::Unknown, "VMsUnknown", message);
-    }
-    match (desired, current) {
-        (DesiredState::Running, CurrentState::Running) => (
+    let (cluster, total) = (&seen.cluster, seen.members.len());
+    let (goal, reason, reached, direction) = match seen.group.spec.desired_state {
+        DesiredState::Running => (CurrentState::Running, "Starting", "Running", 1),
+        DesiredState::Stopped => (CurrentState::Stopped, "Stopping", "Stopped", -1),
+    };
+    if status.current_state == Some(goal) {
+        return (
             Truth::True,
-            "Running",
-            format!("all of {} run", count(total, "VM")),
-        ),
-        (DesiredState::Stopped, CurrentState::Stopped) => (
-            Truth::True,
-            "Stopped",
-            format!("none of {} runs", count(total, "VM")),
-        ),
-        _ => {
-            let waits: Vec<&str> = plan.waits.values().map(String::as_str).collect();
-            let reason = if desired == DesiredState::Running {
-                "Starting"
-            } else {
-                "Stopping"
-            };
-            let mut message = format!(
-                "{running} of {} run, {} shall",
-                count(total, "VM"),
-                if desired == DesiredState::Running {
-                    "all"
-                } else {
-                    "none"
-                }
-            );
-            if !waits.is_empty() {
-                message = format!("{message}; {}", first(&waits));
-            }
-            (Truth::False, reason, message)
-        }
+            reached,
+            format!("{} {goal} on {cluster}.", count(total, "VM")),
+        );
     }
-}
-
-/// The first message, and how many more there are.
-fn first(messages: &[&str]) -> String {
-    match messages {
-        [] => String::new(),
-        [one] => (*one).to_string(),
-        [one, rest @ ..] => format!("{one} (and {} more)", rest.len()),
+    // A missing VM comes first, then the first wave that lags: it holds up the others.
+    let waiting = seen
+        .members
+        .iter()
+        .filter(|m| plan.waits.contains_key(&m.vm));
+    let first = waiting.min_by_key(|m| (m.object.is_some(), direction * i64::from(m.start_order)));
+    let problem = first.and_then(|m| plan.waits.get(&m.vm));
+    if status.current_state == Some(CurrentState::Unknown) {
+        return (
+            Truth::Unknown,
+            "VMsUnknown",
+            problem.map_or("The mirror lists no VM.".into(), Problem::to_string),
+        );
     }
+    let done = status.vms.iter().filter(|vm| vm.state == goal).count();
+    let line = format!("{reason} VMs on {cluster} ({done} of {total}).");
+    let since = message::since(&status.conditions, condition::READY, Truth::False, now);
+    let stuck = problem.filter(|_| now.duration_since(since) >= message::STUCK_AFTER);
+    (
+        Truth::False,
+        reason,
+        stuck.map_or(line.clone(), |problem| format!("{line} {problem}")),
+    )
 }
 
 fn notes(seen: &Observed, plan: &Plan, status: &ProtectionGroupStatus) -> Vec<Note> {
     let mut notes = Vec::new();
     for (to, reason, verb) in [
-        (DesiredState::Running, "StartingVMs", "starting"),
-        (DesiredState::Stopped, "StoppingVMs", "stopping"),
+        (DesiredState::Running, "StartingVMs", "Starting"),
+        (DesiredState::Stopped, "StoppingVMs", "Stopping"),
     ] {
         let names: Vec<String> = plan
             .steps
@@ -680,7 +617,7 @@ fn notes(seen: &Observed, plan: &Plan, status: &ProtectionGroupStatus) -> Vec<No
             notes.push(Note::normal(
                 reason,
                 format!(
-                    "{verb} {} on cluster {}: {}",
+                    "{verb} {} on {}: {}.",
                     count(names.len(), "VM"),
                     seen.cluster,
                     list(&names)
@@ -699,12 +636,8 @@ fn notes(seen: &Observed, plan: &Plan, status: &ProtectionGroupStatus) -> Vec<No
     notes
 }
 
-fn name(seen: &Observed) -> &str {
-    seen.group.metadata.name.as_deref().unwrap_or_default()
-}
-
-fn namespace(seen: &Observed) -> &str {
-    seen.group.metadata.namespace.as_deref().unwrap_or_default()
+fn mirror(seen: &Observed) -> ObjectRef {
+    refs::object("ProtectionGroup", &seen.group.metadata).on(&seen.cluster)
 }
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! Required pod anti-affinity between protected VMs. A standby has no pod, so the scheduler cannot keep standbys apart.
 
 use farshore_site_recovery_api::DRBDResource;
-use k8s_openapi::api::core::v1::{NodeSelectorRequirement, PodAffinityTerm};
+use k8s_openapi::api::core::v1::PodAffinityTerm;
 use serde::{Deserialize, Serialize};
 
 use super::constraints::Constraints;
-use super::fit::{Node, holds};
+use super::fit::Node;
+use kube::core::{Selector, SelectorExt};
 
 /// A VM that is bound to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -82,15 +83,5 @@ fn selects(term: &PodAffinityTerm, own: &str, namespace: &str, vm: &Constraints)
     let Some(selector) = term.label_selector.as_ref().filter(|_| in_scope) else {
         return false;
     };
-    let mut exact = selector.match_labels.iter().flatten();
-    let mut expressions = selector.match_expressions.iter().flatten();
-    exact.all(|(key, value)| vm.labels.get(key) == Some(value))
-        && expressions.all(|e| {
-            let requirement = NodeSelectorRequirement {
-                key: e.key.clone(),
-                operator: e.operator.clone(),
-                values: e.values.clone(),
-            };
-            holds(&requirement, vm.labels.get(&e.key))
-        })
+    Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(&vm.labels))
 }

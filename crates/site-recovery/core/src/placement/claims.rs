@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::words::bytes;
+use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::names as name_of;
 
 use super::{
-    Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, namespace, path,
-    reasons, resource_name,
+    Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, kubectl, local, reasons,
+    resource_name,
 };
 use crate::drbd::node;
 
@@ -20,19 +21,9 @@ const MIB: i64 = 1024 * 1024;
 /// Size of the external metadata of a volume for one peer, in bytes: 36 KiB and one bit for each
 /// 4 KiB of data (DRBD user's guide, "Estimating metadata size"), in whole MiB.
 pub fn metadata_bytes(data_bytes: i64) -> i64 {
-    let bitmap = data_bytes.max(0).div_ceil_positive(32 * 1024);
-    (36 * 1024 + bitmap).div_ceil_positive(MIB) * MIB
-}
-
-trait DivCeil {
-    fn div_ceil_positive(self, by: i64) -> i64;
-}
-
-impl DivCeil for i64 {
-    /// Rounded up; of a number that is not negative.
-    fn div_ceil_positive(self, by: i64) -> i64 {
-        self / by + i64::from(self % by != 0)
-    }
+    let div_ceil = |n: i64, by: i64| n / by + i64::from(n % by != 0);
+    let bitmap = div_ceil(data_bytes.max(0), 32 * 1024);
+    div_ceil(36 * 1024 + bitmap, MIB) * MIB
 }
 
 /// The PVCs that the anchor pod attaches, data before metadata.
@@ -96,7 +87,7 @@ pub(super) fn provide(
     // What DRBD has used already it goes on using while it grows.
     let first = &seen.volumes[..seen.resource.spec.volumes.len().min(seen.volumes.len())];
     let in_use = first.iter().all(|v| v.metadata.is_some());
-    let harmless = |wrong: &(&str, String)| wrong.0 == reasons::VOLUME_GROWING && in_use;
+    let harmless = |wrong: &(&str, Problem)| wrong.0 == reasons::VOLUME_GROWING && in_use;
     let complete = [&backing.wrong, &metadata.wrong]
         .into_iter()
         .all(|wrong| wrong.as_ref().is_none_or(harmless));
@@ -129,8 +120,8 @@ enum ClaimState {
     /// Not there or not bound yet; created with this step.
     Provisioning(Option<NewClaim>),
     /// Smaller than what it shall hold, and being enlarged, by this step if it was not asked for yet.
-    Growing(Option<Step>, String),
-    Failed(&'static str, String),
+    Growing(Option<Step>, Problem),
+    Failed(&'static str, Problem),
 }
 
 impl ClaimState {
@@ -143,7 +134,7 @@ impl ClaimState {
 struct Tally {
     well: usize,
     making: usize,
-    wrong: Option<(&'static str, String)>,
+    wrong: Option<(&'static str, Problem)>,
 }
 
 impl Tally {
@@ -169,7 +160,7 @@ impl Tally {
             Some((reason, message)) => NewCondition::new(Truth::False, reason, message),
             None if self.making > 0 => {
                 let message = format!(
-                    "{} of {} {what} PVCs are bound; the others are bound when their storage is made and the anchor pod is scheduled",
+                    "Provisioning the {what} PVCs ({} of {}).",
                     self.well,
                     self.well + self.making
                 );
@@ -178,7 +169,7 @@ impl Tally {
             None => NewCondition::new(
                 Truth::True,
                 reasons::READY,
-                format!("{} {what} PVCs bound", self.well),
+                format!("The {what} PVCs are bound ({}).", self.well),
             ),
         }
     }
@@ -186,24 +177,28 @@ impl Tally {
 
 fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> ClaimState {
     let name = &volume.pvc_name;
-    let at = path(seen, name);
+
     let spec = &seen.resource.spec;
     // Where the VM was when it was protected. Once it has replicated, that site can be the standby like the other.
     let first_source = spec.initial_source && !node::was_up_to_date(&seen.resource);
     let Some(claim) = &claims.backing else {
         let held = claims.metadata.as_ref().is_some_and(|m| is_ours(seen, m));
         if held && !is_new(seen, volume) {
-            let message = format!(
-                "PVC {at} with the replicated data is gone while its DRBD metadata is still there; an empty volume must not take its place. {}. See which claims are left: kubectl -n {} get pvc",
-                recovery_advice(seen),
-                namespace(seen)
-            );
+            let message = lost(
+                seen,
+                "The replicated data is lost",
+                name,
+                "is gone, and an empty volume must not replace it",
+            )
+            .advise(recovery_advice(seen));
             return ClaimState::Failed(reasons::VOLUME_LOST, message);
         }
         if first_source || spec.role == Role::Primary {
-            let message = format!(
-                "PVC {at} of the VM's disk does not exist; an empty volume must not take the place of the source. Look with: kubectl -n {} get pvc",
-                namespace(seen)
+            let message = lost(
+                seen,
+                "The VM's disk is missing",
+                name,
+                "does not exist, and an empty volume must not replace it",
             );
             return ClaimState::Failed(reasons::PVC_NOT_FOUND, message);
         }
@@ -216,11 +211,13 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
         }));
     };
     if backing(seen).get(name).is_some_and(|uid| *uid != claim.uid) {
-        let message = format!(
-            "PVC {at} is another one than that with the replicated data, which is gone: DRBD must not take it for the copy. {}. See which claims are left: kubectl -n {} get pvc",
-            recovery_advice(seen),
-            namespace(seen)
-        );
+        let message = lost(
+            seen,
+            "The replicated data is lost",
+            name,
+            "was replaced by another volume",
+        )
+        .advise(recovery_advice(seen));
         return ClaimState::Failed(reasons::VOLUME_LOST, message);
     }
     // The VM's own disk is as large as its owner wants it.
@@ -240,17 +237,17 @@ fn recovery_advice(seen: &Observed) -> String {
     let spec = &seen.resource.spec;
     match spec.role {
         Role::Primary => format!(
-            "Cluster {} has a copy: start the VM's group there with a FailoverRequest whose failoverType is unplanned",
+            "Use an unplanned failover to {}, which has a replica",
             spec.peer_cluster
         ),
-        _ => "Remove and renew the VM's protection, which copies every disk".into(),
+        _ => "Unprotect the VM and protect it again, which resyncs every disk".into(),
     }
 }
 
 fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> ClaimState {
     let name = name_of::metadata_pvc(&resource_name(seen), volume.index);
     let size = metadata_bytes(volume.size_bytes);
-    let at = path(seen, &name);
+
     let Some(claim) = &claims.metadata else {
         let before = seen
             .resource
@@ -262,10 +259,13 @@ fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeCla
             || conditions::get(before, condition::METADATA_READY)
                 .is_some_and(|c| c.reason == reasons::VOLUME_LOST);
         if had && seen.resource.spec.role == Role::Primary && !is_new(seen, volume) {
-            let message = format!(
-                "PVC {at} with DRBD's metadata is gone on the Primary; new metadata would mark its data as Inconsistent. Make the other side Primary, or remove and renew the VM's protection. See which claims are left: kubectl -n {} get pvc",
-                namespace(seen)
-            );
+            let message = lost(
+                seen,
+                "The DRBD metadata of the Primary is lost",
+                &name,
+                "is gone, and new metadata would mark the data Inconsistent",
+            )
+            .advise("Fail over to the other cluster, or unprotect the VM and protect it again");
             return ClaimState::Failed(reasons::VOLUME_LOST, message);
         }
         // A Secondary gets fresh metadata and with it a full sync from its peer.
@@ -278,10 +278,14 @@ fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeCla
         }));
     };
     if !is_ours(seen, claim) {
-        let message = format!(
-            "PVC {at} does not belong to this resource and holds metadata of something else; it is replaced as soon as it is gone. If nothing deletes it: kubectl -n {} delete pvc {name}",
-            namespace(seen)
-        );
+        let message = problem(
+            seen,
+            "Cannot create the DRBD metadata",
+            &name,
+            "belongs to another resource",
+        )
+        .advise("It is replaced once it is gone. If it stays, delete it")
+        .run(kubectl(seen, &format!("delete pvc {name}")));
         return ClaimState::Failed(reasons::VOLUME_NOT_OURS, message);
     }
     if let Some(wrong) = unfit(seen, &name, claim, (size, true)) {
@@ -305,12 +309,14 @@ fn unfit(
     claim: &Claim,
     (size, grows): (i64, bool),
 ) -> Option<ClaimState> {
-    let at = path(seen, name);
-    let namespace = namespace(seen);
     if !claim.block {
-        let message = format!(
-            "PVC {at} has volumeMode Filesystem; only Block volumes are replicated. Move the disk to a Block PVC: kubectl -n {namespace} get pvc {name} -o yaml"
-        );
+        let message = problem(
+            seen,
+            "The disk cannot be replicated",
+            name,
+            "has volumeMode Filesystem",
+        )
+        .advise("Move the disk to a Block PVC");
         return Some(ClaimState::Failed(
             reasons::UNSUPPORTED_VOLUME_TYPE,
             message,
@@ -319,14 +325,23 @@ fn unfit(
     if claim.bytes < size {
         let (has, needs) = (bytes(claim.bytes), bytes(size));
         if !grows || !claim.bound {
-            let message = format!(
-                "PVC {at} has {has}, {needs} are needed; it is looked at every 10 s. Enlarge it (or delete it, if it is unused, so that it is made anew): kubectl -n {namespace} edit pvc {name}"
-            );
+            let message = problem(
+                seen,
+                "A volume is too small",
+                name,
+                &format!("has {has} and needs {needs}"),
+            )
+            .advise("Expand it, or delete it if it is unused so that it is recreated")
+            .run(kubectl(seen, &format!("edit pvc {name}")));
             return Some(ClaimState::Failed(reasons::VOLUME_TOO_SMALL, message));
         }
-        let message = format!(
-            "PVC {at} has {has} and is being enlarged to {needs}, which its StorageClass must allow (allowVolumeExpansion). See how far it is: kubectl -n {namespace} describe pvc {name}"
-        );
+        let message = problem(
+            seen,
+            &format!("Expanding a volume to {needs}"),
+            name,
+            &format!("has {has}"),
+        )
+        .advise("Its StorageClass must set allowVolumeExpansion");
         let grow = (claim.asked < size).then(|| Step::GrowClaim {
             name: name.into(),
             bytes: size,
@@ -334,11 +349,23 @@ fn unfit(
         return Some(ClaimState::Growing(grow, message));
     }
     if claim.deleting {
-        let message = format!(
-            "PVC {at} is being deleted; its data lasts only as long as a pod uses it. {}. See what uses it: kubectl -n {namespace} describe pvc {name}",
-            recovery_advice(seen)
-        );
+        let message = problem(
+            seen,
+            "Data is about to be lost",
+            name,
+            "is being deleted, and lasts only while a pod uses it",
+        )
+        .advise(recovery_advice(seen));
         return Some(ClaimState::Failed(reasons::VOLUME_TERMINATING, message));
     }
     None
+}
+
+fn problem(seen: &Observed, fact: &str, pvc: &str, state: &str) -> Problem {
+    Problem::new(fact, Cause::of(local(seen, "PVC", pvc), state))
+}
+
+/// A problem with a PVC that may be gone: the command lists those that are left.
+fn lost(seen: &Observed, fact: &str, pvc: &str, state: &str) -> Problem {
+    problem(seen, fact, pvc, state).run(kubectl(seen, "get pvc"))
 }

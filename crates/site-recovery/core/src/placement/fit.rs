@@ -187,7 +187,7 @@ fn requirements(term: &NodeSelectorTerm) -> impl Iterator<Item = &NodeSelectorRe
     both.flatten()
 }
 
-pub(super) fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
+fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
     let values = requirement.values.as_deref().unwrap_or_default();
     let number = |text: Option<&String>| text?.parse::<i64>().ok();
     let numbers = number(value).zip(number(values.first()));

@@ -1,6 +1,7 @@
 //! Placement of a DRBDResource on one workload cluster: bind a node once, provide the volumes that
-//! DRBD needs there, keep them attached to the node with an anchor pod (S1).
+//! DRBD needs there, keep them attached to the node with an anchor pod.
 
+mod anchor;
 mod anti_affinity;
 mod claims;
 mod constraints;
@@ -10,15 +11,14 @@ mod node;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use anchor::{added, anchored, replace_if_useless};
 pub use anti_affinity::Placed;
 pub(crate) use anti_affinity::{conflict, covers, repels};
 pub use claims::metadata_bytes;
 pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
-use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::{Wait, in_context, list};
+use farshore_common::{Cause, Note, ObjectRef, Problem, meta};
 use farshore_site_recovery_api::conditions::resource as condition;
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::{finalizers, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
 pub use fit::{Misfit, Node, explain};
@@ -49,8 +49,7 @@ pub mod reasons {
     pub const NODE_NOT_BOUND: &str = "NodeNotBound";
     /// The PVC of the VM's disk does not exist.
     pub const PVC_NOT_FOUND: &str = "PVCNotFound";
-    /// A PVC that was in use is gone.
-    pub const VOLUME_LOST: &str = "VolumeLost";
+    pub use crate::drbd::VOLUME_LOST;
     /// A PVC is smaller than what it shall hold.
     pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
     /// A PVC is being enlarged to what it shall hold.
@@ -276,18 +275,14 @@ impl NewCondition {
     }
 }
 
-/// Decides the placement of one DRBDResource. What it says is also read on the hub, so its commands name the cluster.
+/// Decides the placement of one DRBDResource.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut decision = place(seen, now);
     // Storage may refuse to grow, and what follows a refused step is not done.
     decision
         .steps
         .sort_by_key(|step| matches!(step, Step::GrowClaim { .. }));
-    let told = decision.status.iter_mut().flat_map(|s| &mut s.conditions);
-    let messages = told.map(|c| &mut c.message);
-    for message in messages.chain(decision.notes.iter_mut().map(|n| &mut n.message)) {
-        *message = in_context(message, &seen.cluster);
-    }
+
     decision
 }
 
@@ -308,7 +303,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     };
     if seen.resource.spec.cluster != seen.cluster {
         let message = format!(
-            "spec.cluster is \"{}\", this cluster is \"{}\": nothing is done for it here; delete it if it was restored from a backup of the other cluster",
+            "This DRBDResource is ignored: spec.cluster is \"{}\", but this cluster is \"{}\". Delete it if it was restored from a backup of the other cluster.",
             seen.resource.spec.cluster, seen.cluster
         );
         conclude(
@@ -322,7 +317,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
         decision.requeue = None;
         return decision;
     }
-    if !has_finalizer(&seen.resource, finalizers::PLACEMENT) {
+    if !crate::has_finalizer(&seen.resource.metadata, finalizers::PLACEMENT) {
         decision.steps.push(Step::AddFinalizer);
     }
     let (node, bound) = node::bind(seen, &mut decision);
@@ -337,13 +332,8 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     let (backing, metadata) = match &node {
         Some(node) => volumes(seen, node, &mut status, &mut decision),
         None => {
-            let wait = || {
-                NewCondition::new(
-                    Truth::False,
-                    reasons::NODE_NOT_BOUND,
-                    "no volume is made before a node is bound",
-                )
-            };
+            let wait =
+                || NewCondition::new(Truth::False, reasons::NODE_NOT_BOUND, "Waiting for a node.");
             (wait(), wait())
         }
     };
@@ -396,20 +386,10 @@ fn volumes(
         }
     } else if complete {
         if let Some(other) = seen.vm_node.as_deref().filter(|n| *n != node) {
-            let wait = Wait {
-                what: format!("anchor pod {} is not made", path(seen, &name)),
-                by: format!(
-                    "VM {} uses its disks on node {other}, the resource is bound to {node}",
-                    vm(seen)
-                ),
-                since: None,
-                next: "It is made as soon as the VM stops or runs on the bound node",
-                command: format!(
-                    "kubectl -n {} get vmi {}",
-                    namespace(seen),
-                    seen.resource.spec.vm_ref.name
-                ),
-            };
+            let cause = Cause::from(format!("VM {} uses its disks on node {other}", vm(seen)))
+                .about(local(seen, "VMI", &seen.resource.spec.vm_ref.name));
+            let wait = Problem::new(format!("Cannot attach the disks to node {node}"), cause)
+                .advise("Stop the VM, or run it on that node");
             return (
                 NewCondition::new(Truth::False, reasons::IN_USE_ELSEWHERE, wait.to_string()),
                 metadata,
@@ -436,111 +416,6 @@ fn volumes(
     (backing, metadata)
 }
 
-/// Deletes an anchor pod that does not attach what it is for, a single volume or all, so that it is made anew.
-fn replace_if_useless(
-    seen: &Observed,
-    node: &str,
-    (name, of): (&str, Option<&DRBDVolumeSpec>),
-    anchor: &Anchor,
-    decision: &mut Decision,
-) {
-    let stale = anchor.owner.as_deref() != seen.resource.metadata.uid.as_deref();
-    let elsewhere = anchor.node.as_deref().is_some_and(|n| n != node);
-    let ended = ["Failed", "Succeeded"].contains(&anchor.phase.as_str());
-    let claims = anchor.claims.as_ref();
-    let of_another = of.is_some_and(|v| claims.is_some_and(|c| !c.contains(&v.pvc_name)));
-    let label = seen.nodes.iter().find(|n| n.name == node);
-    let label = label
-        .and_then(Node::hostname)
-        .zip(anchor.selects.as_deref());
-    let unschedulable = anchor.node.is_none() && label.is_some_and(|(has, wants)| has != wants);
-    if anchor.deleting || !(stale || elsewhere || ended || of_another || unschedulable) {
-        return;
-    }
-    let why = if elsewhere {
-        "it is on the wrong node".into()
-    } else if unschedulable {
-        "its nodeSelector does not match the node".into()
-    } else if of_another {
-        "it is for a disk that was there before".into()
-    } else {
-        format!("it is {}", anchor.phase)
-    };
-    decision.notes.push(Note::warning(
-        "AnchorReplaced",
-        format!("anchor pod {name} is deleted and made anew: {why}"),
-    ));
-    decision.steps.push(Step::DeleteAnchor {
-        name: name.into(),
-        uid: anchor.uid.clone(),
-    });
-}
-
-/// A pod cannot be given further volumes, and DRBD must not lose those that it has: a volume that was added later gets
-/// an anchor pod of its own.
-fn added(seen: &Observed, node: &str, first: &Anchor, decision: &mut Decision) {
-    let Some(attached) = &first.claims else {
-        return;
-    };
-    for (volume, claims) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
-        let name = names::added_anchor_pod(&resource_name(seen), volume.index);
-        match seen.added.get(&volume.index) {
-            Some(anchor) => replace_if_useless(seen, node, (&name, Some(volume)), anchor, decision),
-            None if attached.contains(&volume.pvc_name) => {}
-            None if claims.backing.is_some() && claims.metadata.is_some() => {
-                let metadata = names::metadata_pvc(&resource_name(seen), volume.index);
-                decision.steps.push(Step::CreateAnchor(NewAnchor {
-                    name,
-                    node: node.into(),
-                    claims: vec![volume.pvc_name.clone(), metadata],
-                }));
-            }
-            None => {}
-        }
-    }
-}
-
-/// The verdict on an anchor pod when all PVCs are well.
-fn anchored(seen: &Observed, node: &str, name: &str, anchor: Option<&Anchor>) -> NewCondition {
-    let by = match anchor {
-        Some(a) if a.phase == "Running" && !a.deleting && a.node.as_deref() == Some(node) => {
-            let claims: Vec<&str> = seen
-                .resource
-                .spec
-                .volumes
-                .iter()
-                .map(|v| v.pvc_name.as_str())
-                .collect();
-            return NewCondition::new(
-                Truth::True,
-                reasons::ATTACHED,
-                format!(
-                    "{} attached to node {node} by anchor pod {name}",
-                    list(&claims)
-                ),
-            );
-        }
-        None => "it does not exist yet".to_string(),
-        Some(a) if a.deleting => "the former one is still being deleted".into(),
-        Some(a) => a
-            .message
-            .clone()
-            .unwrap_or_else(|| format!("it is {}", a.phase)),
-    };
-    let wait = Wait {
-        what: format!(
-            "disks of VM {} are not attached to node {node}: anchor pod {} does not run",
-            vm(seen),
-            path(seen, name)
-        ),
-        by,
-        since: None,
-        next: "DRBD can use them as soon as it runs",
-        command: format!("kubectl -n {} describe pod {name}", namespace(seen)),
-    };
-    NewCondition::new(Truth::False, reasons::ANCHOR_NOT_RUNNING, wait.to_string())
-}
-
 /// Takes everything back once the agent has let go. Metadata PVCs go with their owner. PVCs with
 /// data stay: whether a standby's copy is kept is said on the hub, so the hub deletes it.
 fn clean_up(seen: &Observed) -> Decision {
@@ -551,8 +426,8 @@ fn clean_up(seen: &Observed) -> Decision {
         requeue: None,
     };
     let resource = &seen.resource;
-    if has_finalizer(resource, finalizers::DRBD_TEARDOWN)
-        || !has_finalizer(resource, finalizers::PLACEMENT)
+    if crate::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN)
+        || !crate::has_finalizer(&resource.metadata, finalizers::PLACEMENT)
     {
         return decision;
     }
@@ -612,30 +487,25 @@ fn own_conditions(resource: &DRBDResource) -> Vec<Condition> {
         .collect()
 }
 
-fn has_finalizer(resource: &DRBDResource, finalizer: &str) -> bool {
-    resource
-        .metadata
-        .finalizers
-        .iter()
-        .flatten()
-        .any(|f| f == finalizer)
-}
-
 fn resource_name(seen: &Observed) -> String {
     seen.resource.metadata.name.clone().unwrap_or_default()
 }
 
 fn namespace(seen: &Observed) -> &str {
-    seen.resource
-        .metadata
-        .namespace
-        .as_deref()
-        .unwrap_or_default()
+    meta::namespace(&seen.resource.metadata)
 }
 
-/// `namespace/name (cluster c)` of something beside the resource.
-fn path(seen: &Observed, name: &str) -> String {
-    format!("{}/{name} (cluster {})", namespace(seen), seen.cluster)
+/// An object in the namespace of the resource. Messages are also read on the hub, so it names the cluster.
+fn local(seen: &Observed, kind: &str, name: &str) -> ObjectRef {
+    ObjectRef::new(kind, namespace(seen), name).on(&seen.cluster)
+}
+
+fn kubectl(seen: &Observed, arguments: &str) -> String {
+    format!(
+        "kubectl --context {} -n {} {arguments}",
+        farshore_common::text::shell(&seen.cluster),
+        namespace(seen)
+    )
 }
 
 fn vm(seen: &Observed) -> String {

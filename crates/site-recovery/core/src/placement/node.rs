@@ -1,10 +1,9 @@
-//! Which node holds the disks. Bound once, for life (S1).
+//! Chooses the node that holds the disks. The binding is permanent.
 
 use std::cmp::Reverse;
 
-use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::{Wait, moment};
+use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::meta::annotations;
 
@@ -12,6 +11,9 @@ use super::{
     Constraints, Decision, NewCondition, Node, Observed, Step, conflict, explain, hostname,
     namespace, reasons, vm,
 };
+use farshore_common::text::shell;
+
+use crate::refs;
 
 /// The node, bound before or now, and the verdict on it.
 pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>, NewCondition) {
@@ -24,7 +26,11 @@ pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>,
             let message = said(&chosen.name, &address);
             decision.notes.push(Note::normal(
                 "NodeBound",
-                format!("disks of VM {} are bound to {message}", vm(seen)),
+                format!(
+                    "Bound the disks of VM {} to node {}.",
+                    vm(seen),
+                    chosen.name
+                ),
             ));
             decision.steps.push(Step::Bind {
                 node: chosen.name.clone(),
@@ -50,9 +56,15 @@ pub(super) fn bind(seen: &Observed, decision: &mut Decision) -> (Option<String>,
 fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
     let local = seen.resource.spec.local.as_ref();
     let Some(node) = seen.nodes.iter().find(|n| n.name == bound) else {
-        let message = format!(
-            "node {bound} holds the disks and does not exist any more; bring it back under this name, or remove and renew the VM's protection. Look with: kubectl get nodes"
-        );
+        let message = Problem::new(
+            "The disks have lost their node",
+            Cause::of(refs::node(&seen.cluster, bound), "no longer exists"),
+        )
+        .advise("Bring it back under this name, or unprotect the VM and protect it again")
+        .run(format!(
+            "kubectl --context {} get nodes",
+            shell(&seen.cluster)
+        ));
         return NewCondition::new(Truth::True, reasons::BOUND, message);
     };
     let address = node
@@ -75,16 +87,13 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
     }
     let mut message = said(bound, address.unwrap_or("no address yet"));
     if !node.ready {
-        message.push_str("; the node is NotReady");
-        if let Some(since) = node.since {
-            message.push_str(&format!(" since {}", moment(since)));
-        }
+        message.push_str(" The node is NotReady.");
     }
     NewCondition::new(Truth::True, reasons::BOUND, message)
 }
 
 fn said(node: &str, address: &str) -> String {
-    format!("node {node}, replicating over {address}")
+    format!("Bound to node {node}, replicating over {address}.")
 }
 
 /// The hinted node, if it is eligible; else the node where the disks are in use; else the best eligible node: by
@@ -97,7 +106,6 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
             seen,
             format!("annotation {annotation} is invalid: {error}"),
             None,
-            "",
         )
     })?;
     let unusable = |node: &Node| node.misfit(&needs, &seen.topologies);
@@ -132,7 +140,6 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
                 seen,
                 format!("node {name} ({because}) does not exist"),
                 None,
-                name,
             ));
         };
         return match unusable(node) {
@@ -140,8 +147,7 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
             Some(why) => Err(wait(
                 seen,
                 format!("node {name} ({because}) {why}"),
-                node.since.filter(|_| !node.ready),
-                name,
+                Some(name),
             )),
         };
     }
@@ -156,25 +162,27 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
     });
     best.ok_or_else(|| {
         let misfits = seen.nodes.iter().filter_map(|n| Some((n, unusable(n)?)));
-        wait(seen, explain(misfits), None, "")
+        wait(seen, explain(misfits), None)
     })
 }
 
-fn wait(seen: &Observed, by: String, since: Option<jiff::Timestamp>, node: &str) -> String {
-    Wait {
-        what: format!(
-            "disks of VM {} (cluster {}) are not bound to a node",
-            vm(seen),
-            seen.cluster
-        ),
-        by,
-        since,
-        next: "They are bound as soon as the node can be used; looked at every 10 s",
-        command: if node.is_empty() {
-            "kubectl get nodes".into()
-        } else {
-            format!("kubectl describe node {node}")
-        },
+fn wait(seen: &Observed, cause: String, node: Option<&str>) -> String {
+    let fact = format!(
+        "The disks of VM {} are not bound to a node on {}",
+        vm(seen),
+        seen.cluster
+    );
+    match node {
+        Some(node) => Problem::new(
+            fact,
+            Cause::from(cause).about(refs::node(&seen.cluster, node)),
+        )
+        .into(),
+        None => Problem::new(fact, cause)
+            .run(format!(
+                "kubectl --context {} get nodes",
+                shell(&seen.cluster)
+            ))
+            .into(),
     }
-    .to_string()
 }

@@ -1,15 +1,14 @@
 //! CreatingDRBD and Syncing: the pair is created, the VM is moved onto its replicated disks, the
 //! standby is made.
 //!
-//! Offline (S2): the VM is stopped, the pair syncs in full, and only when every DRBDVolume has
+//! Offline: the VM is stopped, the pair syncs in full, and only when every DRBDVolume has
 //! reported it does the VM move to its replicated disks and start again. Online: the VM is stopped
 //! only between the moment when the standby side is bound and the moment when its own device is
 //! Primary; it then runs on the replicated disks while they sync. In both the backing disks are never
 //! written beside DRBD once DRBD holds them.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::Wait;
-use farshore_common::{Note, Seen};
+use farshore_common::{Cause, Note, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::meta::annotations;
@@ -18,20 +17,22 @@ use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use serde_json::Value;
 
 use super::context::RequestContext;
+use super::drbd_volumes;
 use super::health::{self, Health};
+use super::report;
 use super::resource::Which;
 use super::{Decision, MOVING, Step, disks, resource, roles};
-use crate::vm;
+use crate::{refs, vm};
 
 /// Reason of waits without a better one.
 const WORKING: &str = "InProgress";
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
-    let what = format!("protection of VirtualMachine {}", ctx.vm);
+
     if decision.status.target_cluster.as_deref() == Some(ctx.source) {
         let message = format!(
-            "spec.sourceCluster was changed before the VM was Protected; set it back to {}",
+            "spec.sourceCluster was changed before the VM was Protected. Set it back to {}.",
             ctx.target
         );
         return ctx.set(
@@ -46,9 +47,9 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         let both = conditions::get(&decision.status.conditions, condition::DRBD_CREATED)
             .is_some_and(|c| c.status != "False");
         if both {
-            super::settled::created(ctx, decision);
+            report::created(ctx, decision);
         }
-        let told = ctx.unreachable(format!("{what} stands still"), cluster, why);
+        let told = ctx.unreachable("Protection is waiting", cluster, why);
         let truth = (
             condition::PROTECTED,
             Truth::False,
@@ -58,7 +59,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
     let Seen::Present(machine) = &ctx.s.vm else {
         let message = format!(
-            "VirtualMachine {} is gone from cluster {}; delete this request, or create the VM again from its disks",
+            "VM {} is gone from {}. Delete this request, or recreate the VM from its disks.",
             ctx.vm, ctx.source
         );
         return ctx.set(
@@ -90,16 +91,16 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         epoch,
     );
     decision.steps.extend(resource::changes(ctx, epoch));
-    decision.steps.extend(resource::reports(ctx, &health));
-    super::settled::progress(ctx, decision, &health);
+    decision.steps.extend(drbd_volumes::reports(ctx, &health));
+    report::progress(ctx, decision, &health);
 
     let primary = roles::seen(&ctx.s.resource, Role::Primary, epoch);
     let ready = primary && health::frontend_ready(ctx.s);
-    let gate = online || resource::all_reported(ctx, &volumes);
+    let gate = online || drbd_volumes::all_reported(ctx, &volumes);
     if !swapped && at_rest && ready && gate {
         move_vm(ctx, decision, machine);
     }
-    let synced = health.trouble.is_none() && resource::all_reported(ctx, &volumes);
+    let synced = health.trouble.is_none() && drbd_volumes::all_reported(ctx, &volumes);
     let is_ours = |vm: &Value| disks::owner(vm) == Some(&ctx.owner());
     let standby = ctx.t.vm.present().is_some_and(is_ours);
     if synced && !standby {
@@ -122,7 +123,7 @@ fn hold_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, may_r
             decision.notes.push(Note::warning(
                 "VMStartedTooEarly",
                 format!(
-                    "VirtualMachine {} was started on cluster {} while DRBD copies its disks; it is stopped again. What it wrote beside DRBD may be missing on cluster {}: delete this request and create it anew",
+                    "VM {} was started on {} during the initial sync and is being stopped again. Writes that bypassed DRBD may be missing on {}. Recreate this request.",
                     ctx.vm, ctx.source, ctx.target
                 ),
             ));
@@ -130,7 +131,7 @@ fn hold_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, may_r
     }
     if let Some(patch) = vm::patch(machine, &new) {
         let purpose = if stop {
-            "stop it for the first sync"
+            "stop it for the initial sync"
         } else {
             "mark it as protected"
         };
@@ -147,7 +148,7 @@ fn create(ctx: &RequestContext, decision: &mut Decision, target: bool, source: b
     let volumes = decision.status.volumes.clone();
     decision
         .steps
-        .extend(resource::missing_views(ctx, &volumes));
+        .extend(drbd_volumes::missing_views(ctx, &volumes));
     if !target {
         return;
     }
@@ -193,7 +194,7 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value) {
         decision
             .steps
             .retain(|s| !matches!(s, Step::PatchVm { .. }));
-        let purpose = "move it to its replicated disks";
+        let purpose = "switch it to its replicated disks";
         decision.steps.push(Step::PatchVm {
             cluster: ctx.source.into(),
             purpose,
@@ -227,12 +228,27 @@ fn make_standby(ctx: &RequestContext, decision: &mut Decision, machine: &Value) 
     }
 }
 
-/// A VM that stands where the standby shall be, and that nobody said may become it.
-fn foreign_standby<'a>(ctx: &RequestContext<'a>) -> Option<&'a Value> {
+/// A VM that has the standby's name, and may not become the standby.
+fn name_conflict(ctx: &RequestContext) -> Option<Problem> {
     let there = ctx.t.vm.present()?;
     let ours = disks::owner(there) == Some(&ctx.owner());
-    let becomes = ctx.reuses_standby() && vm::is_halted(there);
-    (!ours && !becomes).then_some(there)
+    if ours || ctx.reuses_standby() && vm::is_halted(there) {
+        return None;
+    }
+    let state = if vm::is_halted(there) {
+        "exists"
+    } else {
+        "is running"
+    };
+    let cause = Cause::of(
+        refs::vm(ctx.target, &ctx.vm),
+        format!("{state} and was not created by this request"),
+    );
+    Some(
+        Problem::new("Cannot create the standby", cause)
+            .advise("Delete that VM if you do not need it. If it is an old standby of this VM, you can stop it and reuse it, which overwrites it")
+            .run(ctx.annotate_command(annotations::REUSE_STANDBY, "true")),
+    )
 }
 
 /// Where the protection stands, and what it waits for.
@@ -245,10 +261,10 @@ fn phase(
 ) {
     let (s, t) = (ctx.s.resource.present(), ctx.t.resource.present());
     match (s, t) {
-        (Some(_), Some(_)) => super::settled::created(ctx, decision),
+        (Some(_), Some(_)) => report::created(ctx, decision),
         _ => {
             let told = waiting_to_create(ctx, machine);
-            ctx.wait(
+            ctx.progress(
                 decision,
                 (condition::DRBD_CREATED, Truth::False, WORKING),
                 told,
@@ -265,38 +281,63 @@ fn phase(
         decision.status.phase = Some(ProtectionPhase::Syncing);
     }
     if done && !creating {
-        return super::settled::in_sync(ctx, decision, None);
+        return report::in_sync(ctx, decision, None);
     }
-    let told = waiting_to_protect(ctx, decision, health, machine);
+
     let trouble = health.trouble.as_ref().map(|t| t.reason);
     let reason = match trouble.filter(|r| *r == health::BEING_DELETED) {
         _ if s.is_none() || t.is_none() => WORKING,
         Some(leaving) => leaving,
         None => condition::INITIAL_SYNC,
     };
-    ctx.wait(decision, (condition::PROTECTED, Truth::False, reason), told);
+    let truth = (condition::PROTECTED, Truth::False, reason);
+    match health
+        .trouble
+        .as_ref()
+        .filter(|_| health::bound(ctx.s) && health::bound(ctx.t))
+    {
+        // However long it takes, a running sync is not stuck.
+        Some(t) if t.reason == condition::RESYNCING && ctx.seen.trouble.is_none() => {
+            ctx.set(
+                decision,
+                truth.0,
+                truth.1,
+                reason,
+                format!("Syncing the disks to {} ({}%).", ctx.target, health.percent),
+            );
+        }
+        Some(t)
+            if t.reason == health::BEING_DELETED || t.reason == condition::SPLIT_BRAIN_DETECTED =>
+        {
+            ctx.wait(
+                decision,
+                truth,
+                Problem::new("The VM is not protected", &t.cause).advise(&t.advice),
+            )
+        }
+        _ => match name_conflict(ctx).filter(|_| health.trouble.is_none()) {
+            Some(problem) => ctx.wait(decision, truth, problem),
+            None => ctx.progress(
+                decision,
+                truth,
+                waiting_to_protect(ctx, decision, health, machine),
+            ),
+        },
+    }
 }
 
-fn waiting_to_create(ctx: &RequestContext, machine: &Value) -> Wait<'static> {
-    let stopping = !vm::is_halted(machine) || !ctx.s.vmi.is_absent();
-    let by = if stopping {
-        format!(
-            "VirtualMachine {} still runs on cluster {}",
-            ctx.vm, ctx.source
-        )
-    } else {
-        "they are being created".into()
-    };
-    Wait {
-        what: format!(
-            "the DRBDResources of VirtualMachine {} do not exist",
-            ctx.vm
-        ),
-        by,
-        since: None,
-        next: "They are created as soon as the VM has stopped, so that nothing writes beside DRBD",
-        command: ctx.look_at_vm(ctx.source),
+fn waiting_to_create(ctx: &RequestContext, machine: &Value) -> Problem {
+    let source = ctx.source;
+    if !vm::is_halted(machine) || !ctx.s.vmi.is_absent() {
+        return Problem::new(
+            format!("Stopping the VM on {source}"),
+            ctx.about_vm(source, "it is still running, and DRBD needs its disks"),
+        );
     }
+    Problem::new(
+        "Creating the DRBDResources",
+        ctx.about_vm(source, "they do not exist yet"),
+    )
 }
 
 fn waiting_to_protect(
@@ -304,61 +345,20 @@ fn waiting_to_protect(
     decision: &Decision,
     health: &Health,
     machine: &Value,
-) -> Wait<'static> {
-    let what = format!("VirtualMachine {} is not protected yet", ctx.vm);
-    let tell = |by: String, next: &'static str, command: String| Wait {
-        what: what.clone(),
-        by,
-        since: None,
-        next,
-        command,
-    };
+) -> Problem {
     for (cluster, side) in [(ctx.target, ctx.t), (ctx.source, ctx.s)] {
-        let Some(resource) = side.resource.present() else {
-            let told = waiting_to_create(ctx, machine);
-            return tell(told.by, told.next, told.command);
-        };
+        if side.resource.present().is_none() {
+            return waiting_to_create(ctx, machine);
+        }
         if !health::bound(side) {
-            let message = resource.status.as_ref().and_then(|s| s.message.clone());
-            return tell(
-                format!(
-                    "DRBDResource {}/{} (cluster {cluster}) is not bound to a node{}",
-                    ctx.vm.namespace,
-                    ctx.resource,
-                    message.map_or(String::new(), |m| format!(": {m}"))
-                ),
-                "It goes on as soon as a node is bound and its disks are provisioned",
-                ctx.look_at_resource(cluster),
+            return Problem::new(
+                format!("Placing the disks on {cluster}"),
+                ctx.about_resource(cluster, "the DRBDResource is not bound to a node"),
             );
         }
     }
     if let Some(trouble) = &health.trouble {
-        return tell(
-            trouble.by.clone(),
-            "It goes on by itself as soon as both sides are connected and in sync",
-            ctx.look_at_resource(ctx.source),
-        );
-    }
-    if let Some(other) = foreign_standby(ctx) {
-        let by = format!(
-            "VirtualMachine {} on cluster {} was not made by this protection{}",
-            ctx.vm,
-            ctx.target,
-            if vm::is_halted(other) {
-                ""
-            } else {
-                ", and runs"
-            }
-        );
-        let next = "It is not touched. Delete it if nobody needs it; if it is an old copy of this VM, stop it and let it become the standby";
-        let command = format!(
-            "{}; to let it become the standby: kubectl -n {} annotate protectionrequest {} {}=true",
-            ctx.look_at_vm(ctx.target),
-            ctx.namespace(),
-            ctx.request,
-            annotations::REUSE_STANDBY
-        );
-        return tell(by, next, command);
+        return Problem::new("Starting replication", &trouble.cause);
     }
     for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
         if !health::frontend_ready(side) {
@@ -367,20 +367,19 @@ fn waiting_to_protect(
                 .volumes
                 .first()
                 .map(|v| names::frontend_pvc(&v.pvc));
-            return tell(
-                format!(
-                    "PersistentVolumeClaim {}/{} (cluster {cluster}) is not ready",
-                    ctx.vm.namespace,
-                    first.unwrap_or_default()
-                ),
-                "It goes on as soon as the node agent has provisioned it",
-                ctx.look_at_resource(cluster),
+            let cause = format!(
+                "PersistentVolumeClaim {}/{} is not ready",
+                ctx.vm.namespace,
+                first.unwrap_or_default()
+            );
+            return Problem::new(
+                format!("Provisioning the replicated disks on {cluster}"),
+                ctx.about_resource(cluster, cause),
             );
         }
     }
-    tell(
-        "the VM is being moved to its replicated disks".into(),
-        "The request is Protected as soon as the VM and its standby are in place",
-        ctx.look(),
+    Problem::new(
+        "Switching the VM to its replicated disks",
+        ctx.about_vm(ctx.source, "the VM or its standby is not updated yet"),
     )
 }

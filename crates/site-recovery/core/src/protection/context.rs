@@ -1,18 +1,19 @@
-//! What every phase needs to know of the observed world, found once.
+//! The observed state of a request, resolved into its source and target side, with helpers for its status.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::Wait;
+use farshore_common::{Cause, ObjectRef, Problem, meta};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_api::{
-    DRBDReplicationPolicy, DRBDResource, ProtectionZone, VmRef, names,
-};
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, VmRef, names};
 use jiff::Timestamp;
 
-use super::{Decision, Observed, SETTLED, Side, WAITING, policy, since, zone_refusal};
+use super::Step;
+use super::{Decision, Observed, SETTLED, Side, WAITING, policy, zone_refusal};
+use crate::{message, refs, vm};
+use serde_json::Value;
 
 /// The observed world, seen from its source cluster.
 pub(crate) struct RequestContext<'a> {
@@ -41,11 +42,6 @@ pub(crate) struct ContextError {
     refused: bool,
 }
 
-/// Says whose data was chosen in a split brain.
-pub(super) fn is_kept(cluster: &str) -> String {
-    format!("The data of cluster {cluster} is kept")
-}
-
 impl<'a> RequestContext<'a> {
     pub fn new(seen: &'a Observed, now: Timestamp) -> Result<Self, ContextError> {
         let past_validation = seen
@@ -53,12 +49,12 @@ impl<'a> RequestContext<'a> {
             .status
             .as_ref()
             .is_some_and(|s| !s.volumes.is_empty());
-        let request = seen.request.metadata.name.as_deref().unwrap_or_default();
+        let request = meta::name(&seen.request.metadata);
         if !names::fits_label(request) {
             return Err(ContextError {
                 reason: condition::NAME_TOO_LONG,
                 message: format!(
-                    "the name of this ProtectionRequest has {} characters and may have {}: it is the value of the label {} on everything that protection makes. Nothing was changed; delete this request and create it anew with a shorter name",
+                    "The name has {} characters, but at most {} fit into the label {}. Nothing was changed. Recreate the request with a shorter name.",
                     request.len(),
                     names::LABEL_LIMIT,
                     labels::PROTECTION_REQUEST
@@ -69,7 +65,7 @@ impl<'a> RequestContext<'a> {
         let Some(zone) = &seen.zone else {
             return Err(ContextError {
                 reason: condition::ZONE_NOT_VALIDATED,
-                message: "there is no ProtectionZone in this namespace; create one, or wait until it is back".into(),
+                message: "This namespace has no ProtectionZone. Create one.".into(),
                 refused: false,
             });
         };
@@ -80,7 +76,7 @@ impl<'a> RequestContext<'a> {
                 refused: false,
             });
         }
-        let zone_name = zone.metadata.name.as_deref().unwrap_or_default();
+        let zone_name = meta::name(&zone.metadata);
         let source = seen.request.spec.source_cluster.as_str();
         let clusters: Vec<&str> = zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
         let target = clusters.iter().find(|c| **c != source).copied();
@@ -88,7 +84,7 @@ impl<'a> RequestContext<'a> {
             return Err(ContextError {
                 reason: condition::UNKNOWN_CLUSTER,
                 message: format!(
-                    "spec.sourceCluster \"{source}\" is not a cluster of ProtectionZone {zone_name}; set it to {}",
+                    "spec.sourceCluster \"{source}\" is not a cluster of ProtectionZone {zone_name}. Set it to {}.",
                     clusters.join(" or ")
                 ),
                 refused: true,
@@ -97,7 +93,7 @@ impl<'a> RequestContext<'a> {
         let (Some(s), Some(t)) = (seen.sides.get(source), seen.sides.get(target)) else {
             return Err(ContextError {
                 reason: condition::CLUSTER_UNREACHABLE,
-                message: format!("clusters {source} and {target} were not looked at"),
+                message: format!("Clusters {source} and {target} were not read."),
                 refused: false,
             });
         };
@@ -135,7 +131,7 @@ impl<'a> RequestContext<'a> {
     }
 
     /// The first cluster of which something is not known, with why.
-    pub fn unknown(&self) -> Option<(&'a str, &'a farshore_common::Cause)> {
+    pub fn unknown(&self) -> Option<(&'a str, &'a Cause)> {
         let source = self.s.unknown().map(|why| (self.source, why));
         source.or_else(|| self.t.unknown().map(|why| (self.target, why)))
     }
@@ -151,6 +147,21 @@ impl<'a> RequestContext<'a> {
         chosen.filter(|kept| kept != self.target || !self.follows_in_part())
     }
 
+    /// Whether a DRBDResource already carries the choice of data.
+    pub fn choice_is_passed_on(&self) -> bool {
+        let mut resources = [self.s, self.t]
+            .into_iter()
+            .filter_map(|side| side.resource.present());
+        self.chosen().is_some()
+            && resources.any(|r| {
+                r.metadata
+                    .annotations
+                    .as_ref()
+                    .and_then(|a| a.get(annotations::RESOLVE_SPLIT_BRAIN))
+                    == self.chosen()
+            })
+    }
+
     fn chosen(&self) -> Option<&String> {
         let all = self.seen.request.metadata.annotations.as_ref();
         all?.get(annotations::RESOLVE_SPLIT_BRAIN)
@@ -162,11 +173,7 @@ impl<'a> RequestContext<'a> {
     /// follow one after the other.
     fn follows_in_part(&self) -> bool {
         let sides = [self.s, self.t].map(|side| side.resource.present());
-        let is_told = |r: &DRBDResource| {
-            let notes = r.metadata.annotations.as_ref();
-            notes.and_then(|a| a.get(annotations::RESOLVE_SPLIT_BRAIN)) == self.chosen()
-        };
-        let told = self.chosen().is_some() && sides.into_iter().flatten().any(is_told);
+        let told = self.choice_is_passed_on();
         let status = sides[1].and_then(|r| r.status.as_ref());
         // The side that finds it first may hang up before the other has.
         let mut statuses = sides.into_iter().filter_map(|r| r?.status.as_ref());
@@ -214,15 +221,26 @@ impl<'a> RequestContext<'a> {
         conditions::set(all, type_, truth, reason, message, generation, self.now);
     }
 
-    /// Sets a condition to a wait that is told in five parts.
+    /// Sets a condition to a problem.
     pub fn wait(
         &self,
         decision: &mut Decision,
         (type_, truth, reason): (&str, Truth, &str),
-        mut told: Wait,
+        problem: Problem,
     ) {
-        told.since = Some(since(&decision.status.conditions, type_, truth, self.now));
-        let message = told.after(self.seen.trouble.as_deref());
+        let problem = message::with_last_error(problem, self.seen.trouble.as_ref());
+        self.set(decision, type_, truth, reason, problem);
+    }
+
+    /// Sets a condition to a step in progress. Its cause and command are added once it is stuck.
+    pub fn progress(
+        &self,
+        decision: &mut Decision,
+        (type_, truth, reason): (&str, Truth, &str),
+        step: Problem,
+    ) {
+        let since = message::since(&decision.status.conditions, type_, truth, self.now);
+        let message = message::progress(step, self.seen.trouble.as_ref(), since, self.now);
         self.set(decision, type_, truth, reason, message);
     }
 
@@ -232,80 +250,70 @@ impl<'a> RequestContext<'a> {
         namespace.as_deref().unwrap_or_default()
     }
 
-    /// Command that shows this request.
-    pub fn look(&self) -> String {
-        let namespace = self.namespace();
+    /// The command that sets an annotation of this request.
+    pub fn annotate_command(&self, annotation: &str, value: &str) -> String {
         format!(
-            "kubectl -n {namespace} describe protectionrequest {}",
+            "kubectl -n {} annotate --overwrite protectionrequest {} {annotation}={value}",
+            self.namespace(),
             self.request
         )
     }
 
-    /// Command that shows the DRBDResource of a cluster.
-    pub fn look_at_resource(&self, cluster: &str) -> String {
-        format!(
-            "kubectl --context {cluster} -n {} describe drbdresource {}",
-            self.vm.namespace, self.resource
-        )
+    /// A cause that is about the DRBDResource on a cluster.
+    pub fn about_resource(&self, cluster: &str, cause: impl Into<Cause>) -> Cause {
+        cause
+            .into()
+            .about(ObjectRef::new("DRBDResource", &self.vm.namespace, &self.resource).on(cluster))
     }
 
-    /// Command that shows the VM of a cluster.
-    pub fn look_at_vm(&self, cluster: &str) -> String {
-        format!(
-            "kubectl --context {cluster} -n {} get vm,vmi {}",
-            self.vm.namespace, self.vm.name
-        )
+    /// A cause that is about the VM on a cluster.
+    pub fn about_vm(&self, cluster: &str, cause: impl Into<Cause>) -> Cause {
+        cause.into().about(refs::vm(cluster, &self.vm))
     }
 
-    /// How a split brain ends: what a person is to choose, or what their choice waits for.
-    pub fn choose_data(&self) -> String {
+    /// Adds how a split brain ends: what to choose, or what the choice waits for.
+    pub fn choose_data(&self, problem: Problem) -> Problem {
         let (source, target) = (self.source, self.target);
-        match self.keeps().as_deref() {
-            Some(kept) if kept == source => format!(
-                "{}, as was chosen. Look with: {}",
-                is_kept(kept),
-                self.look_at_resource(target)
+        let describe = |cluster| {
+            ObjectRef::new("DRBDResource", &self.vm.namespace, &self.resource)
+                .on(cluster)
+                .describe_command()
+        };
+        let resolve = |cluster| self.annotate_command(annotations::RESOLVE_SPLIT_BRAIN, cluster);
+        let (advice, command) = match self.keeps().as_deref() {
+            Some(kept) if kept == source => (
+                format!("Keeping the data of {source}, as you chose"),
+                describe(target),
             ),
-            Some(kept) if kept == target => format!(
-                "{}, as was chosen, when cluster {source} has given up its own: the VM must not run there for that. Stop its group with spec.desiredState, and start it again when this has ended. Look with: {}",
-                is_kept(kept),
-                self.look_at_resource(source)
+            Some(kept) if kept == target => (
+                format!(
+                    "Keeping the data of {target}, as you chose. Cluster {source} discards its changes only while the VM is stopped: stop its group with spec.desiredState, and start it again afterwards"
+                ),
+                describe(source),
             ),
-            _ if self.follows_in_part() => format!(
-                "Some disks on cluster {target} follow those of cluster {source} again already, so only the data of cluster {source} is whole. Keep that: kubectl -n {} annotate --overwrite protectionrequest {} {}={source}",
-                self.namespace(),
-                self.request,
-                annotations::RESOLVE_SPLIT_BRAIN
+            _ if self.follows_in_part() => (
+                format!(
+                    "Some disks on {target} have already resynced from {source}, so only the data of {source} is consistent. Keeping it discards what {target} wrote"
+                ),
+                resolve(source),
             ),
             chosen => {
-                let wrong = chosen.map_or(String::new(), |c| {
-                    format!("There is no cluster {c} in the zone. ")
-                });
-                format!(
-                    "{wrong}Name the cluster whose data is kept, {source} or {target}: kubectl -n {} annotate --overwrite protectionrequest {} {}=<cluster>",
-                    self.namespace(),
-                    self.request,
-                    annotations::RESOLVE_SPLIT_BRAIN
+                let wrong =
+                    chosen.map_or(String::new(), |c| format!("The zone has no cluster {c}. "));
+                (
+                    format!(
+                        "{wrong}Replication is stopped until you choose which data to keep, {source} or {target}. This discards what the other cluster wrote"
+                    ),
+                    resolve("<cluster>"),
                 )
             }
-        }
+        };
+        problem.advise(advice).run(command)
     }
 
-    /// The wait for a cluster that does not answer.
-    pub fn unreachable(
-        &self,
-        what: String,
-        cluster: &str,
-        why: &farshore_common::Cause,
-    ) -> Wait<'static> {
-        let (by, command) = crate::zone::access::describe(self.zone, cluster, why);
-        Wait {
-            what,
-            by,
-            since: None,
-            next: "It goes on as soon as the cluster answers; nothing there is taken for gone meanwhile",
-            command,
-        }
+    /// The problem of a cluster that could not be read.
+    pub fn unreachable(&self, fact: impl Into<String>, cluster: &str, why: &Cause) -> Problem {
+        crate::zone::access::unreadable(self.zone, cluster, why).problem(fact)
     }
 }
 
@@ -326,7 +334,7 @@ impl ContextError {
         let generation = seen.request.metadata.generation;
         let all = &mut decision.status.conditions;
         if seen.request.metadata.deletion_timestamp.is_some() {
-            let message = format!("the removal of this request stands still: {}", self.message);
+            let message = format!("The request cannot be deleted yet. {}", self.message);
             conditions::set(
                 all,
                 condition::UNPROTECTED,
@@ -364,15 +372,15 @@ pub(crate) fn not_protected(decision: &mut Decision, generation: Option<i64>, no
     let (reason, message) = match decision.status.phase {
         Some(ProtectionPhase::Pending | ProtectionPhase::Validating) => (
             "Validating",
-            "it has not been checked yet whether the VM can be protected; the condition Validated says why",
+            "Validating the VM. See the condition Validated.",
         ),
         Some(ProtectionPhase::Failed) => (
             "ValidationFailed",
-            "the VM cannot be protected like this; the condition Validated says why",
+            "The VM cannot be protected. See the condition Validated.",
         ),
         Some(ProtectionPhase::CreatingDRBD) => (
             "InProgress",
-            "its disks are about to be replicated; the condition DRBDCreated says how far that is",
+            "Setting up replication. See the condition DRBDCreated.",
         ),
         _ => return,
     };
@@ -385,4 +393,25 @@ pub(crate) fn not_protected(decision: &mut Decision, generation: Option<i64>, no
         generation,
         now,
     );
+}
+
+/// Stops a VM; `restart` tells the end of the removal to start it again.
+pub(crate) fn stop_vm(
+    cluster: &str,
+    machine: &Value,
+    restart: Option<&str>,
+    purpose: &'static str,
+) -> Vec<Step> {
+    let mut new = machine.clone();
+    vm::halt(&mut new);
+    vm::annotate(&mut new, annotations::RESTART, restart);
+    let patch = vm::patch(machine, &new);
+    patch
+        .map(|patch| Step::PatchVm {
+            cluster: cluster.into(),
+            purpose,
+            patch,
+        })
+        .into_iter()
+        .collect()
 }

@@ -1,9 +1,8 @@
-//! What the VM refers to beside its disks: without it the standby would not start on the night when it has to.
+//! The objects that a VM refers to besides its disks. Without them the standby cannot start.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::text::shell;
-use farshore_common::words::{self, Wait};
-use farshore_common::{Note, Seen};
+use farshore_common::words::{self};
+use farshore_common::{Cause, Note, ObjectRef, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +58,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         (true, true) => None,
     };
     decision.requeue = decision.requeue.into_iter().chain(due).min();
-    tell(ctx, decision, &lacks, !copies.is_empty());
+    report(ctx, decision, &lacks, !copies.is_empty());
     decision.steps.extend(copies);
 }
 
@@ -68,45 +67,36 @@ fn is_copied(ctx: &RequestContext, need: &Need) -> bool {
     ctx.seen.request.spec.copy_dependencies && need.is_portable()
 }
 
-fn tell(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need], copying: bool) {
+fn report(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need], copying: bool) {
     let type_ = condition::DEPENDENCIES_MISSING;
     let Some(first) = lacks.first() else {
         return conditions::remove(&mut decision.status.conditions, type_);
     };
     let (source, target) = (ctx.source, ctx.target);
     let is_new = conditions::get(&decision.status.conditions, type_).is_none();
-    let namespace = match first.namespace.as_str() {
-        "" => String::new(),
-        namespace => format!(" -n {namespace}"),
-    };
-    let command = if lacks.iter().any(|n| n.is_portable() && !is_copied(ctx, n)) {
-        format!(
-            "Make it there, or have Secrets, ConfigMaps, instance types and preferences copied from cluster {source} whenever they change: kubectl -n {} patch protectionrequest {} --type merge -p '{{\"spec\":{{\"copyDependencies\":true}}}}'",
-            ctx.namespace(),
-            ctx.request
-        )
+    let object = ObjectRef::new(first.kind.plural, &first.namespace, &first.name).on(source);
+    let cause = Cause::from(format!(
+        "cluster {target} has no {}",
+        words::list_by(lacks, Need::title)
+    ))
+    .about(object);
+    let mut problem = Problem::new("The standby cannot start", cause).advise(if copying {
+        "What can be copied is being copied"
     } else {
-        format!(
-            "Cluster {source} shows what it is: kubectl --context {source}{namespace} describe {} {}",
-            first.kind.plural,
-            shell(&first.name)
-        )
-    };
-    let told = Wait {
-        what: format!("the standby of VirtualMachine {} would not start", ctx.vm),
-        by: format!(
-            "cluster {target} has no {}",
-            words::list_by(lacks, Need::title)
-        ),
-        since: None,
-        next: if copying {
-            "What can be copied is copied now"
-        } else {
-            "No planned failover begins until it is there; that is looked at every 15 s"
-        },
-        command,
-    };
-    ctx.wait(decision, (type_, Truth::True, "NotOnStandby"), told);
+        "A planned failover is blocked until it exists there"
+    });
+    if lacks.iter().any(|n| n.is_portable() && !is_copied(ctx, n)) {
+        problem = problem
+            .advise(format!(
+                "Create it, or have Secrets, ConfigMaps, instance types and preferences kept in sync with {source}"
+            ))
+            .run(format!(
+                "kubectl -n {} patch protectionrequest {} --type merge -p '{{\"spec\":{{\"copyDependencies\":true}}}}'",
+                ctx.namespace(),
+                ctx.request
+            ));
+    }
+    ctx.wait(decision, (type_, Truth::True, "NotOnStandby"), problem);
     if is_new {
         let message = super::condition_message(decision, type_);
         decision.notes.push(Note::warning(type_, message));

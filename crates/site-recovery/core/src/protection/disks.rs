@@ -152,9 +152,7 @@ pub fn unreplicated(
                 // KubeVirt takes a disk out of a running VM only if it was plugged into that.
                 let left = match named.iter().any(|v| v.name == volume.name) {
                     true => "",
-                    false => {
-                        ", taken out of its manifest, which the running VM has until it is restarted"
-                    }
+                    false => ", removed from the manifest but attached until the VM restarts",
                 };
                 format!(
                     "volume {} (PersistentVolumeClaim {claim}{left})",

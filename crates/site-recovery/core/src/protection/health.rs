@@ -1,17 +1,17 @@
 //! How well a pair replicates, read from the DRBDResources of both sides.
 
 use farshore_common::words::{self, moment};
+use farshore_common::{Cause, CauseKind};
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::conditions::{
-    request as condition, resource as resource_condition,
-};
+use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
 use farshore_site_recovery_api::protection_request::{DiskStates, ProtectedVolume};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Side, roles};
+use crate::drbd::volume_lost;
 use crate::placement::reasons;
+use crate::refs;
 
 /// Health of a pair.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,6 +26,8 @@ pub struct Health {
     pub in_sync: bool,
     /// Whether a kernel reported split brain.
     pub split_brain: bool,
+    /// Whether the VM bypassed DRBD, so that only a full resync makes the replica valid again.
+    pub needs_resync: bool,
     /// What is wrong; `None` when in sync with the source Primary.
     pub trouble: Option<Degradation>,
 }
@@ -35,62 +37,64 @@ pub struct Health {
 pub struct Degradation {
     /// Reason of a condition.
     pub reason: &'static str,
-    /// A clause that names the object and its state.
-    pub by: String,
-    /// What happens next, where it is not that replication goes on by itself.
-    pub next: Option<String>,
-    /// The cluster whose DRBDResource is to be looked at; the source's when absent.
-    pub look_at: Option<String>,
+    /// Why. Its object is the DRBDResource to inspect, if one exists.
+    pub cause: Cause,
+    /// What follows from it, and the way out. Empty where replication resumes by itself.
+    pub advice: String,
 }
 
-/// What becomes of a pair whose source is gone: nobody may make it anew, since the data of a new one
-/// would be taken for the newest. A copy that holds everything can take its place.
+/// The way out for a pair whose source is gone. The source is never recreated, because its data would be taken for the
+/// newest. A replica that is UpToDate can take its place.
 fn source_gone(target: &str, t: &Side) -> String {
     let status = t.resource.present().and_then(|r| r.status.as_ref());
-    let whole = status
-        .is_some_and(|s| s.disk_state == Some(DiskState::UpToDate) && s.split_brain != Some(true));
-    let copy = status
-        .and_then(|s| s.disk_state)
-        .is_some_and(|d| d >= DiskState::Outdated);
-    let there = if whole {
+    let disk = status.and_then(|s| s.disk_state);
+    if disk == Some(DiskState::UpToDate) && status.is_some_and(|s| s.split_brain != Some(true)) {
         format!(
-            "Set spec.sourceCluster of this ProtectionRequest to {target}, whose disks are UpToDate, and the VM goes on there and is copied anew; or delete"
+            "{NEVER_RECREATED}. To run the VM from the UpToDate replica, set spec.sourceCluster to {target}. To keep its own disks, recreate this ProtectionRequest"
         )
-    } else if copy {
-        return format!(
-            "The source is never made anew, because its data would be taken for new. Cluster {target} has a copy: a FailoverRequest there with failoverType unplanned starts the group on it; force: true takes one that is Outdated"
-        );
+    } else if disk.is_some_and(|d| d >= DiskState::Outdated) {
+        format!(
+            "It is never recreated automatically. An unplanned failover to {target} starts the group from the replica; force: true accepts one that is Outdated"
+        )
     } else {
-        "Delete".into()
-    };
-    format!(
-        "The group does not fail over, and the source is never made anew, because its data would be taken for new. {there} this ProtectionRequest, which gives the VM its disks back, and create it again"
-    )
+        format!(
+            "{NEVER_RECREATED}. Delete this ProtectionRequest, which restores the VM's own disks, and create it again"
+        )
+    }
 }
 
 /// Reason of a pair of which somebody deletes one side.
 pub(crate) const BEING_DELETED: &str = "ResourceBeingDeleted";
-/// What becomes of a pair whose standby is gone.
+/// What follows for a pair that loses its standby.
 const STANDBY_GONE: &str =
-    "The group does not fail over until it is made anew and every block is copied again";
+    "Failover is blocked until it is recreated and fully resynced, which is automatic";
+
+/// What follows for a pair that loses its source.
+const NEVER_RECREATED: &str = "Failover is blocked, and it is never recreated automatically";
 
 impl Degradation {
-    fn new(reason: &'static str, by: String) -> Self {
+    /// `side` has the DRBDResource to inspect.
+    fn new(reason: &'static str, cause: String, side: &Side, advice: impl Into<String>) -> Self {
+        let mut cause = Cause::from(cause);
+        cause.object = side.resource.present().map(|r| refs::resource(r).into());
         Self {
             reason,
-            by,
-            next: None,
-            look_at: None,
+            cause,
+            advice: advice.into(),
         }
     }
 }
 
 impl Health {
     /// The VM does not write to the pair: that its disks are equal says nothing of the VM.
-    pub fn bypassed(&mut self, by: &str) {
+    pub fn bypassed(&mut self, cause: Cause) {
         self.in_sync = false;
         self.percent = self.percent.min(99);
-        self.trouble = Some(Degradation::new(condition::UNREPLICATED_VOLUME, by.into()));
+        self.trouble = Some(Degradation {
+            reason: condition::UNREPLICATED_VOLUME,
+            cause,
+            advice: String::new(),
+        });
     }
 }
 
@@ -170,6 +174,7 @@ pub fn of(
         connected,
         in_sync,
         split_brain,
+        needs_resync: false,
         trouble: None,
     };
     health.trouble = trouble(&health, (source, s), (target, t), epoch);
@@ -183,76 +188,72 @@ fn trouble(
     epoch: i64,
 ) -> Option<Degradation> {
     for (cluster, side, other, alone) in [
-        (source, s, target, parted(t)),
-        (target, t, source, parted(s)),
+        (source, s, target, is_disconnected(t)),
+        (target, t, source, is_disconnected(s)),
     ] {
         if let Some(why) = side.resource.unknown() {
-            let when = match why.kind == farshore_common::CauseKind::Unauthorized {
-                true => "when the credential is renewed",
-                false => "when the cluster answers",
-            };
-            // The other side knows whether it still hears its peer.
-            let mut next = match alone {
+            // The other side knows whether it is still connected to its peer.
+            let mut advice = match alone {
                 true => format!(
-                    "Nothing is copied: DRBD on cluster {other} has no connection to its peer. What differs is copied when it has one again"
+                    "Replication has stopped: DRBD on {other} is disconnected, and resyncs when it reconnects"
                 ),
-                false => format!("Replication goes on, and is seen again {when}"),
+                false => "Replication does not depend on the hub".into(),
             };
-            if cluster == source && !(why.kind == farshore_common::CauseKind::Unauthorized) {
-                next += &format!(
-                    ". If the site of cluster {source} is lost, so is the VM there: a FailoverRequest to cluster {target} with failoverType unplanned starts the group on its copy"
+            if cluster == source && why.kind != CauseKind::Unauthorized {
+                advice += &format!(
+                    ". If the site of {source} is lost, an unplanned failover to {target} starts the group there"
                 );
             }
+            let cause = Cause::new(why.kind, words::unavailable(cluster, why));
             return Some(Degradation {
                 reason: condition::CLUSTER_UNREACHABLE,
-                by: words::unavailable(cluster, why),
-                next: Some(next),
-                look_at: None,
+                cause,
+                advice,
             });
         }
     }
-    if s.resource.is_absent() && t.resource.is_absent() {
-        return Some(Degradation {
-            reason: condition::RESOURCE_MISSING,
-            by: format!("the DRBDResources of both clusters, {source} and {target}, are gone"),
-            next: Some(format!(
-                "The group does not fail over, and nothing is made anew, because its data would be taken for new. Set spec.sourceCluster of this ProtectionRequest to the cluster whose disks shall be kept (now {source}) and delete it, which gives the VM those disks back; then start the VM there and protect it again"
-            )),
-            look_at: None,
-        });
-    }
-    // What is gone cannot be looked at; the other side can.
-    for (cluster, side, other, next) in [
-        (source, s, target, source_gone(target, t)),
-        (target, t, source, STANDBY_GONE.into()),
-    ] {
-        if side.resource.is_absent() {
-            return Some(Degradation {
-                reason: condition::RESOURCE_MISSING,
-                by: format!("the DRBDResource of cluster {cluster} is gone"),
-                next: Some(next),
-                look_at: Some(other.into()),
-            });
-        }
-    }
-    let name = |side: &Side| {
-        let resource = side.resource.present();
-        resource.map_or(String::new(), |r| {
-            let (namespace, name) = (&r.metadata.namespace, &r.metadata.name);
-            format!(
-                "{}/{}",
-                namespace.as_deref().unwrap_or_default(),
-                name.as_deref().unwrap_or_default()
-            )
-        })
+    let missing = |cause, other, advice: String| {
+        Some(Degradation::new(
+            condition::RESOURCE_MISSING,
+            cause,
+            other,
+            advice,
+        ))
     };
+    // What is gone cannot be inspected; the other side can.
+    match (s.resource.is_absent(), t.resource.is_absent()) {
+        (true, true) => {
+            return missing(
+                format!("the DRBDResources on {source} and {target} are gone"),
+                s,
+                format!(
+                    "Failover is blocked, and they are never recreated automatically. Set spec.sourceCluster to the cluster whose disks you keep (now {source}) and delete this ProtectionRequest. Then start the VM there and protect it again"
+                ),
+            );
+        }
+        (true, false) => {
+            return missing(
+                format!("the DRBDResource on {source} is gone"),
+                t,
+                source_gone(target, t),
+            );
+        }
+        (false, true) => {
+            return missing(
+                format!("the DRBDResource on {target} is gone"),
+                s,
+                STANDBY_GONE.into(),
+            );
+        }
+        (false, false) => {}
+    }
     if health.split_brain {
-        let by = format!("DRBD reports split brain on DRBDResource {}", name(s));
-        let next = "Nothing is copied until you choose whose data is kept; what the other side wrote since the two were parted is given up";
-        return Some(Degradation {
-            next: Some(next.into()),
-            ..Degradation::new(condition::SPLIT_BRAIN_DETECTED, by)
-        });
+        return Some(Degradation::new(
+            condition::SPLIT_BRAIN_DETECTED,
+            "DRBD reports a split brain".into(),
+            s,
+            "",
+        ));
     }
     if let Some(trouble) = leaving((source, s), (target, t)) {
         return Some(trouble);
@@ -263,69 +264,68 @@ fn trouble(
             .present()
             .and_then(|r| r.status.as_ref()?.role)
             .unwrap_or(Role::Unknown);
-        let by = format!(
-            "DRBDResource {} (cluster {source}) is {role} instead of Primary",
-            name(s)
-        );
-        return Some(Degradation::new(condition::NOT_PRIMARY, by));
+        let cause = match role {
+            Role::Primary => format!("DRBD on {source} has not confirmed role epoch {epoch}"),
+            role => format!("DRBD on {source} is {role} instead of Primary"),
+        };
+        return Some(Degradation::new(condition::NOT_PRIMARY, cause, s, ""));
     }
-    let held = t
+    if let Some(until) = t
         .resource
         .present()
-        .and_then(|r| r.status.as_ref()?.held_until.as_ref());
-    if let Some(until) = held {
-        return Some(Degradation {
-            reason: condition::HELD_FOR_SNAPSHOTS,
-            by: format!(
-                "replication to cluster {target} is held for the snapshots of a TestFailover"
-            ),
-            next: Some(format!(
-                "It goes on by itself, at {} at the latest, and copies what was written meanwhile",
-                moment(until.0)
-            )),
-            look_at: Some(target.into()),
-        });
+        .and_then(|r| r.status.as_ref()?.held_until.as_ref())
+    {
+        let cause = format!("replication to {target} is held for the snapshots of a TestFailover");
+        return Some(Degradation::new(
+            condition::HELD_FOR_SNAPSHOTS,
+            cause,
+            t,
+            format!("It resumes by {}", moment(until.0)),
+        ));
     }
     if health.connected != Some(true) {
         if says_connected(s) && !says_connected(t) {
-            let node = node(s).unwrap_or_default();
-            return Some(Degradation {
-                reason: condition::PEER_DISCONNECTED,
-                by: format!(
-                    "cluster {source} still reports a connection that DRBDResource {} (cluster {target}) has not had",
-                    name(t)
-                ),
-                next: Some(format!(
-                    "If this lasts, Node {node} of cluster {source} does not report and may be down with the VM: bring it back, or start the group on cluster {target} with a FailoverRequest whose failoverType is unplanned"
-                )),
-                look_at: Some(target.into()),
-            });
+            let cause = format!(
+                "DRBD on {target} is not connected, although {source} still reports a connection"
+            );
+            let advice = format!(
+                "If this lasts, Node {} on {source} may be down with the VM. Bring it back, or use an unplanned failover to {target}",
+                node(s).unwrap_or_default()
+            );
+            return Some(Degradation::new(
+                condition::PEER_DISCONNECTED,
+                cause,
+                t,
+                advice,
+            ));
         }
-        let by = format!(
-            "DRBDResource {} (cluster {source}) is not connected to its peer on {target}",
-            name(s)
-        );
-        return Some(Degradation::new(condition::PEER_DISCONNECTED, by));
+        let cause = format!("DRBD on {source} is not connected to its peer on {target}");
+        return Some(Degradation::new(
+            condition::PEER_DISCONNECTED,
+            cause,
+            s,
+            "It resyncs when it reconnects",
+        ));
     }
-    if !health.in_sync {
-        let volume = health.volumes.iter().find(|v| v.sync_percent != Some(100));
-        let which = volume.map_or(String::new(), |v| {
-            let states = v.disk_state.clone().unwrap_or_default();
-            let state = |s: Option<DiskState>| s.map_or("not reported", DiskState::as_str);
-            format!(
-                "volume {} is {} on {source} and {} on {target}",
-                v.name,
-                state(states.source),
-                state(states.target)
-            )
-        });
-        return Some(Degradation::new(condition::RESYNCING, which));
+    if health.in_sync {
+        return None;
     }
-    None
+    let volume = health.volumes.iter().find(|v| v.sync_percent != Some(100));
+    let cause = volume.map_or("no volume is reported".into(), |v| {
+        let states = v.disk_state.clone().unwrap_or_default();
+        let state = |s: Option<DiskState>| s.map_or("not reported", DiskState::as_str);
+        format!(
+            "volume {} is resyncing ({} on {source}, {} on {target})",
+            v.name,
+            state(states.source),
+            state(states.target)
+        )
+    });
+    Some(Degradation::new(condition::RESYNCING, cause, s, ""))
 }
 
 /// Whether a side answers and says that it does not hear its peer.
-fn parted(side: &Side) -> bool {
+fn is_disconnected(side: &Side) -> bool {
     let status = side.resource.present().and_then(|r| r.status.as_ref());
     status.is_some_and(|s| !s.volumes.is_empty()) && !says_connected(side)
 }
@@ -345,45 +345,34 @@ fn leaving((source, s): (&str, &Side), (target, t): (&str, &Side)) -> Option<Deg
         let Some(resource) = side.resource.present() else {
             continue;
         };
-        let title = format!(
-            "DRBDResource {}/{} (cluster {cluster})",
-            resource.metadata.namespace.as_deref().unwrap_or_default(),
-            resource.metadata.name.as_deref().unwrap_or_default()
-        );
-        let told = |reason, by, next: &str| Degradation {
-            reason,
-            by,
-            next: Some(next.into()),
-            look_at: Some(cluster.into()),
-        };
         if resource.metadata.deletion_timestamp.is_some() {
-            let by = format!("{title} is being deleted");
-            let next = if is_source {
-                "The group does not fail over; the deletion ends when the VM has stopped, and the source is never made anew, because its data would be taken for new. Delete this ProtectionRequest, which gives the VM its disks back, and create it again"
-            } else {
-                "The group does not fail over; when the object is gone it is made anew, and every block is copied again"
+            let advice = match is_source {
+                true => format!(
+                    "{NEVER_RECREATED}. The deletion completes when the VM stops. Delete this ProtectionRequest, which restores the VM's own disks, and create it again"
+                ),
+                false => STANDBY_GONE.into(),
             };
-            return Some(told(BEING_DELETED, by, next));
+            return Some(Degradation::new(
+                BEING_DELETED,
+                format!("the DRBDResource on {cluster} is being deleted"),
+                side,
+                advice,
+            ));
         }
         if let Some(lost) = volume_lost(resource) {
-            let by = format!("{title} has lost its volume: {}", lost.message);
-            let next = "The group does not fail over until a volume is there again and every block is on it";
-            return Some(told(reasons::VOLUME_LOST, by, next));
+            let advice = format!(
+                "A planned failover is blocked until it is replaced and fully resynced. {}",
+                crate::message::without_command(&lost.message)
+            );
+            return Some(Degradation::new(
+                reasons::VOLUME_LOST,
+                format!("the DRBDResource on {cluster} has lost its volume"),
+                side,
+                advice,
+            ));
         }
     }
     None
-}
-
-/// What placement says of a DRBDResource of which a volume is gone.
-pub(crate) fn volume_lost(resource: &DRBDResource) -> Option<&Condition> {
-    let status = resource.status.as_ref()?;
-    let mut volumes = [
-        resource_condition::BACKING_READY,
-        resource_condition::METADATA_READY,
-    ]
-    .into_iter()
-    .filter_map(|type_| farshore_common::conditions::get(&status.conditions, type_));
-    volumes.find(|c| c.status == "False" && c.reason == reasons::VOLUME_LOST)
 }
 
 /// Whether the frontend PVCs of a side are ready for a VM.

@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use super::context::RequestContext;
 use super::health::{self, Health};
+use super::join_checks::{in_use, is_free, names_replicated};
 use super::{Decision, Side, Step, disks, resource, validate};
 use crate::vm::{self, Source};
 
@@ -46,11 +47,11 @@ pub(crate) fn decide(
     }
     if !names_replicated(machine, &new) {
         rename(ctx, decision, machine, &new);
-        return Some("it is about to be copied".into());
+        return Some("its initial sync is about to start".into());
     }
     if in_use(ctx, &new.pvc) {
         return Some(format!(
-            "the running VM writes to PersistentVolumeClaim {} itself, and it is copied when the VM is restarted",
+            "the running VM uses PersistentVolumeClaim {} directly; restart the VM to start the sync",
             new.pvc
         ));
     }
@@ -68,18 +69,18 @@ pub(crate) fn decide(
     let (Some(here), Some(there)) = (told(ctx.s), told(ctx.t)) else {
         return Some(match is_free(ctx, &new) {
             true => "it is being set up on both clusters".into(),
-            false => "it is copied as soon as nothing is left of a disk that was there before; a running VM has that until it is restarted".into(),
+            false => "its sync starts when an earlier disk is fully removed; a running VM holds that disk until it is restarted".into(),
         });
     };
     if health::established(&here) && health::established(&there) {
         give_to_standby(ctx, decision, machine, &new);
-        return Some("it is whole, and the standby VM gets it".into());
+        return Some("it is in sync and is being added to the standby VM".into());
     }
     if here.connection_state != ConnectionState::Connected {
-        return Some("its copy waits for a connection between the two sides".into());
+        return Some("its sync waits for DRBD to connect".into());
     }
     let percent = here.sync_percent.clamp(0, 99);
-    Some(format!("it is being copied, {percent} % so far"))
+    Some(format!("its initial sync is at {percent}%"))
 }
 
 /// Takes up the first disk that can be, once nothing is left of the one before and the others are in sync.
@@ -90,51 +91,36 @@ fn begin(
     machine: &Value,
 ) -> Option<String> {
     if give_back(ctx, decision, machine) {
-        return Some("the VM gets back its own disk first".into());
+        return Some("the VM's own disk is being restored first".into());
     }
     let new = candidates(ctx, machine);
     if new.is_empty() || ctx.seen.request.metadata.deletion_timestamp.is_some() {
         return None;
     }
     if ctx.seen.request.spec.paused {
-        return Some("it is copied when spec.paused is false again".into());
+        return Some("its sync starts when spec.paused is false".into());
     }
     if !health.in_sync || health.trouble.is_some() {
-        return Some("it is copied as soon as the other disks are in sync".into());
+        return Some("its sync starts when the other disks are in sync".into());
     }
     let mut first = None;
     for (name, pvc) in new {
         let why = if !ctx.s.pvcs.contains_key(&pvc) {
-            "its claim is about to be looked at".into()
+            "its PVC has not been read yet".into()
         } else if remove_copy(ctx, decision, &pvc) {
-            "an old copy of it is removed first".into()
+            "an old replica of it is being removed first".into()
         } else {
-            match validate::further(ctx, &name, &pvc) {
+            match validate::added_disk(ctx, &name, &pvc) {
                 Ok(new) => {
                     decision.status.joining = Some(new);
-                    return Some("it is about to be copied".into());
+                    return Some("its initial sync is about to start".into());
                 }
-                Err(why) => format!("it cannot be copied: {why}"),
+                Err(why) => format!("it cannot be replicated: {why}"),
             }
         };
         first.get_or_insert(why);
     }
     first
-}
-
-/// Whether nothing is left of another disk, or of an earlier attempt, on either side: nothing of that may pass for this one.
-pub(crate) fn is_free(ctx: &RequestContext, new: &ProtectedVolume) -> bool {
-    let free = |side: &Side| {
-        let resource = side.resource.present()?;
-        let told = resource.status.as_ref().and_then(|s| s.joining.as_ref());
-        Some(match &resource.spec.joining {
-            Some(joins) => joins.pvc_name == new.pvc,
-            None => told.is_none(),
-        })
-    };
-    [ctx.s, ctx.t]
-        .into_iter()
-        .all(|side| free(side) == Some(true))
 }
 
 fn side_has(side: &Side, what: impl Fn(&DRBDResourceSpec) -> bool) -> bool {
@@ -167,20 +153,6 @@ pub(crate) fn leave_behind(ctx: &RequestContext, decision: &mut Decision, health
     }
 }
 
-/// Whether DRBD may have the claim of this disk: the VM names the replicated one, and no instance has the claim itself.
-/// None while that is not known.
-pub(crate) fn is_clear(ctx: &RequestContext, new: &ProtectedVolume) -> Option<bool> {
-    if ctx.s.vm.unknown().or(ctx.s.vmi.unknown()).is_some() {
-        return None;
-    }
-    let named = ctx
-        .s
-        .vm
-        .present()
-        .is_some_and(|vm| names_replicated(vm, new));
-    Some(named && !in_use(ctx, &new.pvc))
-}
-
 /// The disks of the VM that nothing copies and that can be, by name and claim.
 fn candidates(ctx: &RequestContext, machine: &Value) -> Vec<(String, String)> {
     let known = |name: &str, source: &Source| {
@@ -202,23 +174,6 @@ fn names_either(source: &Source, volume: &ProtectedVolume) -> bool {
     either.map(Source::Claim).contains(source)
 }
 
-/// Whether a volume of the VM is on the replicated disk of this claim.
-fn names_replicated(vm: &Value, volume: &ProtectedVolume) -> bool {
-    disks::is_swapped(vm, std::slice::from_ref(volume))
-}
-
-/// Whether the running VM has this claim itself. One that is not seen counts as having it.
-fn in_use(ctx: &RequestContext, pvc: &str) -> bool {
-    let Some(instance) = ctx.s.vmi.present() else {
-        return ctx.s.vmi.unknown().is_some();
-    };
-    let volumes = instance.pointer("/spec/volumes").and_then(Value::as_array);
-    let volumes = vm::volumes_of(volumes.map_or(&[], Vec::as_slice));
-    volumes
-        .iter()
-        .any(|v| v.source == Source::Claim(pvc.into()))
-}
-
 /// Has the VM name the replicated disk.
 fn rename(ctx: &RequestContext, decision: &mut Decision, machine: &Value, new: &ProtectedVolume) {
     let Some(node) = health::hostname(ctx.s) else {
@@ -230,7 +185,7 @@ fn rename(ctx: &RequestContext, decision: &mut Decision, machine: &Value, new: &
         ctx.source,
         decision,
         (machine, &after),
-        "give its new disk to DRBD",
+        "replicate its new disk",
     );
 }
 
@@ -250,7 +205,7 @@ fn give_to_standby(
             ctx.target,
             decision,
             (standby, &after),
-            "give the new disk to the standby",
+            "add the new disk to the standby",
         );
     }
 }
@@ -261,7 +216,7 @@ fn give_back(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> 
     let held = ctx.seen.request.all_volumes();
     let held: Vec<&str> = held.map(|v| v.name.as_str()).collect();
     let after = disks::without_left(machine, &held);
-    let purpose = "give it back its own disk";
+    let purpose = "restore its own disk";
     patch(ctx.source, decision, (machine, &after), purpose);
     after != *machine
 }

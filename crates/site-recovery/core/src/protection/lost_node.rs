@@ -1,18 +1,17 @@
-//! A node that holds one side of a pair and does not report. It may come back, and then DRBD copies what it missed;
-//! nobody but a person knows that it will not. On the standby side they can have it replaced: the annotation
-//! `replace-node` names the node, so that the next one is never meant by it. A lost source is left by a failover first,
-//! and is the standby then.
+//! A node that holds one side of a pair and is not reporting. If it returns, DRBD resyncs what it missed. Only the user
+//! knows that it will not: the annotation `replace-node` then replaces a standby's node. It names the node, so that it
+//! never applies to the next one. A lost source is first failed over, and is the standby then.
 
-use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::Wait;
+use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
 
 use super::context::RequestContext;
 use super::health::{self, Health};
-use super::{Decision, Step, roles};
+use super::{Decision, STANDBY_NODE_LOST, Step, roles};
+use crate::refs;
 
 /// Tells of lost nodes, and gives the standby up whose node a person has given up.
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision, health: &Health, epoch: i64) {
@@ -35,7 +34,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision, health: &Hea
             // Replaced, or never the standby's: a choice is for one node.
             let next = if health::node(ctx.s) == Some(named.as_str()) {
                 format!(
-                    ". Node {named} is the VM's own (cluster {}): move its group away first",
+                    "; node {named} runs the VM on {}, so fail over its group first",
                     ctx.source
                 )
             } else {
@@ -45,13 +44,13 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision, health: &Hea
             forget(decision, &why);
         } else if held && undecided {
             let why = format!(
-                "both sides of the VM have written, and its copy on node {named} holds what nobody else has. Choose whose data is kept first"
+                "the VM is in split brain, and node {named} holds data that exists nowhere else. Choose which data to keep first"
             );
             forget(decision, &why);
         } else if held && is_back {
             // And for one loss: the next one may be over soon.
             let why = format!(
-                "node {named} holds a connected copy. Set it again if the node is lost and the request is Degraded"
+                "the replica on node {named} is connected. Set it again if the node is lost and the request is Degraded"
             );
             forget(decision, &why);
         } else if held && ctx.t.node_lost && roles::seen(&ctx.s.resource, Role::Primary, epoch) {
@@ -60,7 +59,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision, health: &Hea
             });
         }
     }
-    tell(ctx, decision, named.map(String::as_str));
+    report(ctx, decision, named.map(String::as_str));
 }
 
 /// Takes the choice off the request, and says why.
@@ -69,7 +68,7 @@ fn forget(decision: &mut Decision, why: &str) {
         annotation: annotations::REPLACE_NODE,
     });
     let message = format!(
-        "annotation {} is taken off: {why}",
+        "Removed the annotation {}: {why}.",
         annotations::REPLACE_NODE
     );
     decision
@@ -77,7 +76,7 @@ fn forget(decision: &mut Decision, why: &str) {
         .push(Note::normal("ReplaceNodeForgotten", message));
 }
 
-fn tell(ctx: &RequestContext, decision: &mut Decision, named: Option<&str>) {
+fn report(ctx: &RequestContext, decision: &mut Decision, named: Option<&str>) {
     let sides = [(ctx.source, ctx.s), (ctx.target, ctx.t)];
     let lost = sides.into_iter().find_map(|(cluster, side)| {
         Some((cluster, health::node(side).filter(|_| side.node_lost)?))
@@ -89,39 +88,34 @@ fn tell(ctx: &RequestContext, decision: &mut Decision, named: Option<&str>) {
             .all(|(_, side)| side.resource.unknown().is_none())
         {
             conditions::remove(&mut decision.status.conditions, type_);
+            conditions::remove(&mut decision.status.conditions, STANDBY_NODE_LOST);
         }
         return;
     };
-    let (namespace, request, vm) = (ctx.namespace(), ctx.request, &ctx.vm);
-    let is_source = cluster == ctx.source;
-    let next = match (is_source, named == Some(node)) {
-        (true, _) => {
-            "It goes on when the node is back; a FailoverRequest with failoverType unplanned starts its group on the other cluster"
-        }
-        (false, true) => {
-            "Its disks are given up there and made anew on another node, and every block is copied again"
-        }
-        (false, false) => "When the node is back, what it missed is copied",
-    };
-    let command = if is_source || named == Some(node) {
-        format!("kubectl --context {cluster} describe node {node}")
+    let cause = Cause::of(refs::node(cluster, node), "is not reporting");
+    let problem = if cluster == ctx.source {
+        conditions::remove(&mut decision.status.conditions, STANDBY_NODE_LOST);
+        Problem::new("The VM has lost its node", cause).advise(format!(
+            "Bring the node back, or use an unplanned failover to {}",
+            ctx.target
+        ))
     } else {
-        format!(
-            "If it will not come back, have its disks made anew on another node: kubectl -n {namespace} annotate protectionrequest {request} {}={node}",
-            annotations::REPLACE_NODE
-        )
+        ctx.set(
+            decision,
+            STANDBY_NODE_LOST,
+            Truth::True,
+            "NodeNotReady",
+            "See the condition NodeLost.",
+        );
+        let problem = Problem::new("The standby has lost its node", cause);
+        match named == Some(node) {
+            true => {
+                problem.advise("Its replica is being discarded and fully resynced on another node")
+            }
+            false => problem
+                .advise("It resyncs when the node is back. If the node is permanently lost, you can discard its replica and resync on another node")
+                .run(ctx.annotate_command(annotations::REPLACE_NODE, node)),
+        }
     };
-    let side = if is_source {
-        "VirtualMachine"
-    } else {
-        "the standby of VirtualMachine"
-    };
-    let told = Wait {
-        what: format!("{side} {vm} has lost its node"),
-        by: format!("Node {node} (cluster {cluster}) does not report"),
-        since: None,
-        next,
-        command,
-    };
-    ctx.wait(decision, (type_, Truth::True, "NodeNotReady"), told);
+    ctx.wait(decision, (type_, Truth::True, "NodeNotReady"), problem);
 }

@@ -1,6 +1,6 @@
 //! Protecting one VM: from a ProtectionRequest to a replicated VM with a standby copy, and back.
 //!
-//! Order of a protection (S1) (S2): Pending → Validating → CreatingDRBD → Syncing → Protected. Each
+//! Order of a protection: Pending → Validating → CreatingDRBD → Syncing → Protected. Each
 //! phase is written before anything is done in it, and what must not be lost (ports, role epoch) is
 //! decided in one reconcile and used in the next: the process may be killed between any two writes.
 //!
@@ -11,12 +11,15 @@ mod bring_up;
 mod context;
 mod dependencies;
 pub mod disks;
+mod drbd_volumes;
 pub mod health;
 mod join;
+mod join_checks;
 mod lost_node;
 mod nodes;
 pub mod policy;
 pub mod ports;
+mod report;
 pub mod resource;
 pub mod roles;
 mod settled;
@@ -32,7 +35,7 @@ use std::time::Duration;
 use context::RequestContext;
 pub use dependencies::Found;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Note, Seen};
+use farshore_common::{Cause, Note, Seen, meta};
 use farshore_site_recovery_api::conditions::{request as condition, zone as zone_condition};
 use farshore_site_recovery_api::drbd_volume::DRBDVolumeStatus;
 use farshore_site_recovery_api::meta::finalizers;
@@ -42,7 +45,6 @@ use farshore_site_recovery_api::{
 };
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use nodes::Site;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -51,6 +53,8 @@ use crate::needs::Need;
 
 /// A condition that is True while the node in `NodeLost` is the standby's, and absent otherwise.
 pub const STANDBY_NODE_LOST: &str = "StandbyNodeLost";
+/// The maximum number of replicated disks of a VM.
+pub(crate) const MOST_DISKS: usize = 15;
 /// Pause while something moves; changes on either cluster are also watched.
 pub const MOVING: Duration = Duration::from_secs(5);
 /// Pause while something is wrong that only time or a person can change.
@@ -148,7 +152,7 @@ impl Side {
     }
 
     /// A side that does not answer.
-    pub fn unreachable(why: impl Into<farshore_common::Cause>) -> Self {
+    pub fn unreachable(why: impl Into<Cause>) -> Self {
         let why = &why.into();
         Self {
             vm: Seen::Unknown(why.into()),
@@ -168,7 +172,7 @@ impl Side {
     }
 
     /// Why a part of this side is not known, if one is not.
-    pub fn unknown(&self) -> Option<&farshore_common::Cause> {
+    pub fn unknown(&self) -> Option<&Cause> {
         let parts = [
             self.vm.unknown(),
             self.vmi.unknown(),
@@ -345,7 +349,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             condition::PROTECTED,
             Truth::False,
             "Unprotecting",
-            "this request goes before anything was made for it",
+            "The request was deleted before anything was created for it.",
             seen.request.metadata.generation,
             now,
         );
@@ -399,12 +403,7 @@ pub fn is_moving(request: &ProtectionRequest) -> bool {
 
 /// Whether the request holds our finalizer.
 pub fn has_finalizer(request: &ProtectionRequest) -> bool {
-    request
-        .metadata
-        .finalizers
-        .iter()
-        .flatten()
-        .any(|f| f == finalizers::UNPROTECT)
+    crate::has_finalizer(&request.metadata, finalizers::UNPROTECT)
 }
 
 /// Tells of a new phase, and of disks that nothing copies, once.
@@ -438,22 +437,20 @@ fn note_phase(request: &ProtectionRequest, old: &ProtectionRequestStatus, decisi
             let epoch = status.role_epoch.unwrap_or_default();
             let from = status.target_cluster.as_deref().unwrap_or_default();
             let first = if roles::declared(request, epoch) {
-                format!(
-                    "an unplanned failover does not wait for cluster {from} while that is silent"
-                )
+                format!(" Cluster {from} is not waited for while it is unreachable.")
             } else {
-                format!("first DRBD on cluster {from} becomes Secondary")
+                format!(" They are demoted on {from} first.")
             };
             format!(
-                "the disks change sides; {first}, then it becomes Primary on cluster {} (role epoch {epoch}), and the group starts the VM there",
+                "Promoting the disks on {} (role epoch {epoch}).{first}",
                 request.spec.source_cluster,
             )
         }
         _ => String::new(),
     };
     let message = format!(
-        "phase {from} → {phase}{}{why}",
-        if why.is_empty() { "" } else { ": " }
+        "{from} → {phase}.{}{why}",
+        if why.is_empty() { "" } else { " " }
     );
     let warning = matches!(phase, ProtectionPhase::Failed | ProtectionPhase::Degraded);
     let reason = if came {
@@ -472,16 +469,9 @@ fn condition_message(decision: &Decision, type_: &str) -> String {
     conditions::get(&decision.status.conditions, type_).map_or(String::new(), |c| c.message.clone())
 }
 
-/// Since when a condition has had this status; `now` when it has not.
-pub(crate) fn since(all: &[Condition], type_: &str, truth: Truth, now: Timestamp) -> Timestamp {
-    conditions::get(all, type_)
-        .filter(|c| c.status == truth.as_str())
-        .map_or(now, |c| c.last_transition_time.0)
-}
-
 /// Whether a zone's clusters are validated; else the sentence that says they are not.
 pub fn zone_refusal(zone: &ProtectionZone) -> Option<String> {
-    let name = zone.metadata.name.as_deref().unwrap_or_default();
+    let name = meta::name(&zone.metadata);
     let conditions = zone.status.as_ref().map_or(&[][..], |s| &s.conditions);
     let validated = conditions::get(conditions, zone_condition::CLUSTERS_VALIDATED);
     match validated {

@@ -44,14 +44,6 @@ pub(super) struct Ineligible {
     pub temporary: bool,
 }
 
-/// What the VM requires of the node of one side.
-pub(super) fn constraints(vm: &Value, which: Which) -> Constraints {
-    match which {
-        Which::Source => Constraints::of_vm(vm),
-        Which::Target => Constraints::of_standby(vm),
-    }
-}
-
 /// Checks both sides, for the disks on these claims.
 pub(super) fn check(
     ctx: &RequestContext,
@@ -82,7 +74,10 @@ pub(super) fn check(
         let Some(site) = side.site.as_ref().and_then(Seen::present) else {
             continue;
         };
-        let (needs, volumes) = (constraints(vm, which), topologies(ctx, site, which, claims));
+        let (needs, volumes) = (
+            resource::vm_constraints(vm, which),
+            topologies(ctx, site, which, claims),
+        );
         let find = |name: &str| site.nodes.iter().find(|n| n.name == name);
         let misfit = |node: &Node| {
             let own = (ctx.vm.namespace.as_str(), &needs, node);

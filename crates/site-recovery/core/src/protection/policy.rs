@@ -1,9 +1,10 @@
 //! Which DRBDReplicationPolicy governs: the default one of the namespace, whatever a request names
-//! (S1); and what each policy's status says.
+//!; and what each policy's status says.
 
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::meta;
 use farshore_site_recovery_api::conditions::{policy as condition, request as told};
 use farshore_site_recovery_api::protection_request::ProtectionRequestStatus;
 use farshore_site_recovery_api::replication_policy::DRBDReplicationPolicyStatus;
@@ -34,7 +35,7 @@ pub(crate) fn governing<'a>(
     zone: &ProtectionZone,
     of: &ProtectionRequest,
 ) -> Option<&'a DRBDReplicationPolicy> {
-    let zone_name = zone.metadata.name.as_deref().unwrap_or_default();
+    let zone_name = meta::name(&zone.metadata);
     let own = of
         .spec
         .replication_policy_ref
@@ -73,7 +74,7 @@ pub(crate) fn report(
             Truth::True,
             "DefaultPolicyGoverns",
             format!(
-                "spec.replicationPolicyRef names DRBDReplicationPolicy {named}, which is not the default: the parameters of {governing} are used"
+                "spec.replicationPolicyRef names DRBDReplicationPolicy {named}, which is not the default; {governing} is used instead"
             ),
             request.metadata.generation,
             now,
@@ -102,26 +103,26 @@ pub fn statuses(
         status.observed_generation = policy.metadata.generation;
         let (truth, reason, message) = match &default {
             Some(default) if policy.spec.is_default && !governs => {
-                let namespace = policy.metadata.namespace.as_deref().unwrap_or_default();
+                let namespace = meta::namespace(&policy.metadata);
                 let text = format!(
-                    "namespace {namespace} already has a default DRBDReplicationPolicy {default}"
+                    "Namespace {namespace} already has a default DRBDReplicationPolicy {default}."
                 );
                 (Truth::False, "DefaultExists", text)
             }
             _ if governs => (
                 Truth::True,
                 "Governs",
-                "it governs every ProtectionRequest of its namespace".into(),
+                "This policy applies to every ProtectionRequest of its namespace.".into(),
             ),
             Some(default) => (
                 Truth::True,
                 "NotDefault",
-                format!("it is kept and not used: DRBDReplicationPolicy {default} governs"),
+                format!("This policy is not used: DRBDReplicationPolicy {default} is the default."),
             ),
             None => (
                 Truth::True,
                 "NotDefault",
-                "it is kept and not used: it is not the default".into(),
+                "This policy is not used: it is not the default.".into(),
             ),
         };
         let generation = policy.metadata.generation;

@@ -1,5 +1,5 @@
 //! TCP ports of DRBD: one for each replicated volume, lowest free first, so that the last port of
-//! the documented range 7000 to 8000 is used last (S1).
+//! the documented range 7000 to 8000 is used last.
 
 use std::collections::BTreeSet;
 

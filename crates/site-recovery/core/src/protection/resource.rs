@@ -2,20 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec, VolumeMode};
-use farshore_site_recovery_api::drbd_volume::{DRBDVolumePhase, DRBDVolumeSpec as VolumeView};
 use farshore_site_recovery_api::meta::{annotations, labels};
-use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
-use farshore_site_recovery_api::{DRBDResource, DRBDVolume, LocalRef, ProtectionRequest, names};
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::{DRBDResource, LocalRef};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::context::RequestContext;
-use super::health::{self, Health};
-use super::{Side, Step, join, nodes, policy, roles};
+use super::{Side, Step, join_checks, policy, roles};
+use crate::placement::Constraints;
 
 /// The storage class of a PVC.
 pub(crate) fn class_of(side: &Side, pvc: &str) -> Option<String> {
@@ -108,7 +106,7 @@ pub(crate) fn new(
 /// The annotation `node-constraints` for one side. A standby whose source is not seen has its own VM to go by.
 fn constraints(ctx: &RequestContext, side: Which) -> Option<String> {
     let standby = ctx.t.vm.present().filter(|_| side == Which::Target);
-    nodes::constraints(ctx.s.vm.present().or(standby)?, side).annotation()
+    vm_constraints(ctx.s.vm.present().or(standby)?, side).annotation()
 }
 
 /// A disk as one side has it. `None` while its storage class is not known.
@@ -235,11 +233,11 @@ fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, is_source: bo
     }
     let Some(new) = &status.joining else { return };
     let same = before.filter(|b| b.pvc_name == new.pvc);
-    spec.joining = match join::is_clear(ctx, new) {
+    spec.joining = match join_checks::is_clear(ctx, new) {
         None => same,
         Some(true) => same.or_else(|| {
             let index = status.volumes.len();
-            disk(ctx, index, new, is_source).filter(|_| join::is_free(ctx, new))
+            disk(ctx, index, new, is_source).filter(|_| join_checks::is_free(ctx, new))
         }),
         Some(false) => None,
     };
@@ -278,162 +276,15 @@ fn patch(
     crate::vm::patch(&old, &new)
 }
 
-/// Creates the DRBDVolumes that are not there. One that is deleted by hand is made again as long as
-/// its request is to stay.
-pub(crate) fn missing_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Vec<Step> {
-    if ctx.seen.request.metadata.deletion_timestamp.is_some() {
-        return Vec::new();
-    }
-    let there = |view: &DRBDVolume| {
-        let mut all = ctx.seen.drbd_volumes.iter();
-        all.any(|v| v.metadata.name == view.metadata.name)
-    };
-    volumes
-        .iter()
-        .enumerate()
-        .map(|(index, volume)| drbd_volume(ctx, index, volume))
-        .filter(|view| !there(view))
-        .map(|view| Step::CreateDrbdVolume {
-            volume: Box::new(view),
-        })
-        .collect()
-}
-
-/// The DRBDVolumes whose disk was grown since.
-pub(crate) fn grown_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Vec<Step> {
-    let mut steps = Vec::new();
-    for (index, volume) in volumes.iter().enumerate() {
-        let name = names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX));
-        let mut all = ctx.seen.drbd_volumes.iter();
-        let live = all.find(|v| v.metadata.name.as_deref() == Some(&name));
-        if live.is_some_and(|v| v.spec.size_bytes < volume.size_bytes) {
-            steps.push(Step::GrowDrbdVolume {
-                name,
-                size_bytes: volume.size_bytes,
-            });
-        }
-    }
-    steps
-}
-
-/// The DRBDVolume of a volume, owned by the request.
-fn drbd_volume(ctx: &RequestContext, index: usize, volume: &ProtectedVolume) -> DRBDVolume {
-    let index = i32::try_from(index).unwrap_or(i32::MAX);
-    let name = names::drbd_volume(&ctx.resource, index);
-    let mut view = DRBDVolume::new(
-        &name,
-        VolumeView {
-            drbd_resource_ref: LocalRef {
-                name: ctx.resource.clone(),
-            },
-            volume_index: index,
-            pvc_name: volume.pvc.clone(),
-            namespace: ctx.vm.namespace.clone(),
-            size_bytes: volume.size_bytes,
-        },
-    );
-    view.metadata
-        .namespace
-        .clone_from(&ctx.seen.request.metadata.namespace);
-    view.metadata.labels = Some(ctx.labels());
-    view.metadata.owner_references = Some(vec![owner_of(&ctx.seen.request)]);
-    view
-}
-
-fn owner_of(request: &ProtectionRequest) -> OwnerReference {
-    OwnerReference {
-        api_version: format!(
-            "{}/{}",
-            farshore_site_recovery_api::GROUP,
-            farshore_site_recovery_api::VERSION
-        ),
-        kind: "ProtectionRequest".into(),
-        name: request.metadata.name.clone().unwrap_or_default(),
-        uid: request.metadata.uid.clone().unwrap_or_default(),
-        controller: Some(true),
-        block_owner_deletion: Some(true),
-    }
-}
-
-/// The reports of the DRBDVolumes that have something new to say. `Synced` is said for the first
-/// time only when both sides were seen in sync with nothing left to copy. One that was made again
-/// knows from its request whether that time has been.
-pub(crate) fn reports(ctx: &RequestContext, health: &Health) -> Vec<Step> {
-    use ProtectionPhase::{Degraded, FailingOver, Protected};
-    let mut steps = Vec::new();
-    let phase = ctx.seen.request.status.as_ref().and_then(|s| s.phase);
-    let settled = matches!(phase, Some(Protected | Degraded | FailingOver));
-    for (index, volume) in health.volumes.iter().enumerate() {
-        let name = names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX));
-        let live = ctx
-            .seen
-            .drbd_volumes
-            .iter()
-            .find(|v| v.metadata.name.as_deref() == Some(&name));
-        let Some(live) = live else { continue };
-        let old = live.status.clone().unwrap_or_default();
-        let mut new = old.clone();
-        let was_synced = settled
-            || old.phase == Some(DRBDVolumePhase::Synced)
-            || old.phase == Some(DRBDVolumePhase::Degraded);
-        let in_sync = volume.sync_percent == Some(100);
-        let up = volume.connection_state.is_some();
-        new.phase = Some(match (in_sync, was_synced, up, ctx.s.resource.present()) {
-            (true, ..) => DRBDVolumePhase::Synced,
-            (_, true, ..) => DRBDVolumePhase::Degraded,
-            (_, _, true, _) => DRBDVolumePhase::Syncing,
-            (_, _, _, Some(_)) => DRBDVolumePhase::Provisioning,
-            _ => DRBDVolumePhase::Pending,
-        });
-        new.sync_percent = volume.sync_percent;
-        new.connection_state = volume.connection_state;
-        if health::frontend_ready(ctx.s) {
-            new.frontend_pvc = Some(names::frontend_pvc(&volume.pvc));
-        }
-        let (truth, reason, message) = if in_sync {
-            (Truth::True, "FullSync", "every block is on both sides")
-        } else if was_synced {
-            (
-                Truth::False,
-                "Resyncing",
-                "blocks written since the last full sync are not on both sides",
-            )
-        } else {
-            (
-                Truth::False,
-                "InitialSync",
-                "the first full sync has not ended",
-            )
-        };
-        conditions::set(
-            &mut new.conditions,
-            "Synced",
-            truth,
-            reason,
-            message,
-            live.metadata.generation,
-            ctx.now,
-        );
-        if farshore_common::status_differs(&old, &new) {
-            steps.push(Step::ReportDrbdVolume { name, status: new });
-        }
-    }
-    steps
-}
-
-/// Whether every volume's DRBDVolume has reported its full sync: the gate of the swap.
-pub(crate) fn all_reported(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> bool {
-    !volumes.is_empty()
-        && (0..volumes.len()).all(|index| {
-            let name = names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX));
-            ctx.seen.drbd_volumes.iter().any(|v| {
-                v.metadata.name.as_deref() == Some(&name)
-                    && v.status.as_ref().and_then(|s| s.phase) == Some(DRBDVolumePhase::Synced)
-            })
-        })
-}
-
 /// Whether Protocol A may be used in this zone.
 pub(crate) fn protocol_a(ctx: &RequestContext) -> bool {
     policy::gate(ctx.zone, "ReplicationProtocolA")
+}
+
+/// What the VM requires of the node of one side.
+pub(super) fn vm_constraints(vm: &Value, which: Which) -> Constraints {
+    match which {
+        Which::Source => Constraints::of_vm(vm),
+        Which::Target => Constraints::of_standby(vm),
+    }
 }

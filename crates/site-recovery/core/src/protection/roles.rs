@@ -1,4 +1,4 @@
-//! Who may be Primary. The rule of the role flip: the side that shall give way is asked to be
+//! Which side may be Primary. The rule of the role change: the side to be demoted is asked to be
 //! Secondary at a new epoch; only when it was seen Secondary at that epoch is the other side asked
 //! to be Primary. A node agent refuses an epoch older than the one it has carried out, so a late
 //! writer cannot bring back an old role.

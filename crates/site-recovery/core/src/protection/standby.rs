@@ -14,7 +14,7 @@ use crate::vm;
 pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     if ctx.s.vm.is_absent() {
         let message = format!(
-            "VirtualMachine {} is gone from cluster {}; its standby on {} is kept as it is. Create it again from its disks, or delete this request",
+            "VM {} is gone from {}. Its standby on {} is unchanged. Recreate the VM from its disks, or delete this request.",
             ctx.vm, ctx.source, ctx.target
         );
         return ctx.set(
@@ -39,7 +39,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     }
     if !disks::is_swapped(source, &decision.status.volumes) {
         let message = format!(
-            "VirtualMachine {} (cluster {}) no longer runs from its replicated disks: what it writes is not replicated. Stop it, then delete this request and create it anew",
+            "VM {} on {} no longer uses its replicated disks, so its writes are not replicated. Stop it, then recreate this request.",
             ctx.vm, ctx.source
         );
         return ctx.set(
@@ -54,7 +54,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     if !added.is_empty() {
         // Its claim is on one side only: a standby that named it could not start.
         let message = format!(
-            "VirtualMachine {} (cluster {}) is kept as it was: {} of its source is not replicated",
+            "The standby of VM {} on {} is not updated: {} is not replicated.",
             ctx.vm,
             ctx.target,
             words::list(&added)
@@ -81,10 +81,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
             cluster: ctx.target.into(),
             vm,
         });
-        let message = format!(
-            "VirtualMachine {} (cluster {}) is being created",
-            ctx.vm, ctx.target
-        );
+        let message = format!("Creating the standby of VM {} on {}.", ctx.vm, ctx.target);
         return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
@@ -95,7 +92,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     };
     if !vm::is_halted(standby) || !ctx.t.vmi.is_absent() {
         let message = format!(
-            "VirtualMachine {} (cluster {}) is not halted yet, and so not written. After an outage it is stopped by itself within a minute; if it stays so, stop it there: virtctl --context {} -n {} stop {}",
+            "The standby of VM {} on {} is not halted, so it is not updated. After an outage it stops within a minute. If not, stop it. Run: virtctl --context {} -n {} stop {}",
             ctx.vm, ctx.target, ctx.target, ctx.vm.namespace, ctx.vm.name
         );
         return ctx.set(
@@ -107,7 +104,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
         );
     }
     let Some(patch) = disks::in_step(standby, source, there) else {
-        let message = "the standby VirtualMachine has the template of its source";
+        let message = "The standby VM matches its source.";
         return ctx.set(
             decision,
             condition::STANDBY_IN_STEP,
@@ -116,7 +113,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
             message,
         );
     };
-    let purpose = "bring the standby in step with its source";
+    let purpose = "update the standby";
     decision.steps.push(Step::PatchVm {
         cluster: ctx.target.into(),
         purpose,
@@ -127,7 +124,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
         None => still_in_step(ctx, decision),
         Some(trouble) => {
             let message = format!(
-                "VirtualMachine {} (cluster {}) does not have the template of its source, since it could not be written. It is tried again until it can. The last attempt failed: {trouble}",
+                "Cannot update the standby of VM {} on {}. The last attempt failed: {trouble}",
                 ctx.vm, ctx.target
             );
             ctx.set(
@@ -164,7 +161,7 @@ pub(crate) fn change_sides(ctx: &RequestContext, decision: &mut Decision) {
     let all = &decision.status.conditions;
     let told = conditions::get(all, condition::STANDBY_IN_STEP);
     if told.is_some_and(|c| c.status != "True") {
-        let message = "the standby VirtualMachine is looked at when the roles have changed sides";
+        let message = "The standby is checked after the role change.";
         let type_ = condition::STANDBY_IN_STEP;
         return ctx.set(decision, type_, Truth::Unknown, "FailingOver", message);
     }

@@ -2,35 +2,33 @@
 //! Nothing is taken for gone on a cluster that does not answer: while a peer is unreachable the
 //! deletion waits, since an orphaned standby could be started by hand.
 
-use farshore_common::Seen;
 use farshore_common::conditions::Truth;
-use farshore_common::words::Wait;
+use farshore_common::{Cause, ObjectRef, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::Value;
 
-use super::context::RequestContext;
+use super::context::{RequestContext, stop_vm};
+use super::report;
 use super::{Decision, MOVING, Side, Step, disks, health, resource, roles, settled, standby};
-use crate::vm;
+use crate::{refs, vm};
+
+const BLOCKED: &str = "The request cannot be deleted yet";
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
     if let Some(failover) = &ctx.seen.locked_by {
-        let told = Wait {
-            what: format!("ProtectionRequest {} is not removed", ctx.request),
-            by: format!(
-                "ProtectionRequest {} is part of active FailoverRequest {failover}",
-                ctx.request
-            ),
-            since: None,
-            next: "The VM stays protected until then; it goes on as soon as that failover has ended",
-            command: format!(
-                "kubectl -n {} describe failoverrequest {failover}",
-                ctx.namespace()
-            ),
-        };
+        let cause = Cause::from(format!(
+            "ProtectionRequest {} is part of active FailoverRequest {failover}",
+            ctx.request
+        ));
+        let told = Problem::new(
+            BLOCKED,
+            cause.about(ObjectRef::new("FailoverRequest", ctx.namespace(), failover)),
+        )
+        .advise("The VM stays protected until that failover ends");
         let truth = (condition::UNPROTECTED, Truth::False, "FailoverActive");
         return ctx.wait(decision, truth, told);
     }
@@ -45,31 +43,41 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     // Written first: groups let go of the VM when they see it.
     decision.status.phase = Some(ProtectionPhase::Unprotecting);
     keep_current(ctx, decision);
-    let (reason, told) = if begins {
-        let by = "its groups let go of it first".into();
-        let next = "Then it is stopped, gets its own disks back and is started again";
-        ("Unprotecting", not_yet(ctx, by, next, ctx.look()))
+    let (reason, wait) = if begins {
+        (
+            "Unprotecting",
+            Wait::Step(
+                Problem::new("Unprotecting the VM", "it leaves its groups first")
+                    .advise("Then it is restarted on its own disks"),
+            ),
+        )
     } else if let Some((cluster, why)) = ctx.unknown() {
-        let what = format!(
-            "ProtectionRequest {} is not removed, since what it made on both clusters must be removed with it",
-            ctx.request
-        );
-        let told = ctx.unreachable(what, cluster, why);
-        (condition::CLUSTER_UNREACHABLE, told)
+        (
+            condition::CLUSTER_UNREACHABLE,
+            Wait::Blocked(
+                ctx.unreachable(BLOCKED, cluster, why)
+                    .advise("Both clusters must be cleaned up"),
+            ),
+        )
     } else {
         match next(ctx, decision) {
             Ok(steps) => {
-                let told = steps.first().and_then(|step| doing(ctx, step));
+                let step = steps.first().and_then(|step| doing(ctx, step));
                 decision.steps.extend(steps);
                 // With the last step the request itself goes.
-                let Some(told) = told else { return };
-                ("Unprotecting", told)
+                let Some(step) = step else { return };
+                ("Unprotecting", Wait::Step(step))
             }
-            Err(told) => ("Unprotecting", *told),
+            Err(wait) => ("Unprotecting", *wait),
         }
     };
     for type_ in [condition::PROTECTED, condition::UNPROTECTED] {
-        ctx.wait(decision, (type_, Truth::False, reason), told.clone());
+        match &wait {
+            Wait::Step(step) => ctx.progress(decision, (type_, Truth::False, reason), step.clone()),
+            Wait::Blocked(problem) => {
+                ctx.wait(decision, (type_, Truth::False, reason), problem.clone())
+            }
+        }
     }
 }
 
@@ -81,55 +89,49 @@ pub(crate) fn has_not_begun(phase: ProtectionPhase) -> bool {
 
 /// What keeps a removal from beginning: a site of which nothing can be taken back. Until then the VM stays protected, so
 /// that a request which was deleted by mistake does not cost the VM when its site is lost.
-pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Wait<'static>)> {
-    let what = format!("ProtectionRequest {} is not removed", ctx.request);
-    let next = |cluster: &str| match cluster == ctx.source {
+pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
+    let advice = |cluster: &str| match cluster == ctx.source {
         true => {
-            "Its VM stays protected until that site is back, and an unplanned failover of its group still moves it"
+            "The VM stays protected until that site is back, and an unplanned failover still includes it"
         }
-        false => "Its VM stays protected, as far as it can be, until that site is back",
+        false => "The VM stays protected, as far as possible, until that site is back",
     };
     if let Some((cluster, why)) = ctx.unknown() {
-        let told = Wait {
-            next: next(cluster),
-            ..ctx.unreachable(what, cluster, why)
-        };
-        return Some((condition::CLUSTER_UNREACHABLE, told));
+        return Some((
+            condition::CLUSTER_UNREACHABLE,
+            ctx.unreachable(BLOCKED, cluster, why)
+                .advise(advice(cluster)),
+        ));
     }
-    let epoch = roles::epoch_with(&ctx.seen.request, ctx.source);
-    if settled::later(ctx, epoch).is_some_and(|(holder, _)| holder != ctx.source) {
-        let told = Wait {
-            what,
-            by: format!(
-                "this hub has older data than its clusters, and would remove the disks on cluster {}, which has the VM's role",
-                ctx.target
-            ),
-            since: None,
-            next: "It goes on when the VM's group was moved to that cluster with failoverType unplanned, which stops nothing there",
-            command: ctx.look_at_vm(ctx.target),
-        };
-        return Some((condition::HUB_BEHIND, told));
+    let (source, target) = (ctx.source, ctx.target);
+    let epoch = roles::epoch_with(&ctx.seen.request, source);
+    if settled::later(ctx, epoch).is_some_and(|(holder, _)| holder != source) {
+        let cause = format!(
+            "the hub has older data than its clusters, and would delete the disks on {target}, where the VM is assigned"
+        );
+        let advice = format!(
+            "Create an unplanned failover of its group to {target}; that stops nothing there"
+        );
+        return Some((
+            condition::HUB_BEHIND,
+            Problem::new(BLOCKED, ctx.about_vm(target, cause)).advise(advice),
+        ));
     }
     if is_split(ctx) && !ctx.discards_replica() {
-        let told = Wait {
-            what,
-            by: "its disks are in split brain: both sides wrote while apart".into(),
-            since: None,
-            next: "Its VM stays protected until you have chosen whose data is kept, and the two sides are equal again",
-            command: ctx.choose_data(),
-        };
-        return Some((condition::SPLIT_BRAIN_DETECTED, told));
+        return Some((
+            condition::SPLIT_BRAIN_DETECTED,
+            ctx.choose_data(Problem::new(
+                BLOCKED,
+                "the VM is in split brain, and stays protected until its disks are in sync again",
+            )),
+        ));
     }
-    let cluster = ctx.source;
     let node = health::node(ctx.s).filter(|_| ctx.s.node_lost)?;
-    let told = Wait {
-        what,
-        by: format!("Node {node} (cluster {cluster}) does not report"),
-        since: None,
-        next: next(cluster),
-        command: format!("kubectl --context {cluster} describe node {node}"),
-    };
-    Some((condition::NODE_LOST, told))
+    let cause = Cause::of(refs::node(source, node), "is not reporting");
+    Some((
+        condition::NODE_LOST,
+        Problem::new(BLOCKED, cause).advise(advice(source)),
+    ))
 }
 
 fn is_split(ctx: &RequestContext) -> bool {
@@ -148,16 +150,16 @@ fn keep_current(ctx: &RequestContext, decision: &mut Decision) {
         (ctx.target, ctx.t),
         epoch,
     );
-    settled::progress(ctx, decision, &health);
-    let text = "the standby VirtualMachine no longer follows its source, since this request is being deleted";
+    report::progress(ctx, decision, &health);
+    let text = "The standby is no longer updated: the request is being deleted.";
     let type_ = condition::STANDBY_IN_STEP;
     ctx.set(decision, type_, Truth::False, "Unprotecting", text);
-    settled::created(ctx, decision);
+    report::created(ctx, decision);
     let sides = [(ctx.source, ctx.s), (ctx.target, ctx.t)];
     let gone = sides.into_iter().find(|(_, s)| s.resource.is_absent());
     if let Some((cluster, _)) = gone {
         let text = format!(
-            "DRBDResource {}/{} is gone from cluster {cluster}, since this request is being deleted",
+            "DRBDResource {}/{} is gone from {cluster}: the request is being deleted.",
             ctx.vm.namespace, ctx.resource
         );
         let type_ = condition::DRBD_CREATED;
@@ -165,68 +167,82 @@ fn keep_current(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// What is waited for while a step is carried out; none for the last.
-fn doing(ctx: &RequestContext, step: &Step) -> Option<Wait<'static>> {
-    let (vm, namespace, resource) = (&ctx.vm, &ctx.vm.namespace, &ctx.resource);
-    let (by, command) = match step {
+/// The step that is being carried out; none for the last.
+fn doing(ctx: &RequestContext, step: &Step) -> Option<Problem> {
+    let vm = |line: String, cluster: &str| {
+        Problem::new(line, ctx.about_vm(cluster, "this has not finished"))
+    };
+    Some(match step {
         Step::PatchVm {
             cluster, purpose, ..
-        } => (
-            format!("VirtualMachine {vm} (cluster {cluster}) is written to {purpose}"),
-            ctx.look_at_vm(cluster),
+        } => vm(
+            format!("Updating the VM on {cluster} to {purpose}"),
+            cluster,
         ),
-        Step::CancelStart { cluster, .. } => (
-            format!(
-                "a pending start of the standby VirtualMachine {vm} (cluster {cluster}) is cancelled first, which needs the permissions of the current charts/zone-access.yaml"
-            ),
-            ctx.look_at_vm(cluster),
-        ),
-        Step::DeleteVm { cluster } => (
-            format!("the standby VirtualMachine {vm} (cluster {cluster}) is deleted"),
-            ctx.look_at_vm(cluster),
-        ),
-        Step::DeleteResource { cluster } => (
-            format!("DRBDResource {namespace}/{resource} (cluster {cluster}) is deleted"),
-            ctx.look_at_resource(cluster),
-        ),
-        Step::DeletePvc { cluster, .. } | Step::DeleteSecret { cluster } => (
-            format!("the claims and Secrets that protection made on cluster {cluster} are deleted"),
-            format!("kubectl --context {cluster} -n {namespace} get pvc,secret"),
-        ),
+        Step::CancelStart { cluster, .. } => vm(
+            format!("Cancelling a pending start of the standby on {cluster}"),
+            cluster,
+        )
+        .advise("It needs the permissions of the current charts/zone-access.yaml"),
+        Step::DeleteVm { cluster } => vm(format!("Deleting the standby VM on {cluster}"), cluster),
+        Step::DeleteResource { cluster } => tearing_down(ctx, cluster),
+        Step::DeletePvc { cluster, .. } | Step::DeleteSecret { cluster } => Problem::new(
+            format!("Deleting the PVCs and Secrets of this request on {cluster}"),
+            "they still exist",
+        )
+        .run(format!(
+            "kubectl --context {cluster} -n {} get pvc,secret",
+            ctx.vm.namespace
+        )),
         _ => return None,
-    };
-    let next = "It goes on as soon as that is done";
-    Some(not_yet(ctx, by, next, command))
+    })
 }
 
-fn not_yet(ctx: &RequestContext, by: String, next: &'static str, command: String) -> Wait<'static> {
-    Wait {
-        what: format!("VirtualMachine {} is not unprotected yet", ctx.vm),
-        by,
-        since: None,
-        next,
-        command,
-    }
+fn tearing_down(ctx: &RequestContext, cluster: &str) -> Problem {
+    Problem::new(
+        format!("Deleting the DRBDResource on {cluster}"),
+        ctx.about_resource(cluster, "its node agent has not taken DRBD down"),
+    )
 }
 
-type Next = Result<Vec<Step>, Box<Wait<'static>>>;
+/// Why the removal does not take its next step.
+enum Wait {
+    /// An earlier step is in progress.
+    Step(Problem),
+    /// Something needs the user.
+    Blocked(Problem),
+}
 
-fn wait(ctx: &RequestContext, by: String, next: &'static str, command: String) -> Next {
-    Err(Box::new(not_yet(ctx, by, next, command)))
+type Next = Result<Vec<Step>, Box<Wait>>;
+
+fn in_progress<T>(step: Problem) -> Result<T, Box<Wait>> {
+    Err(Box::new(Wait::Step(step)))
+}
+
+fn blocked<T>(cause: Cause, advice: String) -> Result<T, Box<Wait>> {
+    Err(Box::new(Wait::Blocked(
+        Problem::new(BLOCKED, cause).advise(advice),
+    )))
 }
 
 /// The next steps, from what is left.
 fn next(ctx: &RequestContext, decision: &Decision) -> Next {
+    let (source, target) = (ctx.source, ctx.target);
+    let keep_or_discard = format!(
+        "Nothing is deleted. To keep the data on {target}, set spec.sourceCluster to {target}, then start the VM there. To discard it permanently, set the annotation {} to \"true\"",
+        annotations::GIVE_UP_COPY
+    );
     for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
         if side.mirrored.present() == Some(&true) {
-            return wait(
-                ctx,
-                format!("a ProtectionGroup on cluster {cluster} still runs the VM"),
-                "It goes on as soon as the group has let go of it",
-                format!(
+            return in_progress(
+                Problem::new(
+                    "Removing the VM from its group",
+                    format!("a ProtectionGroup on {cluster} still lists it"),
+                )
+                .run(format!(
                     "kubectl --context {cluster} -n dr-{} get protectiongroups",
                     ctx.zone_name
-                ),
+                )),
             );
         }
     }
@@ -238,19 +254,19 @@ fn next(ctx: &RequestContext, decision: &Decision) -> Next {
         && !vm::is_halted(other)
     {
         // It was left by an unplanned failover and lives on. Nobody else stops it any more.
-        return Ok(stop(
+        return Ok(stop_vm(
             ctx.target,
             other,
             None,
-            "stop it where its role is not",
+            "stop it on the standby cluster",
         ));
     }
     if !ctx.t.vmi.is_absent() {
-        return wait(
-            ctx,
-            format!("the VM runs on cluster {}", ctx.target),
-            "It goes on as soon as that VM has stopped; to keep what it writes, set spec.sourceCluster to that cluster first",
-            ctx.look_at_vm(ctx.target),
+        return blocked(
+            ctx.about_vm(target, format!("the VM is running on {target}")),
+            format!(
+                "Stop it there. To keep what it wrote, first set spec.sourceCluster to {target}"
+            ),
         );
     }
     // With its own disks back, the standby would start beside the source.
@@ -259,25 +275,21 @@ fn next(ctx: &RequestContext, decision: &Decision) -> Next {
     }
     let gone = lost(decision, ctx.s, ctx.t).filter(|_| !ctx.discards_replica());
     if let Some(gone) = gone {
-        return wait(
-            ctx,
-            format!(
-                "{gone} on cluster {}, so cluster {} has the last copy of its data",
-                ctx.source, ctx.target
+        return blocked(
+            ctx.about_resource(
+                target,
+                format!("{gone} on {source}, so {target} has the last replica of its data"),
             ),
-            "Nothing is removed. To keep that copy, set spec.sourceCluster of this request to its cluster: the VM gets those disks, and you start it there. To give it up, set the annotation siterecovery.trilio.io/give-up-copy to \"true\"",
-            ctx.look(),
+            keep_or_discard,
         );
     }
     if let Some(state) = not_current(ctx, decision) {
-        return wait(
-            ctx,
-            format!(
-                "the disks on cluster {} are {state}, so what only cluster {} holds would be lost",
-                ctx.source, ctx.target
-            ),
-            "It goes on as soon as they are UpToDate. To keep what the other cluster holds, name that cluster in spec.sourceCluster; to give that up, set the annotation siterecovery.trilio.io/give-up-copy to \"true\"",
-            ctx.look_at_resource(ctx.source),
+        let cause = format!(
+            "the disks on {source} are {state}, so data that only {target} has would be lost"
+        );
+        return blocked(
+            ctx.about_resource(source, cause),
+            format!("The deletion continues when they are UpToDate. {keep_or_discard}"),
         );
     }
     if let Seen::Present(machine) = &ctx.s.vm {
@@ -285,21 +297,22 @@ fn next(ctx: &RequestContext, decision: &Decision) -> Next {
         let swapped = disks::is_swapped_in_part(machine, volumes);
         if swapped {
             if !vm::is_halted(machine) {
-                let purpose = "stop it to give it back its own disks";
-                return Ok(stop(ctx.source, machine, Some("true"), purpose));
+                let purpose = "stop it to restore its own disks";
+                return Ok(stop_vm(ctx.source, machine, Some("true"), purpose));
             }
             if !ctx.s.vmi.is_absent() {
-                return wait(
-                    ctx,
-                    format!("the VM still runs on cluster {}", ctx.source),
-                    "It goes on as soon as the VM has stopped; it is started again at the end",
-                    ctx.look_at_vm(ctx.source),
+                return in_progress(
+                    Problem::new(
+                        format!("Stopping the VM on {source}"),
+                        ctx.about_vm(source, "it is still running"),
+                    )
+                    .advise("It is started again on its own disks"),
                 );
             }
         }
         let restored = restored(ctx, machine);
         if let Some(patch) = vm::patch(machine, &restored) {
-            let purpose = "give it back its own disks";
+            let purpose = "restore its own disks";
             return Ok(vec![Step::PatchVm {
                 cluster: ctx.source.into(),
                 purpose,
@@ -327,7 +340,7 @@ fn lost(decision: &Decision, side: &Side, other: &Side) -> Option<String> {
             Seen::Absent => "gone",
             Seen::Present(own) if own.metadata.deletion_timestamp.is_some() => "being deleted",
             Seen::Present(own) if held.is_some() && own.metadata.uid.as_ref() != held => {
-                "another one than that with the data"
+                "not the one that held the data"
             }
             Seen::Present(_) | Seen::Unknown(_) => return None,
         };
@@ -344,13 +357,13 @@ fn not_current(ctx: &RequestContext, decision: &Decision) -> Option<String> {
         .and_then(|r| r.status.as_ref())
         .is_some_and(|s| s.role == Some(Role::Primary));
     let cut_off = || {
-        let told = format!("cut off from cluster {}, which is Primary", ctx.target);
+        let told = format!("disconnected from {}, which is Primary", ctx.target);
         written_there.then_some(told)
     };
     // With no copy on the other side, or none that anybody wants, this is the newest that there is.
     let alone = ctx.discards_replica() || lost(decision, ctx.t, ctx.s).is_some();
     if is_split(ctx) && !alone {
-        return Some("in split brain with those of the other side".into());
+        return Some("in split brain".into());
     }
     let Some(own) = ctx.s.resource.present() else {
         return cut_off().filter(|_| !alone);
@@ -375,27 +388,6 @@ fn not_current(ctx: &RequestContext, decision: &Decision) -> Option<String> {
     cut_off().filter(|_| status.connection_state != Some(ConnectionState::Connected))
 }
 
-/// Stops a VM; `restart` tells the end of the removal to start it again.
-pub(crate) fn stop(
-    cluster: &str,
-    machine: &Value,
-    restart: Option<&str>,
-    purpose: &'static str,
-) -> Vec<Step> {
-    let mut new = machine.clone();
-    vm::halt(&mut new);
-    vm::annotate(&mut new, annotations::RESTART, restart);
-    let patch = vm::patch(machine, &new);
-    patch
-        .map(|patch| Step::PatchVm {
-            cluster: cluster.into(),
-            purpose,
-            patch,
-        })
-        .into_iter()
-        .collect()
-}
-
 /// The VM without protection. One that is halted remembers how it ran: nothing else knows it.
 fn restored(ctx: &RequestContext, machine: &Value) -> Value {
     let mut new = machine.clone();
@@ -409,20 +401,20 @@ fn restored(ctx: &RequestContext, machine: &Value) -> Value {
 }
 
 /// Deletes the standby VM if the product made it; else gives it back its own disks.
-fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wait<'static>>> {
+fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wait>> {
     let Seen::Present(standby) = &ctx.t.vm else {
         return Ok(None);
     };
     let ours = disks::creator(standby) == Some(&ctx.owner());
     if ours && !ctx.keeps_standby() {
         if !vm::is_halted(standby) {
-            return wait(
-                ctx,
-                format!("the standby VM runs on cluster {}", ctx.target),
-                "It goes on as soon as that VM has stopped",
-                ctx.look_at_vm(ctx.target),
-            )
-            .map(Some);
+            return blocked(
+                ctx.about_vm(
+                    ctx.target,
+                    format!("the standby VM on {} is not halted", ctx.target),
+                ),
+                "Stop it".into(),
+            );
         }
         if standby
             .pointer("/metadata/deletionTimestamp")
@@ -432,17 +424,14 @@ fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wai
                 cluster: ctx.target.into(),
             }]));
         }
-        return wait(
-            ctx,
-            format!("the standby VM on cluster {} is being deleted", ctx.target),
-            "It goes on as soon as it is gone",
-            ctx.look_at_vm(ctx.target),
-        )
-        .map(Some);
+        return in_progress(Problem::new(
+            format!("Deleting the standby VM on {}", ctx.target),
+            ctx.about_vm(ctx.target, "it still exists"),
+        ));
     }
     let protected = disks::owner(standby) == Some(&ctx.owner());
     let patch = vm::patch(standby, &restored(ctx, standby)).filter(|_| protected);
-    let purpose = "give it back its own disks";
+    let purpose = "restore its own disks";
     Ok(patch.map(|patch| {
         vec![Step::PatchVm {
             cluster: ctx.target.into(),
@@ -478,7 +467,7 @@ fn tear_down(ctx: &RequestContext) -> Next {
         vm::resume(&mut new);
         vm::annotate(&mut new, annotations::RESTART, None);
         if let Some(patch) = vm::patch(machine, &new) {
-            let purpose = "start it again from its own disks";
+            let purpose = "start it from its own disks";
             steps.push(Step::PatchVm {
                 cluster: ctx.source.into(),
                 purpose,
@@ -490,15 +479,7 @@ fn tear_down(ctx: &RequestContext) -> Next {
         return Ok(steps);
     }
     if let Some(cluster) = left.first() {
-        return wait(
-            ctx,
-            format!(
-                "DRBDResource {}/{} (cluster {cluster}) is being torn down by its node",
-                ctx.vm.namespace, ctx.resource
-            ),
-            "It goes on as soon as the node agent has taken DRBD down",
-            ctx.look_at_resource(cluster),
-        );
+        return in_progress(tearing_down(ctx, cluster));
     }
     if !ctx.keeps_standby() {
         for (name, claim) in &ctx.t.pvcs {

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions::Truth;
-use farshore_common::words::{self, Wait};
-use farshore_common::{Note, Seen, quantity};
+use farshore_common::words::{self};
+use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, quantity};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::meta::annotations;
@@ -15,12 +15,9 @@ use serde_json::Value;
 
 use super::context::{RequestContext, not_protected};
 use super::nodes::{self, Eligible, Ineligible};
-use super::{Decision, MOVING, SETTLED, disks, ports, resource, roles};
+use super::{Decision, MOST_DISKS, MOVING, SETTLED, disks, ports, resource, roles};
 use crate::vm;
 use crate::vm::{Source, Volume};
-
-/// Most disks of a VM (S1).
-const MOST_DISKS: usize = 15;
 
 /// Where CDI notes on a claim how far the pod is that fills it: DRBD would not see what that writes.
 const IMPORT_PHASE: &str = "cdi.kubevirt.io/storage.pod.phase";
@@ -30,9 +27,11 @@ const STANDBY_RUNS: &str = "StandbyRuns";
 
 enum Verdict {
     /// Not now.
-    Wait(&'static str, Box<Wait<'static>>),
+    Wait(&'static str, Box<Problem>),
     /// Not like this.
-    Refuse(&'static str, String),
+    Refuse(&'static str, Box<Problem>),
+    /// Refused in the exact words of admission.
+    Invalid(&'static str, String),
 }
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
@@ -41,7 +40,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     match check(ctx, decision.status.copy_ran_on.as_deref()) {
         Ok(_) if failed_before => {
             decision.status.phase = Some(ProtectionPhase::Validating);
-            let text = format!("VirtualMachine {} is checked once more", ctx.vm);
+            let text = "Validating the VM again.";
             ctx.set(
                 decision,
                 condition::VALIDATED,
@@ -71,17 +70,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             ctx.wait(decision, truth, *told);
             decision.requeue = Some(MOVING);
         }
-        Err(Verdict::Refuse(reason, message)) => {
-            decision.status.phase = Some(ProtectionPhase::Failed);
-            ctx.set(
-                decision,
-                condition::VALIDATED,
-                Truth::False,
-                reason,
-                message,
-            );
-            decision.requeue = Some(SETTLED);
-        }
+        Err(Verdict::Refuse(reason, problem)) => fail(ctx, decision, reason, problem.to_string()),
+        Err(Verdict::Invalid(reason, message)) => fail(ctx, decision, reason, message),
     }
     not_protected(decision, ctx.seen.request.metadata.generation, ctx.now);
 }
@@ -113,31 +103,36 @@ fn first_epoch(ctx: &RequestContext) -> i64 {
     epochs.max().map_or(roles::FIRST_EPOCH, |epoch| epoch + 1)
 }
 
-fn refuse<T>(reason: &'static str, message: impl Into<String>) -> Result<T, Verdict> {
-    Err(Verdict::Refuse(reason, message.into()))
+fn fail(ctx: &RequestContext, decision: &mut Decision, reason: &str, message: String) {
+    decision.status.phase = Some(ProtectionPhase::Failed);
+    ctx.set(
+        decision,
+        condition::VALIDATED,
+        Truth::False,
+        reason,
+        message,
+    );
+    decision.requeue = Some(SETTLED);
 }
 
-fn wait<T>(
-    reason: &'static str,
-    what: String,
-    by: String,
-    next: &'static str,
-    command: String,
-) -> Result<T, Verdict> {
-    Err(Verdict::Wait(
-        reason,
-        Box::new(Wait {
-            what,
-            by,
-            since: None,
-            next,
-            command,
-        }),
-    ))
+fn refuse<T>(reason: &'static str, problem: Problem) -> Result<T, Verdict> {
+    Err(Verdict::Refuse(reason, Box::new(problem)))
+}
+
+fn cannot(cause: impl Into<Cause>) -> Problem {
+    Problem::new("The VM cannot be protected", cause)
+}
+
+fn wait<T>(reason: &'static str, problem: Problem) -> Result<T, Verdict> {
+    Err(Verdict::Wait(reason, Box::new(problem)))
+}
+
+fn not_yet(cause: impl Into<Cause>) -> Problem {
+    Problem::new("Protection is waiting", cause)
 }
 
 /// Whether a further disk can join those that replicate already; else why not, as a clause.
-pub(crate) fn further(
+pub(crate) fn added_disk(
     ctx: &RequestContext,
     name: &str,
     pvc: &str,
@@ -151,12 +146,14 @@ pub(crate) fn further(
         let sizes = sizes(ctx, &disk)?;
         let foreign = ctx.t.pvcs.get(pvc).and_then(Seen::present);
         if foreign.is_some_and(|claim| !resource::made(ctx, claim)) {
+            let cause = format!(
+                "PersistentVolumeClaim {}/{pvc} already exists on {}",
+                ctx.vm.namespace, ctx.target
+            );
             return refuse(
                 "StandbyNameTaken",
-                format!(
-                    "PersistentVolumeClaim {}/{pvc} on cluster {} stands where its copy would be. It may be the disk itself, left there by a failover, with all that was written to it: look before you delete it, or give the new disk a claim of another name",
-                    ctx.vm.namespace, ctx.target
-                ),
+                cannot(cause)
+                    .advise("A failover may have left this very disk there, with its data. Check before you delete it, or use another PVC name"),
             );
         }
         let port = free_ports(ctx, 1)?;
@@ -164,8 +161,13 @@ pub(crate) fn further(
     });
     match found {
         Ok((sizes, ports)) => Ok(volume(disk[0].clone(), sizes[0], ports[0])),
-        Err(Verdict::Refuse(_, why)) => Err(why),
-        Err(Verdict::Wait(_, told)) => Err(told.by),
+        Err(Verdict::Invalid(_, why)) => Err(why),
+        Err(Verdict::Refuse(_, problem) | Verdict::Wait(_, problem)) => {
+            Err(match &problem.advice {
+                Some(advice) => format!("{}. {}", problem.cause, advice.trim_end_matches('.')),
+                None => problem.cause.into(),
+            })
+        }
     }
 }
 
@@ -186,14 +188,12 @@ fn check(
     ctx: &RequestContext,
     ran_on: Option<&str>,
 ) -> Result<(Vec<ProtectedVolume>, Eligible), Verdict> {
-    terms(ctx)?;
+    check_spec(ctx)?;
     if let Some((cluster, why)) = ctx.unknown() {
-        let what = format!("protection of VirtualMachine {} is not checked", ctx.vm);
-        let told = ctx.unreachable(what, cluster, why);
-        return Err(Verdict::Wait(
+        return wait(
             condition::CLUSTER_UNREACHABLE,
-            Box::new(told),
-        ));
+            ctx.unreachable("Protection is waiting", cluster, why),
+        );
     }
     let vm = machine(ctx)?;
     let replicated = disks(ctx, vm)?;
@@ -201,63 +201,53 @@ fn check(
     let sizes = sizes(ctx, &replicated)?;
     standby_side(ctx, &replicated, ran_on)?;
     let claims: Vec<&str> = replicated.iter().map(|(_, pvc)| pvc.as_str()).collect();
-    let eligible = nodes::check(ctx, vm, &claims).or_else(|why| no_node(ctx, why))?;
+    let eligible = nodes::check(ctx, vm, &claims).or_else(no_node)?;
     let ports = choose_ports(ctx, replicated.len())?;
     let volumes = replicated.into_iter().zip(sizes).zip(ports);
     let volumes = volumes.map(|((disk, size), port)| volume(disk, size, port));
     Ok((volumes.collect(), eligible))
 }
 
-fn no_node<T>(ctx: &RequestContext, why: Ineligible) -> Result<T, Verdict> {
+fn no_node<T>(why: Ineligible) -> Result<T, Verdict> {
     let command = format!("kubectl --context {} describe nodes", why.cluster);
     if why.temporary {
-        return wait(
-            condition::NODE_NOT_READY,
-            format!("protection of VirtualMachine {} does not start", ctx.vm),
-            why.cause,
-            "It starts as soon as a node is eligible",
-            command,
-        );
+        return wait(condition::NODE_NOT_READY, not_yet(why.cause).run(command));
     }
     refuse(
         condition::NO_ELIGIBLE_NODE,
-        format!(
-            "VirtualMachine {} cannot be protected: {}. The VM was not changed. Change the VM or the nodes; this is checked again within 60 s. Run: {command}",
-            ctx.vm, why.cause
-        ),
+        cannot(why.cause)
+            .advise("The VM was not changed. Change the VM or the nodes; this is checked again within 60 s")
+            .run(command),
     )
 }
 
 /// What the request itself asks for.
-fn terms(ctx: &RequestContext) -> Result<(), Verdict> {
+fn check_spec(ctx: &RequestContext) -> Result<(), Verdict> {
     let spec = &ctx.seen.request.spec;
     if spec.replication_protocol == Protocol::A && !resource::protocol_a(ctx) {
-        // The exact text of the source [S1].
-        return refuse(
+        // This text is part of the API.
+        return Err(Verdict::Invalid(
             condition::PROTOCOL_NOT_SUPPORTED,
-            "ReplicationProtocolA is not supported yet",
-        );
+            "ReplicationProtocolA is not supported yet".into(),
+        ));
     }
     if spec.rpo > 0 && spec.replication_protocol == Protocol::C {
-        return refuse(
+        return Err(Verdict::Invalid(
             "InvalidRPO",
-            "spec.rpo must be 0 when spec.replicationProtocol is C",
-        );
+            "spec.rpo must be 0 when spec.replicationProtocol is C".into(),
+        ));
     }
     if ctx.policy.is_none() {
-        let namespace = ctx
-            .seen
-            .request
-            .metadata
-            .namespace
-            .as_deref()
-            .unwrap_or_default();
+        let namespace = ctx.namespace();
+        let problem = not_yet(format!(
+            "namespace {namespace} has no default DRBDReplicationPolicy"
+        ))
+        .advise("The zone controller creates it");
         return wait(
             condition::NO_DEFAULT_POLICY,
-            format!("protection of VirtualMachine {} does not start", ctx.vm),
-            format!("namespace {namespace} has no default DRBDReplicationPolicy"),
-            "It goes on as soon as there is one; the zone controller creates it",
-            format!("kubectl -n {namespace} get drbdreplicationpolicies"),
+            problem.run(format!(
+                "kubectl -n {namespace} get drbdreplicationpolicies"
+            )),
         );
     }
     Ok(())
@@ -267,20 +257,19 @@ fn machine<'a>(ctx: &RequestContext<'a>) -> Result<&'a Value, Verdict> {
     let Seen::Present(vm) = &ctx.s.vm else {
         return refuse(
             condition::VM_NOT_FOUND,
-            format!(
-                "VirtualMachine {} does not exist on cluster {}; create it there, or correct spec.vmName, spec.vmNamespace or spec.sourceCluster in a new request",
+            cannot(format!(
+                "VirtualMachine {} does not exist on cluster {}",
                 ctx.vm, ctx.source
-            ),
+            ))
+            .advise("Create it there, or create a request with the right spec.vmName, spec.vmNamespace and spec.sourceCluster"),
         );
     };
     if let Some(other) = protected_by_another(ctx, vm) {
-        return refuse(
-            condition::VM_ALREADY_PROTECTED,
-            format!(
-                "VirtualMachine {} is already protected by ProtectionRequest {other}",
-                ctx.vm
-            ),
+        let message = format!(
+            "VirtualMachine {} is already protected by ProtectionRequest {other}",
+            ctx.vm
         );
+        return Err(Verdict::Invalid(condition::VM_ALREADY_PROTECTED, message));
     }
     Ok(vm)
 }
@@ -318,10 +307,8 @@ fn disks(ctx: &RequestContext, vm: &Value) -> Result<Vec<(String, String)>, Verd
             Source::Hotplugged => {
                 return refuse(
                     condition::UNSUPPORTED_VOLUME_TYPE,
-                    format!(
-                        "volume {name} of VirtualMachine {} is hotplugged, which cannot be replicated; unplug it or make it a permanent disk",
-                        ctx.vm
-                    ),
+                    cannot(format!("volume {name} is hotplugged"))
+                        .advise("Unplug it, or make it a permanent disk"),
                 );
             }
             // Stays as it is on each side.
@@ -333,10 +320,10 @@ fn disks(ctx: &RequestContext, vm: &Value) -> Result<Vec<(String, String)>, Verd
         if let Some(first) = used.insert(pvc.as_str(), name.as_str()) {
             return refuse(
                 condition::UNSUPPORTED_VOLUME_TYPE,
-                format!(
-                    "volumes {first} and {name} of VirtualMachine {} use the same PersistentVolumeClaim {pvc}; give each its own",
-                    ctx.vm
-                ),
+                cannot(format!(
+                    "volumes {first} and {name} use the same PersistentVolumeClaim {pvc}"
+                ))
+                .advise("Give each its own"),
             );
         }
     }
@@ -344,19 +331,22 @@ fn disks(ctx: &RequestContext, vm: &Value) -> Result<Vec<(String, String)>, Verd
     match replicated.len() {
         0 => refuse(
             condition::NO_REPLICATED_DISKS,
-            format!(
-                "VirtualMachine {} has no disk to replicate: only persistentVolumeClaim and dataVolume volumes are; give it one",
-                ctx.vm
-            ),
+            cannot("it has no disk to replicate")
+                .advise("Add a persistentVolumeClaim or dataVolume volume"),
         ),
         n if n > MOST_DISKS => refuse(
             condition::TOO_MANY_DISKS,
-            format!(
-                "VirtualMachine {} has {n} disks; at most {MOST_DISKS} are supported. Nothing was changed. Detach {}, or put their data on fewer disks; it is checked again within 60 s. Look with: {}",
-                ctx.vm,
-                n - MOST_DISKS,
-                ctx.look_at_vm(ctx.source)
-            ),
+            cannot(ctx.about_vm(
+                ctx.source,
+                format!(
+                    "VirtualMachine {} has {n} disks; at most {MOST_DISKS} are supported",
+                    ctx.vm
+                ),
+            ))
+            .advise(format!(
+                "Nothing was changed. Detach {}, or put their data on fewer disks",
+                n - MOST_DISKS
+            )),
         ),
         _ => Ok(replicated),
     }
@@ -368,27 +358,20 @@ fn usable(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<(), V
         None => Ok(()),
         Some((name, pvc)) => refuse(
             condition::NAME_TOO_LONG,
-            format!(
-                "PersistentVolumeClaim {}/{pvc} of volume {name} has a name of {} characters; with {} behind it, as the replicated disk is named, it has more than an object may have: move the disk to a claim with a shorter name",
+            cannot(format!(
+                "the name of PersistentVolumeClaim {}/{pvc} (volume {name}) has {} characters, too many to append {} for the replicated disk",
                 ctx.vm.namespace,
                 pvc.len(),
                 names::frontend_pvc("")
-            ),
+            ))
+            .advise("Move the disk to a PVC with a shorter name"),
         ),
     }
 }
 
 /// A VM in the middle of something is not touched.
 fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
-    let busy = |by: String, next: &'static str| {
-        wait(
-            "VMNotReady",
-            format!("protection of VirtualMachine {} does not start", ctx.vm),
-            by,
-            next,
-            ctx.look_at_vm(ctx.source),
-        )
-    };
+    let busy = |cause: String| wait("VMNotReady", not_yet(ctx.about_vm(ctx.source, cause)));
     let vmi = ctx.s.vmi.present();
     if vmi.is_some_and(|vmi| {
         let conditions = vmi.pointer("/status/conditions").and_then(Value::as_array);
@@ -397,10 +380,7 @@ fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
             .flatten()
             .any(|c| c["type"] == "Paused" && c["status"] == "True")
     }) {
-        return busy(
-            format!("the VM is paused on cluster {}", ctx.source),
-            "It goes on as soon as the VM is unpaused",
-        );
+        return busy(format!("the VM is paused on cluster {}", ctx.source));
     }
     let migrating = vmi
         .and_then(|vmi| vmi.pointer("/status/migrationState"))
@@ -411,14 +391,11 @@ fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
         });
     let migrations = ctx.s.migrations.present().map_or(&[][..], Vec::as_slice);
     if migrating || !migrations.is_empty() {
-        return busy(
-            format!(
-                "the VM is migrating on cluster {} ({})",
-                ctx.source,
-                words::list(migrations)
-            ),
-            "It goes on as soon as the migration has ended",
-        );
+        return busy(format!(
+            "the VM is migrating on cluster {} ({})",
+            ctx.source,
+            words::list(migrations)
+        ));
     }
     for (field, what) in [
         ("snapshotInProgress", "a snapshot"),
@@ -429,10 +406,7 @@ fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
             .and_then(|s| s.get(field))
             .and_then(Value::as_str);
         if let Some(name) = name.filter(|n| !n.is_empty()) {
-            return busy(
-                format!("{what} of the VM is in progress ({name})"),
-                "It goes on as soon as that has ended",
-            );
+            return busy(format!("{what} of the VM is in progress ({name})"));
         }
     }
     Ok(())
@@ -442,48 +416,25 @@ fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
 fn sizes(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<Vec<i64>, Verdict> {
     let mut sizes = Vec::new();
     for (name, pvc) in replicated {
-        let full = format!(
-            "PersistentVolumeClaim {}/{pvc} (cluster {})",
-            ctx.vm.namespace, ctx.source
-        );
+        let object = ObjectRef::new("PersistentVolumeClaim", &ctx.vm.namespace, pvc).on(ctx.source);
+        let about = |state: &str| Cause::of(object.clone(), format!("of volume {name} {state}"));
         let Some(Seen::Present(claim)) = ctx.s.pvcs.get(pvc) else {
-            return wait(
-                "VolumeNotReady",
-                format!("protection of VirtualMachine {} does not start", ctx.vm),
-                format!("{full} of volume {name} does not exist"),
-                "It goes on as soon as the claim exists",
-                format!(
-                    "kubectl --context {} -n {} get pvc {}",
-                    ctx.source,
-                    ctx.vm.namespace,
-                    farshore_common::text::shell(pvc)
-                ),
-            );
+            return wait("VolumeNotReady", not_yet(about("does not exist")));
         };
         let notes = claim.metadata.annotations.as_ref();
         let import = notes.and_then(|a| a.get(IMPORT_PHASE));
         if import.is_some_and(|phase| phase != "Succeeded") {
-            return wait(
-                "VolumeNotReady",
-                format!("protection of VirtualMachine {} does not start", ctx.vm),
-                format!("{full} of volume {name} is still being filled"),
-                "It goes on as soon as the import has ended",
-                format!(
-                    "kubectl --context {} -n {} get datavolume {}",
-                    ctx.source,
-                    ctx.vm.namespace,
-                    farshore_common::text::shell(pvc)
-                ),
-            );
+            return wait("VolumeNotReady", not_yet(about("is still being imported")));
         }
         let spec = claim.spec.clone().unwrap_or_default();
         if spec.volume_mode.as_deref() != Some("Block") {
             return refuse(
                 condition::UNSUPPORTED_VOLUME_TYPE,
-                format!(
-                    "{full} of volume {name} has volumeMode {}; only Block is replicated: move the disk to a Block claim",
+                cannot(about(&format!(
+                    "has volumeMode {}",
                     spec.volume_mode.as_deref().unwrap_or("Filesystem")
-                ),
+                )))
+                .advise("Only Block is replicated. Move the disk to a Block PVC"),
             );
         }
         let class = spec.storage_class_name.clone().unwrap_or_default();
@@ -497,9 +448,14 @@ fn sizes(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<Vec<i6
                 .unwrap_or_default();
             return refuse(
                 condition::STORAGE_CLASS_NOT_MAPPED,
-                format!(
-                    "StorageClass \"{class}\" of {full} is not mapped; add it to spec.storageClassMappings of DRBDReplicationPolicy {policy}"
-                ),
+                cannot(format!(
+                    "StorageClass \"{class}\" of {object} is not mapped"
+                ))
+                .advise("Add it to spec.storageClassMappings")
+                .run(format!(
+                    "kubectl -n {} edit drbdreplicationpolicy {policy}",
+                    ctx.namespace()
+                )),
             );
         };
         let known = ctx
@@ -510,10 +466,12 @@ fn sizes(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<Vec<i6
         if !known.contains(&target_class) {
             return refuse(
                 condition::STORAGE_CLASS_NOT_MAPPED,
-                format!(
-                    "StorageClass \"{class}\" of {full} maps to \"{target_class}\", which does not exist on cluster {}; create it or map the class to another",
+                cannot(format!(
+                    "StorageClass \"{class}\" of {object} maps to \"{target_class}\", which does not exist on cluster {}",
                     ctx.target
-                ),
+                ))
+                .advise("Create it, or map the class to another")
+                .run(format!("kubectl --context {} get storageclass", ctx.target)),
             );
         }
         let capacity = claim
@@ -532,15 +490,7 @@ fn sizes(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<Vec<i6
             None => {
                 return wait(
                     "VolumeNotReady",
-                    format!("protection of VirtualMachine {} does not start", ctx.vm),
-                    format!("{full} of volume {name} has no size yet"),
-                    "It goes on as soon as the claim is bound",
-                    format!(
-                        "kubectl --context {} -n {} get pvc {}",
-                        ctx.source,
-                        ctx.vm.namespace,
-                        farshore_common::text::shell(pvc)
-                    ),
+                    not_yet(about("has no size until it is bound")),
                 );
             }
         }
@@ -551,7 +501,7 @@ fn sizes(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<Vec<i6
 /// Says that the VM can be protected, from where its data is now.
 pub(crate) fn report_valid(ctx: &RequestContext, decision: &mut Decision) {
     let text = format!(
-        "VirtualMachine {} on cluster {} can be protected: {}",
+        "VM {} on {} can be protected: {}.",
         ctx.vm,
         ctx.source,
         words::count(decision.status.volumes.len(), "replicated disk")
@@ -581,12 +531,18 @@ fn standby_side(
             false => Ok(()),
             true => refuse(
                 STANDBY_RUNS,
-                format!(
-                    "VirtualMachine {namespace}/{name} was seen running on cluster {target}, so what stands there is no old copy, and probably the newest data. To protect that, set spec.sourceCluster of this request to {target}. To overwrite it all the same, stop the VM there, take the annotation {0} off and set it again: kubectl -n {1} annotate protectionrequest {2} {0}-",
-                    annotations::REUSE_STANDBY,
+                cannot(format!(
+                    "VirtualMachine {namespace}/{name} was seen running on {target}, so the disks there probably hold the newest data"
+                ))
+                .advise(format!(
+                    "To protect that data, set spec.sourceCluster to {target}. To overwrite it anyway, stop the VM there, then remove the annotation reuse-standby and set it again"
+                ))
+                .run(format!(
+                    "kubectl -n {} annotate protectionrequest {} {}-",
                     ctx.namespace(),
-                    ctx.request
-                ),
+                    ctx.request,
+                    annotations::REUSE_STANDBY
+                )),
             ),
         };
     }
@@ -600,14 +556,16 @@ fn standby_side(
     );
     refuse(
         "StandbyNameTaken",
-        format!(
-            "{} on cluster {target} stands where the copy of VirtualMachine {namespace}/{name} (cluster {}) would be. Protection stands still and nothing there is touched; it is checked again within 60 s. It may hold the newest data, if the VM has run there since: kubectl --context {target} -n {namespace} get vm,vmi,pvc. If it is an old copy of this VM, let it become the standby, which overwrites it and sends only what differs: kubectl -n {} annotate protectionrequest {} {}=true. If nobody needs it, delete it",
-            there.join(" with "),
-            ctx.source,
-            ctx.namespace(),
-            ctx.request,
-            annotations::REUSE_STANDBY
-        ),
+        cannot(format!(
+            "{} already exists on {target}",
+            there.join(" with ")
+        ))
+        .advise("Nothing there was changed. Check first whether it holds the newest data. Delete it if you do not need it")
+        .advise(format!(
+            "If it is an old replica of this VM, `{}` overwrites it and makes it the standby, sending only the differences",
+            ctx.annotate_command(annotations::REUSE_STANDBY, "true")
+        ))
+        .run(format!("kubectl --context {target} -n {namespace} get vm,vmi,pvc")),
     )
 }
 
@@ -636,10 +594,15 @@ fn free_ports(ctx: &RequestContext, wanted: usize) -> Result<Vec<i32>, Verdict> 
     ports::allocate(range, &taken, wanted).or_else(|short| {
         refuse(
             condition::PORTS_EXHAUSTED,
-            format!(
-                "{} of ports {} to {} are free in ProtectionZone {} and VirtualMachine {} needs {}; unprotect another VM or widen spec.ports",
-                short.free, range.start, range.end, ctx.zone_name, ctx.vm, short.wanted
-            ),
+            cannot(format!(
+                "it needs {}, and ProtectionZone {} has {} free between {} and {}",
+                words::count(short.wanted, "port"),
+                ctx.zone_name,
+                short.free,
+                range.start,
+                range.end
+            ))
+            .advise("Unprotect another VM, or widen spec.ports"),
         )
     })
 }

@@ -1,4 +1,4 @@
-//! RPOEvents: one immutable record for each change of a group's `rpoStatus` (S1).
+//! RPOEvents: one immutable record for each change of a group's `rpoStatus`.
 //!
 //! The record is created before the status is stored. Its name ends with a hash over the stored
 //! status that it leaves, so a process that died between the two finds the record again and neither
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::whole_second;
-use farshore_common::{Note, words};
+use farshore_common::{Note, meta, words};
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::replication_group_status::{
     ReplicationGroupStatusStatus as Status, RpoStatus,
@@ -105,7 +105,7 @@ pub(super) fn note(event: &RPOEvent) -> Note {
 /// Whether an existing record is that of the same change: it was made before the process died.
 pub fn is_event_of(existing: &str, event: &RPOEvent) -> bool {
     let suffix = |name: &str| name.rsplit('-').next().map(ToString::to_string);
-    let name = event.metadata.name.as_deref().unwrap_or_default();
+    let name = meta::name(&event.metadata);
     suffix(existing) == suffix(name)
 }
 
@@ -113,12 +113,7 @@ pub fn is_event_of(existing: &str, event: &RPOEvent) -> bool {
 pub fn surplus(events: &[RPOEvent]) -> Vec<String> {
     let mut all: Vec<(Timestamp, &str)> = events
         .iter()
-        .map(|e| {
-            (
-                e.spec.timestamp.0,
-                e.metadata.name.as_deref().unwrap_or_default(),
-            )
-        })
+        .map(|e| (e.spec.timestamp.0, meta::name(&e.metadata)))
         .collect();
     all.sort();
     let over = all.len().saturating_sub(KEPT);
@@ -149,13 +144,10 @@ fn sentence(
     let group = &monitor.spec.protection_group_ref.name;
     let missing = &seen.unresolved;
     let rpo = match after.current_rpo_seconds {
-        _ if after.vms.is_empty() => "no VM of it is protected".into(),
-        _ if !missing.is_empty() => format!(
-            "RPO not known because a member is not protected ({} not found)",
-            words::list(missing)
-        ),
+        _ if after.vms.is_empty() => "no VM is protected".into(),
+        _ if !missing.is_empty() => format!("RPO unknown ({} not found)", words::list(missing)),
         Some(seconds) => format!("RPO {seconds} s"),
-        None => "RPO not known because a VM was never in sync".into(),
+        None => "RPO unknown (a VM was never in sync)".into(),
     };
     let bytes = words::bytes(after.out_of_sync_bytes.unwrap_or(0));
     let who = if affected.is_empty() {

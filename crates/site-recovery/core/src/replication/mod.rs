@@ -1,5 +1,5 @@
 //! The replication monitor: how much data of a group would be lost if its active cluster vanished
-//! now, and a record of each change of the answer (S1) (S2).
+//! now, and a record of each change of the answer.
 //!
 //! - A VM is **in sync** while every volume is Connected and Established with both disks UpToDate,
 //!   and both clusters say so, as far as they answer. Then nothing would be lost: its RPO is 0.
@@ -18,9 +18,8 @@ use std::time::Duration;
 
 pub use event::{KEPT, is_event_of, surplus};
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::{Note, Seen, words};
+use farshore_common::{Cause, Note, Problem, Seen, meta, words};
 use farshore_site_recovery_api::conditions::replication as condition;
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::replication_group_status::{
     ReplicationGroupStatusStatus as Status, RpoStatus, VmReplication,
 };
@@ -29,6 +28,8 @@ use farshore_site_recovery_api::{
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::message;
 pub(crate) use vm::loss;
 pub use vm::{brief_request, brief_resource};
 
@@ -69,15 +70,15 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut status = before.clone();
     status.observed_generation = seen.monitor.metadata.generation;
     status.last_poll_time = Some(Time(whole_second(now)));
-    let silent: Vec<String> = seen
+    let unread: Vec<(&String, &Cause)> = seen
         .clusters
         .iter()
-        .filter_map(|(cluster, look)| Some(format!("cluster {cluster} ({})", look.unknown()?)))
+        .filter_map(|(cluster, look)| Some((cluster, look.unknown()?)))
         .collect();
-    if silent.len() < seen.clusters.len() {
+    if unread.len() < seen.clusters.len() {
         status.missed_polls = None;
         look_at_vms(seen, &mut status, now);
-        status.rpo_status = Some(if any_protected(seen) {
+        status.rpo_status = Some(if seen.members.iter().any(crate::is_replicated) {
             judge(seen, &status.vms)
         } else {
             RpoStatus::Unknown
@@ -90,8 +91,8 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             status.rpo_status = Some(RpoStatus::Unknown);
         }
     }
-    say_reachable(&mut status, seen, &silent, now);
-    say_healthy(&mut status, seen, now);
+    set_reachable(&mut status, seen, &unread, now);
+    set_healthy(&mut status, seen, now);
     let event = event::of_change(seen, &before, &status, now);
     let notes = event.iter().map(event::note).collect();
     let seconds = u64::try_from(seen.monitor.spec.polling_interval_seconds).unwrap_or(15);
@@ -129,15 +130,6 @@ fn look_at_vms(seen: &Observed, status: &mut Status, now: Timestamp) {
     status.total_vms = Some(count(vms.iter()) + i32::try_from(seen.unresolved.len()).unwrap_or(0));
 }
 
-/// Whether the objective speaks of any VM: one whose first copy was completed.
-fn any_protected(seen: &Observed) -> bool {
-    use ProtectionPhase::{Degraded, FailingOver, Protected};
-    seen.members.iter().any(|member| {
-        let phase = member.status.as_ref().and_then(|s| s.phase);
-        matches!(phase, Some(Protected | Degraded | FailingOver))
-    })
-}
-
 fn judge(seen: &Observed, vms: &[VmReplication]) -> RpoStatus {
     let objective = seen.monitor.spec.rpo_objective_seconds;
     let percent = i64::from(seen.monitor.spec.at_risk_percent);
@@ -157,25 +149,38 @@ fn judge(seen: &Observed, vms: &[VmReplication]) -> RpoStatus {
     }
 }
 
-fn say_reachable(status: &mut Status, seen: &Observed, silent: &[String], now: Timestamp) {
-    let (truth, reason, message) = if silent.is_empty() {
-        (Truth::True, "BothAnswer", "Both clusters answer.".into())
+/// The type of a condition that is False while this cluster cannot be read, and absent otherwise.
+pub fn reachable_condition(cluster: &str) -> String {
+    format!("{}.{cluster}", condition::REACHABLE)
+}
+
+fn set_reachable(
+    status: &mut Status,
+    seen: &Observed,
+    unread: &[(&String, &Cause)],
+    now: Timestamp,
+) {
+    let (generation, all) = (status.observed_generation, &mut status.conditions);
+    let (truth, reason, message) = if unread.is_empty() {
+        (
+            Truth::True,
+            "BothAnswer",
+            "Both clusters are reachable.".into(),
+        )
     } else {
-        let rest = if silent.len() < seen.clusters.len() {
-            "The values are those of the other side."
-        } else {
-            "The values are those last seen."
+        let fact = match unread.len() < seen.clusters.len() {
+            true => "These values come from one cluster only",
+            false => "These values are stale",
         };
-        let commands = format!("kubectl get protectionzone -n {} -o yaml", namespace(seen));
-        let message = format!(
-            "Cannot read {}. {rest} Look with: {commands}",
-            words::list(silent)
-        );
-        (Truth::False, "ClusterUnreachable", message)
+        let cause = words::list_by(unread, |(cluster, why)| words::unavailable(cluster, why));
+        let problem = Problem::new(fact, cause).run(format!(
+            "kubectl -n {} describe protectionzone",
+            namespace(seen)
+        ));
+        (Truth::False, "ClusterUnreachable", problem.to_string())
     };
-    let generation = status.observed_generation;
     conditions::set(
-        &mut status.conditions,
+        all,
         condition::REACHABLE,
         truth,
         reason,
@@ -183,37 +188,51 @@ fn say_reachable(status: &mut Status, seen: &Observed, silent: &[String], now: T
         generation,
         now,
     );
+    for (cluster, look) in &seen.clusters {
+        let type_ = reachable_condition(cluster);
+        match look.unknown() {
+            Some(_) => conditions::set(
+                all,
+                &type_,
+                Truth::False,
+                reason,
+                format!("Cannot read cluster {cluster}."),
+                generation,
+                now,
+            ),
+            None => conditions::remove(all, &type_),
+        }
+    }
 }
 
-fn say_healthy(status: &mut Status, seen: &Observed, now: Timestamp) {
-    let late: Vec<String> = status
-        .vms
-        .iter()
-        .filter(|vm| !vm::is_in_sync(vm))
-        .map(vm::title)
-        .chain(
-            seen.unresolved
-                .iter()
-                .map(|m| format!("{m} (not protected)")),
-        )
+fn set_healthy(status: &mut Status, seen: &Observed, now: Timestamp) {
+    let behind = status.vms.iter().filter(|vm| !vm::is_in_sync(vm));
+    let behind: Vec<_> = behind
+        .map(|vm| (format!("{}/{}", vm.vm_namespace, vm.vm_name), vm::state(vm)))
         .collect();
+    let mut late = Vec::from_iter((!behind.is_empty()).then(|| message::by_cause(behind)));
+    late.extend(
+        seen.unresolved
+            .iter()
+            .map(|m| format!("{m} (not protected)")),
+    );
     let (truth, reason, message) = match status.rpo_status {
         Some(RpoStatus::Unknown) if status.missed_polls.is_none() => {
             let message = format!(
-                "No member of the group is protected yet, so there is no replication to judge. It is judged as soon as one is. Look with: kubectl get protectionrequest -n {}",
+                "No member of the group is protected yet. Run: kubectl -n {} get protectionrequests",
                 namespace(seen)
             );
             (Truth::Unknown, condition::NO_PROTECTED_MEMBERS, message)
         }
         None | Some(RpoStatus::Unknown) => {
             let message =
-                "Neither cluster answers; what was last seen may no longer hold.".to_string();
+                "Both clusters are unreachable. The last values may be stale.".to_string();
             (Truth::Unknown, "ClusterUnreachable", message)
         }
         Some(_) if late.is_empty() => (Truth::True, "InSync", "Every VM is in sync.".into()),
         Some(_) => {
             let message = format!(
-                "Not in sync: VM {}. Look with: kubectl get protectionrequest -n {}",
+                "Not in sync: {}. Run: kubectl -n {} get protectionrequests",
                 words::list(&late),
                 namespace(seen)
             );
@@ -233,11 +252,7 @@ fn say_healthy(status: &mut Status, seen: &Observed, now: Timestamp) {
 }
 
 fn namespace(seen: &Observed) -> &str {
-    seen.monitor
-        .metadata
-        .namespace
-        .as_deref()
-        .unwrap_or_default()
+    meta::namespace(&seen.monitor.metadata)
 }
 
 fn count<T>(items: impl Iterator<Item = T>) -> i32 {

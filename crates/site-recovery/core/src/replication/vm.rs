@@ -79,7 +79,7 @@ pub(super) fn look(
         None => of_active.iter().map(|v| v.peer_disk_state).min(),
     };
     let in_sync = !answers.is_empty()
-        && answers.iter().all(|side| side.is_some_and(is_whole))
+        && answers.iter().all(|side| side.is_some_and(is_synced))
         && !bypassed(member);
     let last = before
         .and_then(|b| b.last_in_sync_time.clone())
@@ -132,7 +132,7 @@ fn bypassed(member: &ProtectionRequest) -> bool {
 }
 
 /// Whether one side says that all its volumes equal the other side's.
-fn is_whole(resource: &DRBDResource) -> bool {
+fn is_synced(resource: &DRBDResource) -> bool {
     let Some(status) = &resource.status else {
         return false;
     };
@@ -177,13 +177,13 @@ pub(super) fn is_connected(vm: &VmReplication) -> bool {
     vm.connection_state == Some(ConnectionState::Connected)
 }
 
-/// The VM and what is wrong with it, for a person.
-pub(super) fn title(vm: &VmReplication) -> String {
+/// The connection and the standby disk of a VM, for messages.
+pub(super) fn state(vm: &VmReplication) -> String {
     let connection = vm
         .connection_state
         .map_or("not replicated yet", ConnectionState::as_str);
     let disk = vm
         .disk_state
         .map_or_else(String::new, |d| format!(", standby disk {d}"));
-    format!("{}/{} ({connection}{disk})", vm.vm_namespace, vm.vm_name)
+    format!("{connection}{disk}")
 }

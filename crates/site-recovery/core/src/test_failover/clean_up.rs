@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
+use farshore_common::Problem;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::{self, Wait};
+use farshore_common::words::{self};
 use farshore_site_recovery_api::conditions::test as condition;
-use farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use serde_json::Value;
 
 use super::objects::{CONTENT, NAMESPACE, SNAPSHOT, text};
 use super::{Decision, MOVING, STANDING, Step, TestContext, set, snapshots};
+use crate::message;
 
 /// Most objects that status names.
 const NAMED: usize = 10;
@@ -22,13 +23,12 @@ pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
     let Some(made) = ctx.seen.target.made.present() else {
         let unread = "it was not read".into();
         let why = ctx.unknown_cause().unwrap_or(&unread);
-        let zone = ctx.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
         decision.requeue = Some(STANDING);
         return waits(
             ctx,
             decision,
-            words::unavailable(&ctx.target, why),
-            crate::remedy::for_cluster(zone.unwrap_or("ZONE"), &ctx.target, why),
+            ctx.unreachable("Cannot clean up the test", why)
+                .advise("Production is not affected"),
         );
     };
     if made.is_empty() {
@@ -56,24 +56,26 @@ pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
     waits(
         ctx,
         decision,
-        format!("{} still there", words::list(&left)),
-        look,
+        Problem::new(
+            "Cleaning up the test",
+            format!("{} not deleted yet", words::list(&left)),
+        )
+        .run(look),
     );
     decision.status.leftovers = left;
 }
 
-fn waits(ctx: &TestContext, decision: &mut Decision, by: String, command: String) {
-    let trouble = words::trouble(ctx.seen.trouble.as_ref());
-    let told = Wait {
-        what: format!(
-            "TestFailover {}/{} is not cleaned up",
-            ctx.hub_namespace(),
-            ctx.name()
-        ),
-        by: format!("{by}{trouble}"),
-        since: None,
-        next: "It is tried again until nothing is left; production is not touched by what remains",
-        command,
+fn waits(ctx: &TestContext, decision: &mut Decision, problem: Problem) {
+    let since = message::since(
+        &decision.status.conditions,
+        condition::COMPLETE,
+        Truth::False,
+        ctx.now,
+    );
+    let error = ctx.seen.trouble.as_ref();
+    let message = match ctx.seen.target.made.present() {
+        Some(_) => message::progress(problem, error, since, ctx.now),
+        None => message::with_last_error(problem, error).into(),
     };
     let reason = if ctx.unknown_cause().is_some() {
         condition::CLUSTER_UNREACHABLE
@@ -88,7 +90,7 @@ fn waits(ctx: &TestContext, decision: &mut Decision, by: String, command: String
             condition::COMPLETE,
             Truth::False,
             reason,
-            &told.to_string(),
+            &message,
         );
     }
 }
@@ -104,7 +106,7 @@ fn end(ctx: &TestContext, decision: &mut Decision) {
     if !failed {
         let did = conditions::get(&decision.status.conditions, condition::STARTED)
             .map_or(String::new(), |c| c.message.clone());
-        let message = format!("{did}; nothing of the test is left");
+        let message = format!("{did} The test is cleaned up.");
         set(
             ctx,
             decision,

@@ -1,6 +1,6 @@
-//! Copies must not reach production, nor be taken for it.
+//! Network isolation: test VMs must not reach production, nor be taken for it.
 //!
-//! Isolation relies on NetworkPolicies, which OVN-Kubernetes enforces (S1); another network may accept them and do
+//! Isolation relies on NetworkPolicies, which OVN-Kubernetes enforces; another network may accept them and do
 //! nothing. What shows OVN-Kubernetes is the annotation that it puts on every node it serves. Networks beside the pod
 //! network know no policies at all: copies are not attached to them (see [`super::test_vms`]).
 
@@ -37,17 +37,23 @@ pub(super) fn report(ctx: &TestContext, decision: &mut Decision) {
         (false, _) => (
             Truth::False,
             condition::NOT_ASKED,
-            "spec.networkIsolation is None: the copies can reach whatever the pods of this cluster can".to_owned(),
+            "spec.networkIsolation is None: the test VMs can reach everything that pods on this cluster can.".to_owned(),
         ),
         (true, true) => (
             Truth::True,
             "OVNKubernetes",
-            format!("every node of cluster {} is served by OVN-Kubernetes, which enforces NetworkPolicies", ctx.target),
+            format!(
+                "Every node on {} uses OVN-Kubernetes, which enforces NetworkPolicies.",
+                ctx.target
+            ),
         ),
         (true, false) => (
             Truth::False,
             condition::CNI_NOT_SUPPORTED,
-            format!("not every node of cluster {} is served by OVN-Kubernetes, so it is not shown that NetworkPolicies are enforced", ctx.target),
+            format!(
+                "Not every node on {} uses OVN-Kubernetes, so NetworkPolicies may not be enforced.",
+                ctx.target
+            ),
         ),
     };
     decision.status.isolation = Some(if truth == Truth::True {

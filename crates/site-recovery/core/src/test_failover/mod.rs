@@ -1,6 +1,6 @@
-//! How a test failover works.
+//! The test failover state machine.
 //!
-//! A TestFailover starts copies of a group's VMs on the standby side and leaves production alone (S1). Nothing of
+//! A TestFailover starts copies of a group's VMs on the standby side and leaves production alone. Nothing of
 //! the group is written; what the test makes carries the label `test-failover` and goes with it.
 //!
 //! | phase | what it does | it is left when |
@@ -32,10 +32,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::words::{self, Wait, moment};
-use farshore_common::{Note, Seen};
+use farshore_common::{Cause, Note, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::test as condition;
-use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, finalizers};
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
@@ -50,6 +49,7 @@ pub use preflight::target;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::message;
 use crate::needs::Need;
 
 /// How often a test that moves looks again; nothing wakes it.
@@ -100,7 +100,7 @@ pub struct Target {
 
 impl Target {
     /// A cluster of which nothing is known.
-    pub fn unknown(why: impl Into<farshore_common::Cause>) -> Self {
+    pub fn unknown(why: impl Into<Cause>) -> Self {
         let why = &why.into();
         Self {
             made: Seen::Unknown(why.into()),
@@ -113,7 +113,7 @@ impl Target {
         }
     }
 
-    fn unknown_cause(&self) -> Option<&farshore_common::Cause> {
+    fn unknown_cause(&self) -> Option<&Cause> {
         let parts = [
             self.made.unknown(),
             self.resources.unknown(),
@@ -218,16 +218,11 @@ pub(crate) struct TestContext<'a> {
 
 impl TestContext<'_> {
     pub fn name(&self) -> &str {
-        self.seen.test.metadata.name.as_deref().unwrap_or_default()
+        meta::name(&self.seen.test.metadata)
     }
 
     pub fn hub_namespace(&self) -> &str {
-        self.seen
-            .test
-            .metadata
-            .namespace
-            .as_deref()
-            .unwrap_or_default()
+        meta::namespace(&self.seen.test.metadata)
     }
 
     pub fn uid(&self) -> &str {
@@ -235,8 +230,7 @@ impl TestContext<'_> {
     }
 
     fn has_finalizer(&self) -> bool {
-        let all = self.seen.test.metadata.finalizers.iter().flatten();
-        all.into_iter().any(|f| f == finalizers::TEST_CLEANUP)
+        crate::has_finalizer(&self.seen.test.metadata, finalizers::TEST_CLEANUP)
     }
 
     /// Since when the test goes on.
@@ -248,8 +242,14 @@ impl TestContext<'_> {
             .map_or(self.now, |t| t.0)
     }
 
-    /// Nothing is known of the target, as this says.
-    fn unknown_cause(&self) -> Option<&farshore_common::Cause> {
+    /// The problem of a target that could not be read.
+    fn unreachable(&self, fact: &str, why: &Cause) -> Problem {
+        let zone = self.hub_namespace().strip_prefix(ZONE_NAMESPACE_PREFIX);
+        crate::zone::access::unreachable(zone.unwrap_or("ZONE"), &self.target, why).problem(fact)
+    }
+
+    /// Why nothing is known of the target.
+    fn unknown_cause(&self) -> Option<&Cause> {
         self.seen.target.unknown_cause()
     }
 }
@@ -297,17 +297,17 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         }
         decision.steps.push(Step::AddFinalizer);
         decision.requeue = Some(Duration::ZERO);
-        return told(&ctx, decision, phase);
+        return note_phase(&ctx, decision, phase);
     }
     if phase == TestPhase::CleaningUp {
         clean_up::decide(&ctx, &mut decision);
-        return told(&ctx, decision, phase);
+        return note_phase(&ctx, decision, phase);
     }
     match ended(&ctx, &decision.status, chosen.err()) {
         Some(end) => conclude(&ctx, &mut decision, end),
         None => go_on(&ctx, &mut decision),
     }
-    told(&ctx, decision, phase)
+    note_phase(&ctx, decision, phase)
 }
 
 /// Why the test is over, if it is: `Ok` when it did what was asked.
@@ -322,11 +322,11 @@ fn ended(
         "it was deleted".to_owned()
     } else if test.spec.cleanup {
         "spec.cleanup was set".into()
-    } else if let Some(at) = expiry {
-        format!("its time, spec.ttlSeconds, was over at {}", moment(at.0))
+    } else if expiry.is_some() {
+        "spec.ttlSeconds expired".into()
     } else if let Some(failover) = preflight::failover_that_runs(ctx) {
         let message = format!(
-            "FailoverRequest {}/{failover} moves the group: the test gives way, and its copies are removed",
+            "The test was ended and its VMs are being removed: FailoverRequest {}/{failover} is failing over the group.",
             ctx.hub_namespace()
         );
         return Some(Err(Failure::new(condition::FAILOVER_STARTED, message)));
@@ -344,10 +344,8 @@ fn ended(
     match (waits, said(condition::STARTED)) {
         (None, Some(_)) => Some(Ok(asked)),
         (waits, _) => {
-            let at = waits.map_or(String::new(), |c| {
-                format!(". It had come to this: {}", c.message)
-            });
-            let message = format!("the test ended before every copy had run, because {asked}{at}");
+            let at = waits.map_or(String::new(), |c| format!(" Last status: {}", c.message));
+            let message = format!("The test ended before every test VM had started: {asked}.{at}");
             Some(Err(Failure::new(condition::ENDED_EARLY, message)))
         }
     }
@@ -366,7 +364,7 @@ fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Fail
         Ok(why) => {
             decision.notes.push(Note::normal(
                 "TestEnded",
-                format!("the test is cleaned up: {why}"),
+                format!("Cleaning up the test: {why}."),
             ));
         }
         Err(failure) => {
@@ -400,9 +398,13 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
     ));
     if let Some(why) = ctx.unknown_cause() {
         // What is not known of the cluster is not taken for bad news of the copies.
-        let why = words::unavailable(&ctx.target, why);
         decision.requeue = Some(STANDING);
-        return wait(ctx, decision, why);
+        let problem = ctx.unreachable("The test is waiting", why);
+        return wait(
+            ctx,
+            decision,
+            message::with_last_error(problem, ctx.seen.trouble.as_ref()).into(),
+        );
     }
     isolation::report(ctx, decision);
     let mut phase = TestPhase::Pending;
@@ -421,9 +423,24 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
                 decision.status.phase = Some(phase);
                 decision.steps.extend(steps);
                 decision.requeue = Some(MOVING);
-                if phase != TestPhase::Verifying {
-                    wait(ctx, decision, why);
-                }
+                let line = match phase {
+                    TestPhase::Pending => "Checking the replicas",
+                    TestPhase::Snapshotting => "Taking snapshots",
+                    TestPhase::Provisioning => "Creating the test VMs",
+                    TestPhase::Starting => "Starting the test VMs",
+                    _ => return,
+                };
+                let step = Problem::new(format!("{line} on {}", ctx.target), why).run(format!(
+                    "kubectl --context {} -n {} get vm,pvc,volumesnapshot",
+                    ctx.target, ctx.namespace
+                ));
+                let message = message::progress(
+                    step,
+                    ctx.seen.trouble.as_ref(),
+                    ctx.since(decision),
+                    ctx.now,
+                );
+                wait(ctx, decision, message);
                 return;
             }
             Next::Fail(failure) => return conclude(ctx, decision, Err(failure)),
@@ -443,50 +460,26 @@ fn after(phase: TestPhase) -> TestPhase {
     }
 }
 
-/// Says what keeps the copies from running, unless they did: that stays true.
-fn wait(ctx: &TestContext, decision: &mut Decision, why: String) {
-    if conditions::is_true(&decision.status.conditions, condition::STARTED) {
-        return;
+/// Reports what the test VMs wait for, unless they have started: that stays true.
+fn wait(ctx: &TestContext, decision: &mut Decision, message: String) {
+    if !conditions::is_true(&decision.status.conditions, condition::STARTED) {
+        set(
+            ctx,
+            decision,
+            condition::STARTED,
+            Truth::False,
+            condition::IN_PROGRESS,
+            &message,
+        );
     }
-    let until = decision
-        .status
-        .expiry_time
-        .as_ref()
-        .map_or(ctx.now, |t| t.0);
-    let trouble = words::trouble(ctx.seen.trouble.as_ref());
-    let next = format!(
-        "It goes on as soon as that is over, and is cleaned up at {} in any case",
-        moment(until)
-    );
-    let told = Wait {
-        what: format!(
-            "The copies of ProtectionGroup {} do not all run on cluster {}",
-            ctx.seen.test.spec.protection_group_ref.name, ctx.target
-        ),
-        by: format!("{why}{trouble}"),
-        since: None,
-        next: &next,
-        command: format!(
-            "kubectl --context {} -n {} get vm,pvc,volumesnapshot",
-            ctx.target, ctx.namespace
-        ),
-    };
-    set(
-        ctx,
-        decision,
-        condition::STARTED,
-        Truth::False,
-        condition::IN_PROGRESS,
-        &told.to_string(),
-    );
 }
 
 /// Notes a new phase.
-fn told(ctx: &TestContext, mut decision: Decision, before: TestPhase) -> Decision {
+fn note_phase(ctx: &TestContext, mut decision: Decision, before: TestPhase) -> Decision {
     let phase = decision.status.phase.unwrap_or(before);
     if phase != before {
         let message = format!(
-            "phase {before} → {phase} (cluster {}, namespace {})",
+            "{before} → {phase} (cluster {}, namespace {}).",
             ctx.target, ctx.namespace
         );
         decision.notes.push(Note::normal(phase.as_str(), message));

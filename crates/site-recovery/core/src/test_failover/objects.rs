@@ -1,4 +1,4 @@
-//! What a test has made on its cluster, found by its label.
+//! The objects that a test has created on its cluster, found by their label.
 
 use farshore_common::kind::{Kind, kind};
 use farshore_site_recovery_api::meta::labels;

@@ -1,7 +1,7 @@
-//! What a test is about, and whether it can be carried out at all.
+//! What a test covers, and whether it can run at all.
 
 use farshore_common::Seen;
-use farshore_common::words::{self, moment};
+use farshore_common::words::{self};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
@@ -43,7 +43,7 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
     let named = &spec.protection_group_ref.name;
     let Some(group) = &seen.group else {
         let message = format!(
-            "ProtectionGroup {}/{named} does not exist; name one that does in a new TestFailover",
+            "ProtectionGroup {}/{named} does not exist. Create a new TestFailover for an existing group.",
             ctx.hub_namespace()
         );
         return Err(Failure::new(condition::GROUP_NOT_FOUND, message));
@@ -61,7 +61,7 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
     }
     if !clusters.contains(&ctx.target.as_str()) {
         let message = format!(
-            "cluster {:?} is not in the zone, which has {}",
+            "Cluster {:?} is not in the zone, which has {}.",
             ctx.target,
             clusters.join(" and ")
         );
@@ -76,7 +76,7 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
             .collect();
         if !unknown.is_empty() {
             let message = format!(
-                "spec.vmNames has {}, which ProtectionGroup {named} does not protect",
+                "spec.vmNames lists {}, which ProtectionGroup {named} does not protect.",
                 words::list(&unknown)
             );
             return Err(Failure::new(condition::VM_NOT_FOUND, message));
@@ -90,7 +90,7 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
         .is_some_and(|s| s.target_cluster.is_some());
     if !begun && active(seen) == Some(ctx.target.as_str()) {
         let message = format!(
-            "ProtectionGroup {named} runs on cluster {}; a test runs on the standby side, so leave spec.targetCluster out",
+            "ProtectionGroup {named} is running on {}, and a test runs on the standby cluster. Omit spec.targetCluster.",
             ctx.target
         );
         return Err(Failure::new(condition::ALREADY_ACTIVE, message));
@@ -127,8 +127,8 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
     };
     if ctx.now >= since + SNAPSHOT_LIMIT {
         let message = format!(
-            "since {} the standby could not be snapshotted: {waits}",
-            moment(since)
+            "Timed out after {} s waiting to take snapshots: {waits}.",
+            SNAPSHOT_LIMIT.as_secs()
         );
         return Next::Fail(Failure::new(condition::SNAPSHOT_TIMEOUT, message));
     }
@@ -147,7 +147,7 @@ fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
         && !isolation::is_enforced(ctx)
     {
         let message = format!(
-            "the network of cluster {} is not shown to enforce NetworkPolicies (OVN-Kubernetes is what is known to), so copies could reach production: nothing is started. Set spec.networkIsolation to None in a new TestFailover to start them all the same, or spec.startVMs to false to have their disks alone",
+            "The test VMs could reach production, so nothing was started: the network of {} is not known to enforce NetworkPolicies (OVN-Kubernetes is). To start them without isolation, set spec.networkIsolation to None in a new TestFailover. To create only their disks, set spec.startVMs to false.",
             ctx.target
         );
         return Err(NotReady::Never(Failure::new(
@@ -157,7 +157,7 @@ fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
     }
     let Seen::Present(resources) = &ctx.seen.target.resources else {
         return Err(NotReady::NotYet(format!(
-            "cluster {} shows no DRBDResources",
+            "cluster {} has no DRBDResources",
             ctx.target
         )));
     };
@@ -172,7 +172,7 @@ fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
         for volume in &resource.spec.volumes {
             if snapshots::class(ctx, &volume.storage_class).is_none() {
                 let message = format!(
-                    "no VolumeSnapshotClass on cluster {} is for the driver of StorageClass {} (volume {} of VM {vm}); install one: kubectl --context {} get volumesnapshotclass",
+                    "Cannot take snapshots on {}: there is no VolumeSnapshotClass for the driver of StorageClass {} (volume {} of VM {vm}). Install one. Run: kubectl --context {} get volumesnapshotclass",
                     ctx.target, volume.storage_class, volume.name, ctx.target
                 );
                 return Err(NotReady::Never(Failure::new(

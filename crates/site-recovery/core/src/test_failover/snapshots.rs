@@ -6,9 +6,9 @@
 //! (`DRBDResource.spec.heldUntil`), the snapshots are cut, and it goes on. The VM does not wait for that; what it
 //! writes meanwhile is copied after. The hold ends by itself, whoever dies.
 
-use farshore_common::Seen;
 use farshore_common::conditions::whole_second;
-use farshore_common::words::{self, moment};
+use farshore_common::words::{self};
+use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::test_failover::TestFailoverStatus;
@@ -26,7 +26,7 @@ const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
 
 /// Name of the snapshot of a volume; what is made of it has the same.
 pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
-    let resource = resource.metadata.name.as_deref().unwrap_or_default();
+    let resource = meta::name(&resource.metadata);
     format!(
         "test-{}-{}-{}",
         names::test_mark(ctx.uid()),
@@ -131,8 +131,8 @@ pub(super) fn take(ctx: &TestContext, decision: &mut Decision) -> Next {
     let since = ctx.since(decision);
     if ctx.now >= since + SNAPSHOT_LIMIT + SNAPSHOT_LIMIT {
         let message = format!(
-            "the test began at {}, and not every disk has a snapshot: {}",
-            moment(since),
+            "Timed out after {} s waiting for the snapshots: {}.",
+            2 * SNAPSHOT_LIMIT.as_secs(),
             words::list(&waits)
         );
         return Next::Fail(Failure::new(condition::SNAPSHOT_TIMEOUT, message));
@@ -147,7 +147,7 @@ fn of_vm(
     resource: &DRBDResource,
 ) -> Result<Vec<String>, (String, Vec<Step>)> {
     let Seen::Present(made) = &ctx.seen.target.made else {
-        return Err(("what the test has made is not known".into(), vec![]));
+        return Err(("the objects of the test cannot be read".into(), vec![]));
     };
     let names: Vec<(String, &DRBDVolumeSpec)> = resource
         .spec
@@ -171,7 +171,7 @@ fn of_vm(
             .collect();
         return Err((
             format!(
-                "the hold of VM {vm} was over before its snapshots were cut, and is begun again"
+                "the replication hold of VM {vm} expired before its snapshots were taken; retrying"
             ),
             drop,
         ));
@@ -182,10 +182,7 @@ fn of_vm(
             None => vec![hold(resource, Some(Time(whole_second(ctx.now) + HOLD)))],
         };
         return Err((
-            format!(
-                "replication to the disks of VM {vm} on cluster {} is to be held for a moment",
-                ctx.target
-            ),
+            format!("replication of VM {vm} to {} is not held yet", ctx.target),
             due,
         ));
     }
@@ -195,7 +192,10 @@ fn of_vm(
         .map(|(n, volume)| Step::Create(snapshot(ctx, vm, n, volume)))
         .collect();
     if !missing.is_empty() {
-        return Err((format!("the snapshots of VM {vm} are being made"), missing));
+        return Err((
+            format!("the snapshots of VM {vm} are not created yet"),
+            missing,
+        ));
     }
     let uncut = found.iter().find(|s| {
         s["metadata"]["deletionTimestamp"].is_string() || text(s, "/status/creationTime").is_empty()
@@ -206,7 +206,7 @@ fn of_vm(
             error => format!(" ({error})"),
         };
         return Err((
-            format!("{} is not cut yet{error}", objects::title(uncut)),
+            format!("{} is not taken yet{error}", objects::title(uncut)),
             vec![],
         ));
     }

@@ -1,4 +1,4 @@
-//! The copies: a namespace, disks from the snapshots, and VMs like the standby's.
+//! The test VMs: a namespace, disks from the snapshots, and VMs like the standby's.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +54,10 @@ pub(super) fn make(ctx: &TestContext, _decision: &mut Decision) -> Next {
         ctx.seen.target.resources.present(),
         ctx.seen.target.vms.present(),
     ) else {
-        return Next::Wait(format!("cluster {} was not seen whole", ctx.target), vec![]);
+        return Next::Wait(
+            format!("cluster {} could not be read completely", ctx.target),
+            vec![],
+        );
     };
     let mut wanted = vec![json!({
         "apiVersion": NAMESPACE.api_version, "kind": NAMESPACE.kind,
@@ -87,7 +90,7 @@ pub(super) fn make(ctx: &TestContext, _decision: &mut Decision) -> Next {
         _ => None,
     });
     Next::Wait(
-        format!("{} are being made", words::list(&what.collect::<Vec<_>>())),
+        format!("{} not created yet", words::list(&what.collect::<Vec<_>>())),
         missing,
     )
 }
@@ -254,12 +257,12 @@ pub(super) fn started(ctx: &TestContext, decision: &mut Decision) -> Next {
         return Next::Done;
     }
     let vms = match ctx.vms.len() {
-        1 => "1 copy was".to_owned(),
-        n => format!("{n} copies were"),
+        1 => "1 test VM was".to_owned(),
+        n => format!("{n} test VMs were"),
     };
     if !ctx.seen.test.spec.start_vms {
         let message = format!(
-            "{vms} made in namespace {} and not started, as spec.startVMs asks",
+            "{vms} created in namespace {} and not started, because spec.startVMs is false.",
             ctx.namespace
         );
         set(
@@ -276,7 +279,7 @@ pub(super) fn started(ctx: &TestContext, decision: &mut Decision) -> Next {
         return Next::Wait(words::list(&waits), vec![]);
     }
     let message = format!(
-        "{vms} seen to run in namespace {} on cluster {}",
+        "{vms} started in namespace {} on {}.",
         ctx.namespace, ctx.target
     );
     set(

@@ -1,4 +1,4 @@
-//! Jobs that look whether the copies are any good. They run beside them, one after the other.
+//! Jobs that verify the test VMs. They run in the test namespace, one after the other.
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::words;
@@ -43,33 +43,33 @@ pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
             return running(
                 ctx,
                 decision,
-                format!("hook {} is begun", hook.name),
+                format!("Starting hook {}.", hook.name),
                 vec![Step::Create(job)],
             );
         };
         let ended = serde_json::from_value(job.clone()).ok().and_then(|job| {
             let late = hooks::deadline(&job).is_some_and(|at| at <= ctx.now);
             let in_time =
-                || late.then(|| Err(format!("it did not end within {} s", hook.timeout_seconds)));
+                || late.then(|| Err(format!("timed out after {} s", hook.timeout_seconds)));
             hooks::outcome(&job).or_else(in_time)
         });
         match ended {
             Some(Ok(())) => {}
             Some(Err(why)) => {
-                failed.push(format!("hook {}: {} failed: {why}", hook.name, title(job)))
+                failed.push(format!("Hook {}: {} failed: {why}", hook.name, title(job)))
             }
             None => {
                 return running(
                     ctx,
                     decision,
-                    format!("{} runs for hook {}", title(job), hook.name),
+                    format!("{} is running for hook {}.", title(job), hook.name),
                     vec![],
                 );
             }
         }
     }
     if failed.is_empty() {
-        let message = format!("{} succeeded", words::count(all.len(), "Job"));
+        let message = format!("{} succeeded.", words::count(all.len(), "Job"));
         set(
             ctx,
             decision,

@@ -1,14 +1,15 @@
-//! Tells a kubeconfig that does not work from a site that may be lost, by what the zone controller found.
+//! Distinguishes a broken kubeconfig from a site that may be lost, by the zone controller's probes.
 
 use farshore_common::conditions::{self, CERTIFICATE_INVALID};
-use farshore_common::words;
+use farshore_common::{Cause, CauseKind, words};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone::{
-    AUTHENTICATION_FAILED, KUBECONFIG_INVALID, KUBECONFIG_SECRET_NOT_FOUND,
+    AUTHENTICATION_FAILED, CLUSTER_UNREACHABLE, KUBECONFIG_INVALID, KUBECONFIG_SECRET_NOT_FOUND,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::Fault;
+use crate::remedy;
 
 /// With a cluster's name appended, the type of a condition that is False while that cluster fails a probe, and absent
 /// otherwise. Ready has the reason of one cluster only.
@@ -23,18 +24,19 @@ fn failed_probe<'a>(zone: &'a ProtectionZone, cluster: &str) -> Option<&'a Condi
 pub fn kubeconfig_fault(zone: &ProtectionZone, cluster: &str) -> Option<Fault> {
     let failed = failed_probe(zone, cluster)?;
     let name = zone.metadata.name.as_deref().unwrap_or("ZONE");
-    let command = match failed.reason.as_str() {
-        CERTIFICATE_INVALID => store_ca(name, cluster),
+    match failed.reason.as_str() {
+        CERTIFICATE_INVALID => Some(invalid_certificate(name, cluster, &failed.message)),
         KUBECONFIG_INVALID | KUBECONFIG_SECRET_NOT_FOUND => {
-            format!("tsrctl zone-credential inspect --zone {name} --cluster {cluster}")
+            let command =
+                format!("tsrctl zone-credential inspect --zone {name} --cluster {cluster}");
+            Some(Fault::new(
+                &failed.reason,
+                Cause::new(CauseKind::Kubeconfig, &failed.message),
+                command,
+            ))
         }
-        _ => return None,
-    };
-    Some(Fault {
-        reason: failed.reason.clone(),
-        by: failed.message.clone(),
-        command,
-    })
+        _ => None,
+    }
 }
 
 /// Whether a cluster has a [`kubeconfig_fault`], and no other is unreachable.
@@ -60,25 +62,37 @@ pub fn accepts(zone: &ProtectionZone, cluster: &str, version: &str) -> bool {
         && failed_probe(zone, cluster).is_none_or(|c| c.reason != AUTHENTICATION_FAILED)
 }
 
-/// Why nothing is known of a cluster whose request failed with `why`, as a clause, and the next command.
-pub fn describe(
-    zone: &ProtectionZone,
-    cluster: &str,
-    why: &farshore_common::Cause,
-) -> (String, String) {
-    let name = zone.metadata.name.as_deref().unwrap_or("ZONE");
-    match kubeconfig_fault(zone, cluster).filter(Fault::is_certificate) {
-        Some(fault) => (fault.by, fault.command),
-        None => (
-            words::unavailable(cluster, why),
-            crate::remedy::for_cluster(name, cluster, why),
-        ),
-    }
+/// The fault of a cluster whose request failed with this cause.
+pub fn unreadable(zone: &ProtectionZone, cluster: &str, why: &Cause) -> Fault {
+    let certificate = kubeconfig_fault(zone, cluster).filter(Fault::is_certificate);
+    certificate.unwrap_or_else(|| {
+        unreachable(
+            zone.metadata.name.as_deref().unwrap_or("ZONE"),
+            cluster,
+            why,
+        )
+    })
 }
 
-/// The way out of a CA that no longer fits.
-pub(super) fn store_ca(zone: &str, cluster: &str) -> String {
-    format!(
-        "If the cluster's CA has changed, store it as an administrator of that cluster with: tsrctl zone-credential rotate --zone {zone} --cluster {cluster} --source-context {cluster}"
+/// As [`unreadable`], where only the zone's name is known.
+pub fn unreachable(zone: &str, cluster: &str, why: &Cause) -> Fault {
+    let mut cause = Cause::new(why.kind, words::unavailable(cluster, why));
+    cause.object.clone_from(&why.object);
+    Fault::new(
+        CLUSTER_UNREACHABLE,
+        cause,
+        remedy::for_cluster(zone, cluster, why),
+    )
+}
+
+/// The fault of a cluster whose TLS handshake fails.
+pub(super) fn invalid_certificate(zone: &str, cluster: &str, cause: &str) -> Fault {
+    Fault::new(
+        CERTIFICATE_INVALID,
+        Cause::new(CauseKind::InvalidCertificate, cause),
+        remedy::renew_credential(zone, cluster),
+    )
+    .advise(
+        "If the cluster's CA has changed, store the new one as an administrator of that cluster",
     )
 }

@@ -1,5 +1,5 @@
 //! The serving certificate of a stack's admission webhooks: when one is issued, and in which steps it is
-//! replaced without a request that fails (S1).
+//! replaced without a request that fails.
 //!
 //! Each certificate is signed by an authority of its own, whose key is thrown away with the signature.
 //! Nobody can ever issue another one under it, and nothing but a renewal needs to be protected. So a
@@ -36,7 +36,7 @@ use super::Site;
 #[cfg(test)]
 mod tests;
 
-/// Secret of the serving certificate, in the namespace of its stack (S1).
+/// Secret of the serving certificate, in the namespace of its stack.
 pub const SECRET: &str = "webhook-server-cert";
 /// ValidatingWebhookConfiguration of the manager, before the name of its zone.
 pub const MANAGER_CONFIGURATION: &str = "site-recovery-manager";
@@ -48,7 +48,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 pub const LIFE: Duration = DAY.saturating_mul(365);
 /// How long an authority is good. It only ever vouches for one certificate, so this is never what ends.
 pub const AUTHORITY_LIFE: Duration = DAY.saturating_mul(3650);
-/// A certificate that has less than this left is renewed (S1).
+/// A certificate that has less than this left is renewed.
 pub const RENEWAL: Duration = DAY.saturating_mul(30);
 /// How far the validity of a new pair reaches back, for API servers whose clock is behind.
 pub const BACKDATED: Duration = Duration::from_secs(60 * 60);
@@ -274,22 +274,25 @@ fn flaw(leaf: Option<&Leaf>, service: &Service, now: Timestamp) -> Option<Flaw> 
         Some(Flaw { fatal: true, why })
     };
     let Some(leaf) = leaf else {
-        return fatal("its certificate cannot be read");
+        return fatal("the certificate cannot be read");
     };
     if !leaf.key_fits {
-        return fatal("its key is not that of its certificate");
+        return fatal("the key does not match the certificate");
     }
     if leaf.authority.is_none() {
-        return fatal("its certificate is not signed by an authority of its bundle");
+        return fatal("the certificate is not signed by a CA of the bundle");
     }
     if leaf.from > now {
         return fatal(&format!(
-            "its certificate is not good before {}",
+            "the certificate is not valid before {}",
             moment(leaf.from)
         ));
     }
     if leaf.until <= now {
-        return fatal(&format!("its certificate ended at {}", moment(leaf.until)));
+        return fatal(&format!(
+            "the certificate expired at {}",
+            moment(leaf.until)
+        ));
     }
     let lacking = service
         .names()
@@ -300,13 +303,13 @@ fn flaw(leaf: Option<&Leaf>, service: &Service, now: Timestamp) -> Option<Flaw> 
         let host = service.host();
         let fatal = lacking.contains(&host);
         let name = if fatal { &host } else { first };
-        let why = format!("its certificate is not for {name}");
+        let why = format!("the certificate is not valid for {name}");
         return Some(Flaw { fatal, why });
     }
     (leaf.until < after(now, RENEWAL)).then(|| Flaw {
         fatal: false,
         why: format!(
-            "its certificate ends at {}, in less than {} days",
+            "the certificate expires at {}, in less than {} days",
             moment(leaf.until),
             RENEWAL.as_secs() / DAY.as_secs()
         ),

@@ -1,4 +1,4 @@
-//! Provisioning of a ProtectionZone (S1): probe both clusters, claim them, install what runs on
+//! Provisioning of a ProtectionZone: probe both clusters, claim them, install what runs on
 //! them, and only then call them validated.
 //!
 //! A zone's status tells what this very cycle did, so the decision comes in two halves: [`plan()`]
@@ -20,9 +20,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use conclude::{Conclusion, conclude};
+use farshore_common::{Cause, CauseKind, Problem, meta};
 use farshore_site_recovery_api::conditions::zone as conditions;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::zone::ZonePhase;
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -49,11 +49,7 @@ pub fn backoff(failing_for: Duration) -> Duration {
 /// How many VMs these requests protect, or have protected until a trouble that is told: one that failed or
 /// is still being copied for the first time protects nothing.
 pub fn protected_vms(requests: &[ProtectionRequest]) -> usize {
-    use ProtectionPhase::{Degraded, FailingOver, Protected};
-    let phase = |r: &&ProtectionRequest| r.status.as_ref().and_then(|s| s.phase);
-    let all = requests.iter();
-    all.filter(|r| matches!(phase(r), Some(Protected | Degraded | FailingOver)))
-        .count()
+    requests.iter().filter(|r| crate::is_replicated(r)).count()
 }
 
 /// Where something of the zone runs.
@@ -86,7 +82,7 @@ impl Site {
 }
 
 /// Whose the exclusivity claim on a workload cluster is: two annotations on the product's
-/// namespace there (S1).
+/// namespace there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Claim {
@@ -134,18 +130,52 @@ pub fn claim(
     }
 }
 
-/// What is wrong with a cluster or with the zone.
+/// What is wrong with a cluster or with the zone: a [`Problem`] without its fact, which depends on who suffers from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
     /// Reason of the condition.
     pub reason: String,
-    /// What is the matter, as a clause: by which object the zone is blocked.
-    pub by: String,
-    /// What the reader can do: a command.
+    /// Why.
+    pub cause: Cause,
+    /// What to know before running the command; may be empty.
+    pub advice: String,
+    /// What to run next.
     pub command: String,
 }
 
 impl Fault {
+    /// A fault without advice.
+    pub fn new(reason: &str, cause: impl Into<Cause>, command: String) -> Self {
+        Self {
+            reason: reason.into(),
+            cause: cause.into(),
+            advice: String::new(),
+            command,
+        }
+    }
+
+    /// Sets the advice.
+    #[must_use]
+    pub fn advise(self, advice: impl Into<String>) -> Self {
+        Self {
+            advice: advice.into(),
+            ..self
+        }
+    }
+
+    /// The problem that it causes.
+    pub fn problem(&self, fact: impl Into<String>) -> Problem {
+        Problem::new(fact, &self.cause)
+            .advise(&self.advice)
+            .run(&self.command)
+    }
+
+    /// Whether the site may be lost. One that rejects a credential or a certificate is not.
+    pub fn may_be_lost_site(&self) -> bool {
+        self.reason == conditions::CLUSTER_UNREACHABLE
+            && matches!(self.cause.kind, CauseKind::Unreachable | CauseKind::Other)
+    }
+
     /// Whether nothing is known of the cluster, as opposed to knowing that it is not usable. A rejected certificate
     /// counts as unknown: it may be that of a load balancer in front of a lost site, and must not block the failover.
     pub fn is_unknown(&self) -> bool {
@@ -195,11 +225,11 @@ pub struct Observed {
 
 impl Observed {
     pub(crate) fn name(&self) -> &str {
-        self.zone.metadata.name.as_deref().unwrap_or_default()
+        meta::name(&self.zone.metadata)
     }
 
     pub(crate) fn namespace(&self) -> &str {
-        self.zone.metadata.namespace.as_deref().unwrap_or_default()
+        meta::namespace(&self.zone.metadata)
     }
 
     /// Whether stacks of this zone may be running: from here on it is degraded, not failed, by
@@ -231,7 +261,7 @@ impl Observed {
         namespace_fault(self.namespace(), self.name()).or_else(|| self.same_cluster())
     }
 
-    /// The command that gives a cluster another kubeconfig, with what it does.
+    /// The command that gives a cluster another kubeconfig.
     fn new_kubeconfig_command(&self, cluster: &str) -> String {
         let mut all = self.zone.spec.clusters.iter();
         let secret = all
@@ -243,7 +273,7 @@ impl Observed {
             farshore_common::text::shell(key),
         );
         format!(
-            "Put the kubeconfig of another cluster into its Secret with: kubectl -n {} create secret generic {name} --from-file={key}=<file> --dry-run=client -o yaml | kubectl apply -f -",
+            "kubectl -n {} create secret generic {name} --from-file={key}=<file> --dry-run=client -o yaml | kubectl apply -f -",
             self.namespace()
         )
     }
@@ -253,14 +283,18 @@ impl Observed {
         for cluster in &self.clusters {
             let Some(uid) = &cluster.uid else { continue };
             if let Some((other, _)) = seen.iter().find(|(_, other)| other == uid) {
-                return Some(Fault {
-                    reason: conditions::SAME_CLUSTER.into(),
-                    by: format!(
-                        "cluster {} and {other} are the same cluster (its Namespace kube-system has the UID {uid})",
-                        cluster.name
-                    ),
-                    command: self.new_kubeconfig_command(&cluster.name),
-                });
+                let cause = format!(
+                    "cluster {} and {other} are the same cluster (kube-system UID {uid})",
+                    cluster.name
+                );
+                let fault = Fault::new(
+                    conditions::SAME_CLUSTER,
+                    cause,
+                    self.new_kubeconfig_command(&cluster.name),
+                );
+                return Some(
+                    fault.advise("Store the kubeconfig of a different cluster in its Secret"),
+                );
             }
             seen.push((format!("cluster {}", cluster.name), uid));
         }
@@ -268,18 +302,18 @@ impl Observed {
     }
 }
 
-/// A zone lives in a namespace that is named after it, `dr-<name>`, on the hub and on its clusters (S1).
+/// A zone lives in a namespace that is named after it, `dr-<name>`, on the hub and on its clusters.
 pub fn namespace_fault(namespace: &str, zone: &str) -> Option<Fault> {
     let own = names::zone_namespace(zone);
-    (namespace != own).then(|| Fault {
-        reason: conditions::NAMESPACE_NOT_USABLE.into(),
-        by: format!(
-            "a ProtectionZone must be created in a namespace named dr-<name>, here {own}, not in {namespace}"
-        ),
-        command: format!(
-            "Create a namespace for it, and the zone there, with: kubectl create namespace {own}"
-        ),
-    })
+    let cause = format!(
+        "a ProtectionZone must be created in a namespace named dr-<name>, here {own}, not in {namespace}"
+    );
+    let fault = Fault::new(
+        conditions::NAMESPACE_NOT_USABLE,
+        cause,
+        format!("kubectl create namespace {own}"),
+    );
+    (namespace != own).then(|| fault.advise("Create that namespace, then the zone in it"))
 }
 
 /// The command that frees a cluster from a claim whose owner is gone for good.

@@ -1,11 +1,13 @@
-//! The probes of a workload cluster, in order; each is only made when the one before passed (S1).
+//! The probes of a workload cluster, in order; each is only made when the one before passed.
 
-use farshore_common::{text, words};
+use farshore_common::{Cause, CauseKind, ObjectRef, text, words};
 use farshore_site_recovery_api::conditions::zone as reasons;
 use serde::{Deserialize, Serialize};
 
+use super::access;
 use super::permissions::Permission;
 use super::{Claim, Fault};
+use farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX;
 
 /// What the API server of a cluster answered to a question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,7 +141,7 @@ pub struct Facts {
     pub claim: Claim,
 }
 
-/// Judges the probes of a cluster: what it is, or the first that did not pass. `secret` is
+/// Probers the probes of a cluster: what it is, or the first that did not pass. `secret` is
 /// `namespace/name` of its kubeconfig.
 pub fn judge(
     cluster: &str,
@@ -147,7 +149,7 @@ pub fn judge(
     secret: &str,
     looked: &ProbeResults,
 ) -> Result<Facts, Fault> {
-    let judge = Judge {
+    let judge = Prober {
         cluster,
         namespace,
         secret,
@@ -163,13 +165,10 @@ pub fn judge(
     judge.permissions(judge.answer("SelfSubjectAccessReview", &looked.denied)?)?;
     let apis = judge.answer("discovery", &looked.apis)?;
     let Some(kubevirt) = apis.kubevirt.clone() else {
-        return Err(Fault {
-            reason: reasons::KUBEVIRT_NOT_INSTALLED.into(),
-            by: format!(
-                "cluster {cluster} does not serve VirtualMachines of kubevirt.io; only KubeVirt VMs can be protected"
-            ),
-            command: format!("kubectl --context {cluster} api-resources --api-group=kubevirt.io"),
-        });
+        let cause = format!("KubeVirt is not installed on cluster {cluster}");
+        let command = format!("kubectl --context {cluster} api-resources --api-group=kubevirt.io");
+        return Err(Fault::new(reasons::KUBEVIRT_NOT_INSTALLED, cause, command)
+            .advise("Only KubeVirt VMs can be protected"));
     };
     if apis.openshift {
         judge.scc(judge.answer("GET SecurityContextConstraints privileged", &looked.scc)?)?;
@@ -189,131 +188,113 @@ pub fn judge(
     })
 }
 
-/// The command that gives the ServiceAccount of the zone's kubeconfig all that it needs on a cluster.
-pub(crate) fn grant_command(cluster: &str) -> String {
-    format!(
-        "ServiceAccount site-recovery-access/site-recovery, whose token the kubeconfig must hold, gets what a zone needs with: kubectl --context {cluster} apply -f charts/zone-access.yaml"
-    )
-}
-
-struct Judge<'a> {
+struct Prober<'a> {
     cluster: &'a str,
     namespace: &'a str,
     secret: &'a str,
 }
 
-impl Judge<'_> {
+impl Prober<'_> {
+    fn secret_ref(&self) -> ObjectRef {
+        ObjectRef::new("Secret", self.namespace, self.secret)
+    }
+
     fn secret(&self, reason: &str, why: &str) -> Fault {
-        let Self {
-            cluster,
-            namespace,
-            secret,
-        } = self;
-        Fault {
-            reason: reason.into(),
-            by: format!("cluster {cluster}: {why}"),
-            command: format!("kubectl -n {namespace} get secret {}", text::shell(secret)),
-        }
+        let cause = Cause::new(
+            CauseKind::Kubeconfig,
+            format!("cluster {} has no usable kubeconfig ({why})", self.cluster),
+        );
+        let command = format!(
+            "kubectl -n {} get secret {}",
+            self.namespace,
+            text::shell(self.secret)
+        );
+        Fault::new(reason, cause.about(self.secret_ref()), command)
+    }
+
+    /// A fault that the permissions in `charts/zone-access.yaml` fix.
+    fn forbidden(&self, reason: &str, lack: String) -> Fault {
+        let (cluster, secret) = (self.cluster, self.secret_ref());
+        let cause = Cause::new(
+            CauseKind::Forbidden,
+            format!("on cluster {cluster}, the credential in {secret} {lack}"),
+        );
+        Fault::new(
+            reason,
+            cause.about(secret),
+            format!("kubectl --context {cluster} apply -f charts/zone-access.yaml"),
+        )
+        .advise("The kubeconfig must hold the token of ServiceAccount site-recovery-access/site-recovery, with the permissions of this manifest")
     }
 
     fn answer<'a, T>(&self, question: &str, answer: &'a Option<Answer<T>>) -> Result<&'a T, Fault> {
-        let Self {
-            cluster,
-            namespace,
-            secret,
-        } = self;
-        let zone = namespace
-            .strip_prefix(farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX)
+        let (cluster, secret) = (self.cluster, self.secret_ref());
+        let zone = self
+            .namespace
+            .strip_prefix(ZONE_NAMESPACE_PREFIX)
             .unwrap_or("ZONE");
-        let fault = |reason: &str, by: String, command: String| {
-            Err(Fault {
-                reason: reason.into(),
-                by,
-                command,
-            })
+        let unreachable = |why: String| {
+            access::unreachable(zone, cluster, &Cause::new(CauseKind::Unreachable, why))
         };
-        match answer {
-            Some(Answer::Given(value)) => Ok(value),
-            Some(Answer::Unauthorized) => fault(
-                reasons::AUTHENTICATION_FAILED,
-                format!(
-                    "the API server of cluster {cluster} does not accept the credential in Secret {namespace}/{secret} (401); it may have expired"
+        Err(match answer {
+            Some(Answer::Given(value)) => return Ok(value),
+            Some(Answer::Unauthorized) => {
+                let cause = Cause::new(
+                    CauseKind::Unauthorized,
+                    format!(
+                        "cluster {cluster} rejects the credential in {secret} (401); it may have expired"
+                    ),
+                );
+                Fault::new(
+                    reasons::AUTHENTICATION_FAILED,
+                    cause.about(secret),
+                    crate::remedy::renew_credential(zone, cluster),
+                )
+            }
+            Some(Answer::Untrusted(why)) => access::invalid_certificate(
+                zone,
+                cluster,
+                &format!(
+                    "cluster {cluster} responds, but the TLS certificate check with the kubeconfig in {secret} failed ({why})"
                 ),
-                crate::remedy::renew_credential(zone, cluster),
             ),
-            Some(Answer::Untrusted(why)) => fault(
-                farshore_common::conditions::CERTIFICATE_INVALID,
-                format!(
-                    "the API server of cluster {cluster} responds, but the TLS certificate check with the kubeconfig in Secret {namespace}/{secret} failed: {why}"
-                ),
-                super::access::store_ca(zone, cluster),
-            ),
-            Some(Answer::Refused(why)) => fault(
+            Some(Answer::Refused(why)) => self.forbidden(
                 reasons::INSUFFICIENT_PERMISSIONS,
-                format!(
-                    "cluster {cluster} refuses {question} to the credential in Secret {namespace}/{secret}: {why}"
-                ),
-                grant_command(cluster),
+                format!("is denied {question} ({why})"),
             ),
-            Some(Answer::Unreachable(why)) => fault(
-                reasons::CLUSTER_UNREACHABLE,
-                format!("the API server of cluster {cluster} does not answer {question}: {why}"),
-                format!("kubectl --context {cluster} get --raw /readyz"),
-            ),
-            None => fault(
-                reasons::CLUSTER_UNREACHABLE,
-                format!("cluster {cluster} was not asked: {question}"),
-                format!("kubectl --context {cluster} get --raw /readyz"),
-            ),
-        }
+            Some(Answer::Unreachable(why)) => unreachable(format!("{question}: {why}")),
+            None => unreachable(format!("{question} was not sent")),
+        })
     }
 
     fn permissions(&self, denied: &[Permission]) -> Result<(), Fault> {
         if denied.is_empty() {
             return Ok(());
         }
-        let Self {
-            cluster,
-            namespace,
-            secret,
-        } = self;
-        let names: Vec<String> = denied.iter().map(ToString::to_string).collect();
-        Err(Fault {
-            reason: reasons::INSUFFICIENT_PERMISSIONS.into(),
-            by: format!(
-                "the credential in Secret {namespace}/{secret} lacks {} on cluster {cluster}: {}",
-                words::count(denied.len(), "permission"),
-                words::list(&names)
-            ),
-            command: grant_command(cluster),
-        })
+        let lack = format!(
+            "lacks {} ({})",
+            words::count(denied.len(), "permission"),
+            words::list_by(denied, ToString::to_string)
+        );
+        Err(self.forbidden(reasons::INSUFFICIENT_PERMISSIONS, lack))
     }
 
     fn scc(&self, scc: &Scc) -> Result<(), Fault> {
-        let Self {
-            cluster,
-            namespace,
-            secret,
-        } = self;
-        let (by, command) = match (scc.exists, scc.usable) {
-            (true, true) => return Ok(()),
-            (false, _) => (
+        let (cluster, reason) = (self.cluster, reasons::SCC_PREREQUISITES_MISSING);
+        match (scc.exists, scc.usable) {
+            (true, true) => Ok(()),
+            (false, _) => Err(Fault::new(
+                reason,
                 format!(
-                    "cluster {cluster} is OpenShift and has no SecurityContextConstraints privileged, under which the node agents run"
+                    "OpenShift cluster {cluster} has no SecurityContextConstraints privileged, which the node agents need"
                 ),
                 format!("kubectl --context {cluster} get securitycontextconstraints"),
-            ),
-            (true, false) => (
-                format!(
-                    "cluster {cluster} is OpenShift and the credential in Secret {namespace}/{secret} may not use the SecurityContextConstraints privileged, so it cannot grant them to the node agents"
-                ),
-                grant_command(cluster),
-            ),
-        };
-        Err(Fault {
-            reason: reasons::SCC_PREREQUISITES_MISSING.into(),
-            by,
-            command,
-        })
+            )),
+            (true, false) => Err(self.forbidden(
+                reason,
+                "may not use the SecurityContextConstraints privileged, which the node agents need"
+                    .into(),
+            )),
+        }
     }
 }

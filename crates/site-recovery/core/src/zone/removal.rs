@@ -1,10 +1,10 @@
-//! A zone that is being deleted: what it installed goes, in reverse.
+//! Deletion of a zone: removes what it installed, in reverse order.
 
 use std::time::Duration;
 
-use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::{self, Wait};
+use farshore_common::words::{self};
+use farshore_common::{Note, meta};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::{annotations, finalizers};
@@ -70,55 +70,44 @@ pub struct Removal {
 /// Decides the next part of a removal. It waits while VMs are protected, and for clusters that do
 /// not answer: their claim would stay behind unnoticed.
 pub fn remove(leaving: &DeletedZone, now: Timestamp) -> Removal {
-    let zone = leaving.zone.metadata.name.as_deref().unwrap_or_default();
-    let namespace = leaving
-        .zone
-        .metadata
-        .namespace
-        .as_deref()
-        .unwrap_or_default();
+    let zone = meta::name(&leaving.zone.metadata);
+    let namespace = meta::namespace(&leaving.zone.metadata);
     let old = leaving.zone.status.clone().unwrap_or_default();
+    let requests = words::count(leaving.requests, "ProtectionRequest");
     let blocked = if leaving.requests > 0 && leaving.namespace_goes {
-        Some(Fault {
-            reason: "NamespaceTerminating".into(),
-            by: format!(
-                "Namespace {namespace} is being deleted, and its manager with it, so nobody unprotects the {} that zone {zone} still has",
-                words::count(leaving.requests, "ProtectionRequest")
-            ),
-            command: format!(
-                "Give each VM its own disks back by hand, which its annotation {} names; then let its request go with: kubectl -n {namespace} patch protectionrequest <name> --type=merge -p '{{\"metadata\":{{\"finalizers\":null}}}}'",
+        let cause = format!(
+            "Namespace {namespace} is being deleted with the zone manager, so {requests} cannot be unprotected"
+        );
+        let command = format!(
+            "kubectl -n {namespace} patch protectionrequest <name> --type=merge -p '{{\"metadata\":{{\"finalizers\":null}}}}'"
+        );
+        Some(
+            Fault::new("NamespaceTerminating", cause, command).advise(format!(
+                "First restore each VM's own disks manually; its annotation {} lists them. Then remove the finalizer of its request",
                 annotations::ORIGINAL_VOLUMES
-            ),
-        })
+            )),
+        )
     } else if leaving.requests > 0 {
-        Some(Fault {
-            reason: "ProtectionRequestsExist".into(),
-            by: format!(
-                "zone {zone} still has {}; unprotect them first",
-                words::count(leaving.requests, "ProtectionRequest")
-            ),
-            command: format!("kubectl -n {namespace} get protectionrequests"),
-        })
+        Some(Fault::new(
+            "ProtectionRequestsExist",
+            format!("zone {zone} still has {requests}; unprotect them first"),
+            format!("kubectl -n {namespace} get protectionrequests"),
+        ))
     } else if let Some((plural, n)) = leaving.unfinished.first() {
-        Some(Fault {
-            reason: "ObjectsExist".into(),
-            by: format!(
-                "zone {zone} still has {n} {plural} that its manager must finish; delete them first"
-            ),
-            command: format!("kubectl -n {namespace} get {plural}"),
-        })
+        Some(Fault::new(
+            "ObjectsExist",
+            format!("zone {zone} still has {n} unfinished {plural}; delete them first"),
+            format!("kubectl -n {namespace} get {plural}"),
+        ))
     } else {
-        leaving.clusters.iter().find_map(|cluster| {
-            let fault = cluster.claim.as_ref().err()?;
-            Some(Fault {
-                reason: fault.reason.clone(),
-                by: format!(
-                    "{}. Its stack and claim would stay behind; if it is gone for good, remove the finalizer {} from the ProtectionZone by hand",
-                    fault.by,
-                    finalizers::ZONE_CLEANUP
-                ),
-                command: fault.command.clone(),
-            })
+        let fault = leaving.clusters.iter().find_map(|c| c.claim.clone().err());
+        fault.map(|fault| {
+            let advice = format!(
+                "Its control plane and claim would be left behind. If the cluster is permanently lost, remove the finalizer {} from the ProtectionZone. {}",
+                finalizers::ZONE_CLEANUP,
+                fault.advice
+            );
+            fault.advise(advice.trim_end())
         })
     };
     match blocked {
@@ -167,30 +156,7 @@ fn wait(
     fault: &Fault,
     now: Timestamp,
 ) -> Removal {
-    let since = leaving
-        .zone
-        .metadata
-        .deletion_timestamp
-        .as_ref()
-        .map_or(now, |t| t.0);
-    let message = Wait {
-        what: format!(
-            "ProtectionZone {}/{} waits to be deleted since {}",
-            leaving
-                .zone
-                .metadata
-                .namespace
-                .as_deref()
-                .unwrap_or_default(),
-            leaving.zone.metadata.name.as_deref().unwrap_or_default(),
-            words::moment(since)
-        ),
-        by: fault.by.clone(),
-        since: None,
-        next: "It is looked at again every 10 s; everything keeps running until then",
-        command: fault.command.clone(),
-    }
-    .to_string();
+    let message = fault.problem("The zone cannot be deleted yet").to_string();
     let told =
         conditions::get(&old.conditions, types::READY).is_some_and(|c| c.reason == fault.reason);
     let mut status = deleting(leaving, old);

@@ -18,7 +18,7 @@ pub fn pending(live: &Value) -> Option<String> {
     if number("/status/observedGeneration").unwrap_or(0)
         < number("/metadata/generation").unwrap_or(1)
     {
-        return Some(format!("{name} has not been picked up yet"));
+        return Some(format!("{name} is not observed by its controller yet"));
     }
     let (wanted, current, ready) = match kind {
         "Deployment" => (
@@ -58,13 +58,13 @@ mod tests {
                 "Deployment",
                 json!({}),
                 json!({}),
-                Some("Deployment ns/x has not been picked up yet"),
+                Some("Deployment ns/x is not observed by its controller yet"),
             ),
             (
                 "Deployment",
                 json!({}),
                 json!({ "observedGeneration": 1 }),
-                Some("Deployment ns/x has not been picked up yet"),
+                Some("Deployment ns/x is not observed by its controller yet"),
             ),
             (
                 "Deployment",

@@ -289,7 +289,7 @@ fn a_workload_cluster_that_is_the_hub_is_told_as_that_before_anything_else() {
         ..Case::default()
     };
     let fault = observed(&hub).zone_fault().unwrap();
-    assert_eq!(fault.reason, "SameCluster", "{}", fault.by);
+    assert_eq!(fault.reason, "SameCluster", "{}", fault.cause);
 }
 
 #[test]
@@ -389,11 +389,11 @@ mod leaving {
     }
 
     fn unreachable() -> Fault {
-        Fault {
-            reason: conditions::CLUSTER_UNREACHABLE.into(),
-            by: "cluster west is silent".into(),
-            command: "kubectl".into(),
-        }
+        Fault::new(
+            conditions::CLUSTER_UNREACHABLE,
+            "cluster west is unreachable",
+            "kubectl".into(),
+        )
     }
 
     #[test]
@@ -460,12 +460,15 @@ mod leaving {
             ..world.clone()
         });
         assert_eq!(orphaned.reason, "NamespaceTerminating");
-        assert!(orphaned.message.contains("by hand"), "{orphaned:?}");
+        assert!(
+            orphaned.message.contains("own disks manually"),
+            "{orphaned:?}"
+        );
         let note = reason(&world);
         assert_eq!(note.reason, "ProtectionRequestsExist");
         assert_eq!(
             note.message,
-            "ProtectionZone dr-metro1/metro1 waits to be deleted since 2025-12-31T23:59:00Z: zone metro1 still has 2 ProtectionRequests; unprotect them first. It is looked at again every 10 s; everything keeps running until then. Look with: kubectl -n dr-metro1 get protectionrequests"
+            "The zone cannot be deleted yet: zone metro1 still has 2 ProtectionRequests; unprotect them first. Run: kubectl -n dr-metro1 get protectionrequests"
         );
         world.requests = 0;
         world.unfinished = vec![("protectiongroups".into(), 1)];

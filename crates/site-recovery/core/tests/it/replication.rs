@@ -201,6 +201,8 @@ fn one_silent_cluster_is_told_and_the_other_is_believed() {
         Some(RpoStatus::Compliant),
         "west still sees both disks equal"
     );
+    let unread = |type_| conditions::get(&decision.status.conditions, type_).is_some();
+    assert!(unread("Reachable.east") && !unread("Reachable.west"));
     assert_eq!(
         conditions::get(&decision.status.conditions, "Reachable")
             .unwrap()
@@ -297,7 +299,7 @@ fn a_group_without_protected_members_is_neither_good_nor_bad() {
         assert!(
             healthy
                 .message
-                .contains("kubectl get protectionrequest -n dr-m")
+                .contains("kubectl -n dr-m get protectionrequests")
         );
     }
     monitor.seen.unresolved = vec!["VirtualMachine shop/ghost".into()];

@@ -172,7 +172,11 @@ async fn a_deleted_mirror_and_a_group_that_is_no_mirror_leave_the_vms_alone() {
     assert_eq!(reconcile(&cluster).await, Requeue::Change);
     let told = status(&cluster).await.conditions;
     let told = told.iter().find(|c| c.type_ == "Ready").unwrap();
-    assert!(told.message.contains("Create it on the hub"), "{}", told.message);
+    assert!(
+        told.message.contains("Create it on the hub"),
+        "{}",
+        told.message
+    );
     let writes = cluster.server.request_log().writes_since(mark);
     assert!(
         writes.iter().all(|w| w.resource == "protectiongroups"),

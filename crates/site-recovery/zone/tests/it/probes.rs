@@ -100,10 +100,7 @@ async fn a_cluster_that_is_down_is_unreachable() {
         .refused("dr-metro1", "metro1", "ClusterUnreachable")
         .await
         .message;
-    assert!(
-        message.contains("cluster west is unreachable"),
-        "{message}"
-    );
+    assert!(message.contains("cluster west is unreachable"), "{message}");
     assert_eq!(world.claim("east").await, None);
 }
 
@@ -117,7 +114,7 @@ async fn a_cluster_that_does_not_answer_within_five_seconds_is_unreachable() {
         .refused("dr-metro1", "metro1", "ClusterUnreachable")
         .await
         .message;
-    assert!(message.contains("no answer within 5 s"), "{message}");
+    assert!(message.contains("timed out after 5 s"), "{message}");
     assert!(
         started.elapsed() < Duration::from_secs(8),
         "{:?}",
@@ -147,7 +144,9 @@ async fn missing_permissions_are_named_up_to_three_with_a_count() {
     world.served().await;
     let message = refused(&world, "InsufficientPermissions").await;
     assert!(
-        message.contains("on cluster west") && message.contains("permissions (") && message.contains(" more"),
+        message.contains("on cluster west")
+            && message.contains("permissions (")
+            && message.contains(" more"),
         "{message}"
     );
     assert!(

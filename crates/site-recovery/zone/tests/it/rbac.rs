@@ -161,7 +161,7 @@ async fn a_right_that_is_taken_away_is_named_with_the_command_that_grants_it() {
         .message;
     for part in [
         "on cluster west, the credential",
-"lacks 3 permissions (get nodes, list nodes, patch nodes)",
+        "lacks 3 permissions (get nodes, list nodes, patch nodes)",
         "Run: kubectl --context west apply -f charts/zone-access.yaml",
     ] {
         assert!(message.contains(part), "{message}");

@@ -1,11 +1,11 @@
 //! Checks split brains: what may cause one, what is reported, and whose data is kept.
 
 use farshore_common::words;
+use farshore_simulation::model::{key, number, text};
 use farshore_site_recovery_api::meta::annotations;
 use serde_json::Value;
 
 use super::Inner;
-use farshore_sim::model::{key, number, text};
 
 /// The words of a split brain, if there is one.
 fn split(request: &Value) -> Option<&str> {
@@ -60,7 +60,7 @@ impl Inner {
                 .differed
                 .iter()
                 .filter(|(c, v, _)| c == cluster && *v == vm);
-            told.contains(&format!("cluster {cluster} does not say"))
+            told.contains(&format!("cluster {cluster} an unknown amount"))
                 || said.any(|(_, _, bytes)| told.contains(&format!("cluster {cluster} {bytes}")))
         };
         if let Some(cluster) = ["east", "west"].into_iter().find(|c| !is_told(c)) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use farshore_apiserver::Commit;
 use farshore_lab::storage::Storage;
 use farshore_runtime::Clock;
-use farshore_sim::trace::Trace;
+use farshore_simulation::trace::Trace;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, taints};
 use farshore_site_recovery_lab::guest::Disk;
 use farshore_site_recovery_lab::guests::Guests;
@@ -483,8 +483,7 @@ async fn what_a_person_leaves_behind_is_no_lie_unless_it_is_called_nothing() {
 }
 
 fn splits(mut request: Value) -> Value {
-    let message =
-        "both wrote: cluster east does not say how much, cluster west does not say how much";
+    let message = "both wrote: cluster east an unknown amount, cluster west an unknown amount";
     request["status"]["conditions"] =
         json!([{ "type": "SplitBrain", "status": "True", "message": message }]);
     request

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::meta;
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::{DRBDResource, names};
 use serde::{Deserialize, Serialize};
@@ -33,7 +34,7 @@ pub struct Claimed {
 impl Claimed {
     /// What a resource takes.
     pub fn by(resource: &DRBDResource) -> Self {
-        let namespace = resource.metadata.namespace.as_deref().unwrap_or_default();
+        let namespace = meta::namespace(&resource.metadata);
         Self {
             owner: super::label(resource),
             ports: resource.spec.all_volumes().map(|v| v.port).collect(),
@@ -105,9 +106,7 @@ pub fn problems(
     }
     for cluster in [&spec.cluster, &spec.peer_cluster] {
         if !is_name(cluster, LONGEST_HOST) {
-            found.push(format!(
-                "DRBD does not take {cluster:?} as the name of a side"
-            ));
+            found.push(format!("{cluster:?} is not a valid DRBD host name"));
         }
     }
     if let Some(length) = secret
@@ -115,7 +114,7 @@ pub fn problems(
         .filter(|l| *l == 0 || *l > LONGEST_SECRET)
     {
         found.push(format!(
-            "the shared secret has {length} characters, DRBD takes 1 to {LONGEST_SECRET}"
+            "the shared secret has {length} characters; DRBD accepts 1 to {LONGEST_SECRET}"
         ));
     }
     if secret.is_some_and(|s| s.reveal().chars().any(char::is_control)) {
@@ -124,7 +123,9 @@ pub fn problems(
     if let (Some(local), Some(peer)) = (&spec.local, &spec.peer) {
         for (field, address) in [("local", &local.address), ("peer", &peer.address)] {
             if address.parse::<std::net::IpAddr>().is_err() {
-                found.push(format!("spec.{field}.address {address:?} is no IP address"));
+                found.push(format!(
+                    "spec.{field}.address {address:?} is not an IP address"
+                ));
             }
         }
         if local.address == peer.address {
@@ -150,7 +151,7 @@ pub fn problems(
     for digest in [&spec.net.verify_algorithm, &spec.net.csums_algorithm] {
         if !DIGESTS.contains(&digest.as_str()) {
             found.push(format!(
-                "the digest {digest:?} is none of {}",
+                "the digest {digest:?} is not one of {}",
                 DIGESTS.join(", ")
             ));
         }
@@ -168,7 +169,7 @@ pub fn problems(
     ] {
         if !(1..=most).contains(&value) {
             found.push(format!(
-                "spec.net.{field} is {value}, DRBD takes 1 to {most}"
+                "spec.net.{field} is {value}; DRBD accepts 1 to {most}"
             ));
         }
     }
@@ -197,17 +198,17 @@ fn volumes(resource: &DRBDResource, found: &mut Vec<String>) {
             || name.starts_with("minor-")
             || name.starts_with(|c: char| c.is_ascii_digit());
         if !is_name(&name, LONGEST_NAME) || means_another {
-            found.push(format!("DRBD does not take the name {name:?}"));
+            found.push(format!("{name:?} is not a valid DRBD resource name"));
         }
         if u16::try_from(volume.port).is_err() || names::minor(volume.port) < 0 {
             found.push(format!(
-                "port {} of volume {} is no TCP port, or gives no minor number",
+                "port {} of volume {} is not a TCP port, or yields no minor number",
                 volume.port, volume.index
             ));
         }
         if volume.volume_mode != VolumeMode::Block {
             found.push(format!(
-                "PVC {} of volume {} is not of volumeMode Block",
+                "PVC {} of volume {} does not have volumeMode Block",
                 volume.pvc_name, volume.index
             ));
         }

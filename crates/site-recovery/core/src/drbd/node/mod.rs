@@ -1,4 +1,4 @@
-//! One DRBDResource on its node: what the node agent does with the kernel there (S1).
+//! What the node agent does with one DRBDResource in its node's kernel.
 //!
 //! The order is fixed: finalizer, metadata, configuration, connection, role, frontend. Data is never
 //! put at risk to make progress: fresh metadata is written only where none is, a role of an older
@@ -13,15 +13,16 @@ pub mod stalled;
 pub mod taint;
 #[cfg(test)]
 mod tests;
+mod volume;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use config::{Claimed, config, problems};
-use farshore_common::Note;
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_common::{Note, meta};
+use farshore_site_recovery_api::drbd::ReplicationState;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
-use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
+use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use snapshot_hold::SnapshotHold;
 
 use super::model::{ResourceConfig, ResourceState, Secret, Series};
+use volume::{join, set_up};
 
 /// How long until a wait is looked at again; most changes trigger it before.
 const WAITING: Duration = Duration::from_secs(5);
@@ -239,10 +241,7 @@ pub struct Decision {
 
 /// The kernel's name of a volume's resource.
 pub fn kernel_name(resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
-    names::kernel_resource(
-        resource.metadata.name.as_deref().unwrap_or_default(),
-        volume.index,
-    )
+    names::kernel_resource(meta::name(&resource.metadata), volume.index)
 }
 
 /// Decides what the agent does with one resource that is bound to its node.
@@ -309,18 +308,12 @@ pub fn is_torn_down(resource: &DRBDResource) -> bool {
 }
 
 fn has_finalizer(resource: &DRBDResource) -> bool {
-    let all = resource.metadata.finalizers.iter().flatten();
-    all.into_iter().any(|f| f == finalizers::DRBD_TEARDOWN)
+    crate::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN)
 }
 
 /// `namespace/name` for messages.
 fn label(resource: &DRBDResource) -> String {
-    let meta = &resource.metadata;
-    format!(
-        "{}/{}",
-        meta.namespace.as_deref().unwrap_or_default(),
-        meta.name.as_deref().unwrap_or_default()
-    )
+    meta::path(&resource.metadata)
 }
 
 fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
@@ -329,9 +322,7 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     if let Some(error) = &seen.kernel_error {
         return plan.fail(
             "KernelUnreadable",
-            format!(
-                "The DRBD state of this node cannot be read: {error}. It is tried again every 10 s"
-            ),
+            format!("Cannot read the DRBD state of this node: {error}. Retrying."),
         );
     }
     // Giving way never waits for anything else to be right.
@@ -340,7 +331,11 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     if !found.is_empty() {
         return plan.fail(
             "ConfigInvalid",
-            format!("DRBD is not configured for DRBDResource {}: {}. It goes on as soon as the spec is right", label(resource), found.join("; ")),
+            format!(
+                "The spec of DRBDResource {} is invalid: {}.",
+                label(resource),
+                found.join("; ")
+            ),
         );
     }
     if !seen.leftovers.is_empty() {
@@ -393,238 +388,6 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     }
 }
 
-/// A disk that was added to a VM whose others replicate already. What it waits for holds up none of them.
-///
-/// The side that runs the VM is the source of its first copy, and says so before it meets the other. Metadata of which
-/// nothing was reported yet is of another disk that had the place before, and would pass its blocks off as copied.
-fn join(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut Plan) {
-    let resource = &seen.resource;
-    let name = kernel_name(resource, volume);
-    let mut told = resource.status.iter().flat_map(|s| &s.joining);
-    let is_told = told.any(|v| v.index == volume.index);
-    let Some(state) = seen.kernel.get(&name) else {
-        plan.again(WAITING);
-        let Some(wanted) = config(seen, volume) else {
-            return;
-        };
-        if is_told {
-            let mut own = Plan::default();
-            attach(seen, volume, &mut own);
-            return plan.steps.extend(own.steps);
-        }
-        plan.steps.push(Step::RenewMetadata {
-            config: wanted.clone(),
-            first: spec_is_primary(resource),
-        });
-        return plan.steps.push(Step::Adjust(wanted));
-    };
-    let mut own = Plan::default();
-    set_up(seen, volume, now, &mut own);
-    plan.steps.extend(own.steps);
-    plan.requeue = plan.requeue.into_iter().chain(own.requeue).min();
-    let is_primary = |v: &DRBDVolumeSpec| {
-        let state = seen.kernel.get(&kernel_name(resource, v));
-        state.is_some_and(|s| s.role == Role::Primary)
-    };
-    let takes_over = spec_is_primary(resource) && resource.spec.volumes.iter().all(is_primary);
-    let is_whole = [state.disk_state, state.peer_disk_state].contains(&DiskState::UpToDate);
-    if takes_over && is_whole && state.role != Role::Primary {
-        return plan.steps.push(Step::Primary {
-            resource: name,
-            force: false,
-        });
-    }
-    // A VM that opened it earlier would be refused; and what a VM writes is on a volume that was reported.
-    let is_ready = !spec_is_primary(resource) || state.role == Role::Primary;
-    if is_ready && is_told && config::known(seen, volume).is_some_and(|v| !v.frontend) {
-        plan.steps.push(Step::EnsureFrontend(volume.index));
-    }
-}
-
-/// Metadata, configuration and connection of one volume.
-fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut Plan) {
-    let resource = &seen.resource;
-    let name = kernel_name(resource, volume);
-    let state = seen.kernel.get(&name);
-    let wanted = config(seen, volume);
-    let Some(state) = state else {
-        return attach(seen, volume, plan);
-    };
-    let is_detached = state.disk_state == DiskState::Diskless;
-    if is_detached {
-        plan.hold(DISK_DETACHED, detached(resource, volume, state));
-    }
-    let is_below = |bytes| !is_detached && (1..bytes).contains(&state.size_bytes);
-    // A disk that was grown keeps its old size until both sides have room for the new one.
-    let is_short = is_below(volume.size_bytes);
-    let needed = needed_bytes(resource, volume, state);
-    if is_below(needed) && !was_up_to_date(resource) {
-        return plan.fail(
-            "DeviceClipped",
-            format!(
-                "Device /dev/drbd{} of volume {} has {} bytes, the VM's disk needs {needed}: the metadata PVC or a data PVC of either side is too small. Let PVC {} ask for that much, and protect the VM anew",
-                state.minor, volume.index, state.size_bytes, volume.pvc_name
-            ),
-        );
-    }
-    if resource.spec.paused {
-        if state.connection_state != ConnectionState::StandAlone {
-            plan.steps.push(Step::Disconnect(name));
-        }
-        return;
-    }
-    if state.split_brain {
-        return split_brain(seen, volume, state, plan);
-    }
-    // What is up goes on as it was configured while its devices cannot be seen, for instance when
-    // the anchor pod is made again.
-    let Some(wanted) = wanted else { return };
-    let applied = seen.applied.get(&name);
-    let changed = applied.is_none_or(|a| a.config != wanted);
-    let given_up = state.connection_state == ConnectionState::StandAlone;
-    let wait = SLOW.as_secs() as i64 - applied.map_or(0, |a| now.as_second() - a.at.as_second());
-    if is_detached {
-        if applied.is_none() || wait <= 0 && state.role != Role::Primary {
-            attach(seen, volume, plan);
-        }
-    } else if changed || given_up && seen.held.is_some() {
-        // After a hold, the connection was not given up but taken back.
-        plan.steps.push(Step::Adjust(wanted));
-    } else if given_up || is_short {
-        // A wrong secret or unrelated data ends here too: trying at once again would never rest.
-        if wait <= 0 {
-            plan.steps.push(Step::Adjust(wanted));
-        }
-        plan.again(Duration::from_secs(
-            u64::try_from(wait).unwrap_or(0).clamp(1, SLOW.as_secs()),
-        ));
-    } else {
-        stalled::reconnect(seen, wanted, now, plan);
-    }
-}
-
-/// Attaches a volume to its disk, when its metadata is known to be its own.
-fn attach(seen: &Observed, volume: &DRBDVolumeSpec, plan: &mut Plan) {
-    let resource = &seen.resource;
-    if let Some(error) = config::known(seen, volume).and_then(|v| v.error.as_ref()) {
-        return plan.hold(
-                "DeviceUnreadable",
-                format!("DRBD volume {} of DRBDResource {} is not configured: {error}. It is tried again every 5 s", volume.index, label(resource)),
-            );
-    }
-    let Some(wanted) = config(seen, volume) else {
-        let waits = waits_for(seen, volume);
-        return plan.hold(
-            "Waiting",
-            format!(
-                "DRBD volume {} of DRBDResource {} is not configured: {waits}",
-                volume.index,
-                label(resource)
-            ),
-        );
-    };
-    match has_metadata(seen, volume) {
-            None => return plan.hold("Waiting", format!("The metadata device {} of volume {} cannot be read yet. It is tried again every 5 s", wanted.meta_disk, volume.index)),
-            Some(false) if was_up_to_date(resource) && spec_is_primary(resource) => {
-                return plan.fail(
-                    "MetadataLost",
-                    format!(
-                        "Volume {} of DRBDResource {} has lost its DRBD metadata (PVC {}), so this side can no longer prove that it holds the newest data. Fail the group over to cluster {}, or restore the PVC",
-                        volume.index, label(resource), names::metadata_pvc(resource.metadata.name.as_deref().unwrap_or_default(), volume.index), resource.spec.peer_cluster
-                    ),
-                );
-            }
-            Some(false) => plan.steps.push(Step::CreateMetadata(wanted.clone())),
-            Some(true) => {}
-        }
-    plan.steps.push(Step::Adjust(wanted));
-}
-
-/// The size that a device must have before its first copy. A disk may be larger than its PVC says, and the VM has had all
-/// of it, while DRBD silently takes what the smaller side and the metadata have room for.
-fn needed_bytes(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceState) -> i64 {
-    let own = state.backing_bytes.filter(|_| resource.spec.initial_source);
-    // DRBD counts in blocks of 4 KiB.
-    volume.size_bytes.max(own.unwrap_or(0) / 4096 * 4096)
-}
-
-/// A device without its disk: attaching it failed, or DRBD gave it up after an I/O error. Attaching to a Primary can
-/// hang, and the VM with it, so that is left to a person.
-fn detached(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceState) -> String {
-    let next = match state.role {
-        Role::Primary => {
-            "The VM has the other side's copy alone, and stands still without it. Mend the storage, then delete the agent's pod on this node: the next one attaches the disk"
-        }
-        _ => "It is attached again every 10 s; the node's kernel log says why it was given up",
-    };
-    format!(
-        "Volume {} of DRBDResource {} is not attached to its disk (PVC {}). {next}",
-        volume.index,
-        label(resource),
-        volume.pvc_name
-    )
-}
-
-/// Name of the request that the resource was made for.
-fn protection_request(resource: &DRBDResource) -> &str {
-    let labels = resource.metadata.labels.as_ref();
-    let name = labels.and_then(|l| l.get(labels::PROTECTION_REQUEST));
-    name.map_or("<protectionrequest>", String::as_str)
-}
-
-fn split_brain(seen: &Observed, volume: &DRBDVolumeSpec, state: &ResourceState, plan: &mut Plan) {
-    let resource = &seen.resource;
-    let spec = &resource.spec;
-    let all = resource.metadata.annotations.as_ref();
-    match all.and_then(|a| a.get(annotations::RESOLVE_SPLIT_BRAIN)).map(String::as_str) {
-        Some(keep) if keep == spec.cluster => plan.steps.push(Step::Connect {
-            resource: state.name.clone(),
-            discard_my_data: false,
-        }),
-        Some(keep) if keep == spec.peer_cluster => {
-            plan.steps.push(Step::Secondary(state.name.clone()));
-            plan.steps.push(Step::Connect {
-                resource: state.name.clone(),
-                discard_my_data: true,
-            });
-        }
-        _ => plan.fail(
-            "SplitBrain",
-            format!(
-                "Volume {} of DRBDResource {} is in split brain: both clusters wrote while apart, so replication stays off. Choose whose data is kept, {} or {}; what the other side wrote since is given up. On the hub: kubectl annotate --overwrite protectionrequest -n {} {} {}=<cluster>",
-                volume.index, label(resource), spec.cluster, spec.peer_cluster,
-                names::zone_namespace(&spec.zone),
-                protection_request(resource),
-                annotations::RESOLVE_SPLIT_BRAIN
-            ),
-        ),
-    }
-}
-
-/// What a volume's configuration waits for.
-fn waits_for(seen: &Observed, volume: &DRBDVolumeSpec) -> String {
-    let resource = &seen.resource;
-    let namespace = resource.metadata.namespace.as_deref().unwrap_or_default();
-    let name = resource.metadata.name.as_deref().unwrap_or_default();
-    let spec = &resource.spec;
-    match &seen.anchor {
-        _ if spec.local.is_none() => "this node's replication address is not known yet. Placement fills spec.local; look at condition NodeBound".into(),
-        _ if spec.peer.is_none() => format!("the node in cluster {} is not known yet. It goes on when that side is bound; look at DRBDResource {namespace}/{name} there", spec.peer_cluster),
-        None => format!("pod {namespace}/{} does not exist yet. Placement creates it; look at condition BackingReady", names::anchor_pod(name)),
-        Some(anchor) if !anchor.running => format!("pod {namespace}/{} does not run on this node yet. Look with: kubectl describe pod -n {namespace} {}", anchor.name, anchor.name),
-        _ if seen.secret.is_none() => format!("Secret {namespace}/{} with key secret does not exist. The manager creates it on both clusters", names::shared_secret(name)),
-        _ => format!("the devices of PVC {namespace}/{} and {namespace}/{} are not attached to this node yet", volume.pvc_name, names::metadata_pvc(name, volume.index)),
-    }
-}
-
-fn has_metadata(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<bool> {
-    config::known(seen, volume)?.has_metadata
-}
-
-fn spec_is_primary(resource: &DRBDResource) -> bool {
-    resource.spec.role == Role::Primary
-}
-
 /// Whether every volume of this side has been UpToDate before: the agent keeps it in the condition.
 pub(crate) fn was_up_to_date(resource: &DRBDResource) -> bool {
     report::was_up_to_date(resource.status.as_ref())
@@ -648,9 +411,7 @@ fn tear_down(seen: &Observed, plan: &mut Plan) {
     if let Some(error) = &seen.kernel_error {
         return plan.fail(
             "KernelUnreadable",
-            format!(
-                "The DRBD state of this node cannot be read: {error}. It is tried again every 10 s"
-            ),
+            format!("Cannot read the DRBD state of this node: {error}. Retrying."),
         );
     }
     let left = seen.left.iter().filter_map(|l| l.kernel.as_ref());

@@ -1,9 +1,9 @@
-//! What is said about it: status, conditions, events.
+//! The status, conditions and events of a DRBDResource, as its node agent writes them.
 
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::{Note, status_differs};
+use farshore_common::{Note, meta, status_differs};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{
@@ -154,7 +154,7 @@ fn describe(
 fn entry(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<DRBDVolumeStatusEntry> {
     let state = seen.kernel.get(&kernel_name(&seen.resource, volume))?;
     let frontend = known(seen, volume).is_some_and(|v| v.frontend);
-    let name = seen.resource.metadata.name.as_deref().unwrap_or_default();
+    let name = meta::name(&seen.resource.metadata);
     Some(DRBDVolumeStatusEntry {
         index: volume.index,
         minor: state.minor,
@@ -196,12 +196,12 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
     let message = failure(seen).or_else(|| hold.map(|h| h.message.clone()));
     let told = message.clone().unwrap_or_else(|| {
         let is = if deleting {
-            "are being taken down on"
+            "Taking down"
         } else {
-            "are being brought up on"
+            "Bringing up"
         };
         format!(
-            "The DRBD devices of {} {is} node {}",
+            "{is} the DRBD devices of {} on node {}.",
             label(&seen.resource),
             node(seen)
         )
@@ -252,7 +252,7 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
             },
             if up == total && !waiting {
                 format!(
-                    "The DRBD configuration on node {} is what spec asks for",
+                    "The DRBD configuration on node {} matches the spec.",
                     node(seen)
                 )
             } else {
@@ -264,7 +264,7 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
             Truth::from(all_up),
             if all_up { "Up" } else { reason },
             if all_up {
-                format!("The DRBD devices are up on node {}", node(seen))
+                format!("The DRBD devices are up on node {}.", node(seen))
             } else {
                 told.clone()
             },
@@ -289,9 +289,9 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
                 (false, false) => "NotUpToDate",
             },
             if current {
-                format!("The data on node {} is UpToDate", node(seen))
+                format!("The data on node {} is UpToDate.", node(seen))
             } else {
-                format!("The data on node {} is {disk}", node(seen))
+                format!("The data on node {} is {disk}.", node(seen))
             },
         );
         let frontends = seen.volumes.iter().take(total);
@@ -302,18 +302,21 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
             Truth::from(ready),
             if ready { "Provisioned" } else { "DeviceNotUp" },
             if ready {
-                "The PVCs that the VM uses are there, backed by the DRBD devices".into()
+                "The VM's PVCs are ready on the DRBD devices.".into()
             } else if deleting {
-                "The PVCs that the VM uses go with the DRBD devices".into()
+                "The VM's PVCs are deleted with the DRBD devices.".into()
             } else {
-                "The PVCs that the VM uses follow when the DRBD devices are up".into()
+                "The VM's PVCs are created when the DRBD devices are up.".into()
             },
         );
     }
     let timed_out = seen.failure.as_ref().is_some_and(|f| f.timed_out);
-    let legacy = (seen.series == Series::V84).then(|| format!(
-        "Node {} runs DRBD 8.4. It replicates and fails over, but may report a split brain after an unplanned failover although the lost site wrote nothing more. DRBD 9 is recommended", node(seen)
-    ));
+    let legacy = (seen.series == Series::V84).then(|| {
+        format!(
+            "Node {} runs DRBD 8.4. It replicates and fails over, but may report a false split brain after an unplanned failover. DRBD 9 is recommended.",
+            node(seen)
+        )
+    });
     for (type_, reason, message) in [
         (
             condition::COMMAND_TIMED_OUT,
@@ -382,22 +385,18 @@ fn phase(
 fn failure(seen: &Observed) -> Option<String> {
     let failure = seen.failure.as_ref()?;
     let spec = &seen.resource.spec;
-    let namespace = seen
-        .resource
-        .metadata
-        .namespace
-        .as_deref()
-        .unwrap_or_default();
+    let namespace = meta::namespace(&seen.resource.metadata);
     let vm = &spec.vm_ref.name;
     Some(if failure.held_open {
         format!(
-            "The DRBD device of VM {namespace}/{vm} cannot be given up on node {}: {}. It follows when VM {namespace}/{vm} is stopped; look with: kubectl get vmi -n {namespace} {vm}",
+            "Cannot release the DRBD device of VM {namespace}/{vm} on node {}: {}. It is released when the VM stops. Run: kubectl --context {} -n {namespace} get vmi {vm}",
             node(seen),
-            failure.why
+            failure.why,
+            spec.cluster
         )
     } else {
         format!(
-            "DRBDResource {} does not go on, on node {}: {}. It is tried again every 5 s",
+            "DRBDResource {} failed a step on node {}: {}. Retrying.",
             label(&seen.resource),
             node(seen),
             failure.why
@@ -428,25 +427,24 @@ fn connection_message(seen: &Observed, status: &DRBDResourceStatus, connected: b
     let spec = &seen.resource.spec;
     match (&spec.peer, status.connection_state) {
         (Some(peer), _) if connected => format!(
-            "Connected to node {} ({}) in cluster {}",
+            "Connected to node {} ({}) on {}.",
             peer.node_name, peer.address, spec.peer_cluster
         ),
-        _ if spec.paused => "Replication is paused by spec.paused".into(),
+        _ if spec.paused => "Replication is paused by spec.paused.".into(),
         _ if status.held_until.is_some() => {
-            "Replication is held for snapshots of the disks, until spec.heldUntil at the latest"
-                .into()
+            "Replication is held for snapshots until spec.heldUntil at the latest.".into()
         }
         (Some(peer), Some(ConnectionState::StandAlone)) if status.split_brain != Some(true) => {
             format!(
-                "The connection to node {} ({}) in cluster {} is StandAlone, and is tried again every 10 s. DRBD refuses a peer with a smaller disk (compare sizeBytes in status.volumes of both sides), another shared secret or unrelated data; the node's kernel log says which",
+                "The connection to node {} ({}) on {} is StandAlone. DRBD refuses a peer with a smaller disk (compare status.volumes[].sizeBytes), another shared secret or unrelated data. The node's kernel log has the cause. Retrying.",
                 peer.node_name, peer.address, spec.peer_cluster
             )
         }
         (Some(peer), Some(state)) => format!(
-            "The connection to node {} ({}) in cluster {} is {state}",
+            "The connection to node {} ({}) on {} is {state}.",
             peer.node_name, peer.address, spec.peer_cluster
         ),
-        _ => "The DRBD devices are not up yet".into(),
+        _ => "The DRBD devices are not up yet.".into(),
     }
 }
 
@@ -506,13 +504,13 @@ fn notes(seen: &Observed, before: &DRBDResourceStatus, status: &DRBDResourceStat
             Role::Unknown => Note::warning(
                 "RoleUnknown",
                 format!(
-                    "The role on node {} is not known or differs between volumes",
+                    "The role on node {} is unknown or differs between volumes.",
                     node(seen)
                 ),
             ),
             _ => Note::normal(
                 "RoleChanged",
-                format!("{new} on node {} (epoch {epoch})", node(seen)),
+                format!("{new} on node {} (role epoch {epoch}).", node(seen)),
             ),
         });
     }
@@ -534,14 +532,14 @@ fn notes(seen: &Observed, before: &DRBDResourceStatus, status: &DRBDResourceStat
             notes.push(Note::normal(
                 "SyncStarted",
                 format!(
-                    "Volume {} is {}: {bytes} to go",
+                    "Volume {} is {}: {bytes} left to sync.",
                     volume.index, volume.replication_state
                 ),
             ));
         } else if was && volume.replication_state == ReplicationState::Established {
             notes.push(Note::normal(
                 "SyncFinished",
-                format!("Volume {} is in sync on both sides", volume.index),
+                format!("Volume {} is in sync.", volume.index),
             ));
         }
     }

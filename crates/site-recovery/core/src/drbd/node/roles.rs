@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use super::super::model::ResourceState;
 use super::{Observed, Plan, Step, WAITING, kernel_name, label, was_up_to_date};
+use crate::refs;
 
 /// Epoch of the first roles; in it no failover has happened yet.
 const FIRST_EPOCH: i64 = 1;
@@ -31,11 +32,15 @@ pub(super) fn demote(seen: &Observed, plan: &mut Plan) {
         return plan.fail(
             "StaleRole",
             format!(
-                "Role {} of epoch {} is not carried out: DRBDResource {} has been through epoch {} already. The manager asks anew with a newer epoch",
+                "Role {} of epoch {} is ignored: DRBDResource {} is already at epoch {}. The zone manager sends a newer epoch.",
                 spec.role,
                 spec.role_epoch,
                 label(&seen.resource),
-                seen.resource.status.as_ref().and_then(|s| s.role_epoch).unwrap_or_default()
+                seen.resource
+                    .status
+                    .as_ref()
+                    .and_then(|s| s.role_epoch)
+                    .unwrap_or_default()
             ),
         );
     }
@@ -67,8 +72,10 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             plan.hold(
                 "PeerIsPrimary",
                 format!(
-                    "{} does not become Primary: its peer in cluster {} still is. It follows as soon as that side is Secondary; look at DRBDResource {} there",
-                    state.name, spec.peer_cluster, label(&seen.resource)
+                    "Cannot promote {}: its peer on {} is still Primary. Run: {}",
+                    state.name,
+                    spec.peer_cluster,
+                    describe_peer(seen)
                 ),
             );
             continue;
@@ -84,7 +91,7 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             plan.hold(
                 "AwaitsManager",
                 format!(
-                    "{} does not become Primary: this node has started anew and does not reach its peer, so the VM may run on cluster {} by now. It goes on when the peer answers, or when the manager on the hub says that the role still holds. Look there with: kubectl -n {} get protectionrequest",
+                    "Cannot promote {}: this node restarted and cannot reach its peer, so the VM may be running on {}. It is promoted when the peer connects or the zone manager confirms the role. Check on the hub. Run: kubectl -n {} get protectionrequests",
                     state.name,
                     spec.peer_cluster,
                     names::zone_namespace(&spec.zone)
@@ -105,16 +112,14 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             plan.hold(
                 "NoUpToDateData",
                 format!(
-                    "{} does not become Primary: its data on cluster {} is {}, and the connection to its peer in cluster {}, whose data is {}, is {}. It follows as soon as the two are connected and one is UpToDate. Mend the link between the nodes; look at the other side with: kubectl --context {} get drbdr -n {} {} -o yaml",
+                    "Cannot promote {}: its data on {} is {}, the data on {} is {}, and the connection is {}. One side must be UpToDate and connected. Fix the link between the nodes. Run: {}",
                     state.name,
                     spec.cluster,
                     state.disk_state,
                     spec.peer_cluster,
                     state.peer_disk_state,
                     state.connection_state,
-                    spec.peer_cluster,
-                    seen.resource.metadata.namespace.as_deref().unwrap_or_default(),
-                    seen.resource.metadata.name.as_deref().unwrap_or_default()
+                    describe_peer(seen)
                 ),
             );
             continue;
@@ -171,4 +176,10 @@ fn may_force(seen: &Observed, state: &ResourceState) -> bool {
 fn grace_is_over(seen: &Observed, name: &str, now: Timestamp) -> bool {
     let applied = seen.applied.get(name);
     applied.is_some_and(|a| now.as_second() - a.at.as_second() >= ALONE_GRACE_SECONDS)
+}
+
+fn describe_peer(seen: &Observed) -> String {
+    refs::resource(&seen.resource)
+        .on(&seen.resource.spec.peer_cluster)
+        .describe_command()
 }

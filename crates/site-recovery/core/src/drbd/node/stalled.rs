@@ -24,7 +24,7 @@ pub(super) fn reconnect(seen: &Observed, wanted: ResourceConfig, now: Timestamp,
     };
     if now.duration_since(*since) >= STALL_TIMEOUT {
         let message = format!(
-            "the resync of {} has had nothing left to send for {} s and has not ended, so the peers are connected anew. The VM keeps running",
+            "Reconnecting {}: its resync has had nothing left to send for {} s but has not finished. The VM keeps running.",
             wanted.name,
             STALL_TIMEOUT.as_secs()
         );

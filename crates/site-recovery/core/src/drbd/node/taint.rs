@@ -1,12 +1,12 @@
 //! The startup taint: no VM is scheduled to a node whose DRBD has not converged since its agent
-//! started (S1).
+//! started.
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 
 use super::super::model::ResourceState;
 use super::kernel_name;
-use crate::protection::health::volume_lost;
+use crate::drbd::volume_lost;
 
 /// Whether a resource of this node has converged: every device is up, and its connection is
 /// Connected, or Connecting with a readable local disk. A paused one does without a connection, and so

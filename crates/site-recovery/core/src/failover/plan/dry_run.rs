@@ -1,5 +1,5 @@
-//! A world that does as it is told: writes take effect, VMs stop and start, DRBD follows its roles where
-//! its disks allow it, and Jobs succeed.
+//! A model of the clusters for dry runs: writes take effect, VMs stop and start, DRBD follows its roles where its disks
+//! allow it, and Jobs succeed.
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};

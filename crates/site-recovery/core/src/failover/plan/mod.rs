@@ -1,6 +1,5 @@
-//! What a failover would do, before it is asked for: the very decision of [`super::decide`], carried out in
-//! a world that does as it is told ([`dry_run`]). On a world that does not change otherwise, the steps
-//! that are then taken are these.
+//! The plan of a failover: [`super::decide`] run against a model of the clusters ([`dry_run`]). If nothing else changes,
+//! the real failover takes the same steps. Clients get the plan as admission warnings and sort its lines by their labels.
 
 pub mod dry_run;
 
@@ -15,24 +14,29 @@ use serde::Serialize;
 
 use super::evidence::{data_at_risk, unreplicated};
 use super::{LockPurpose, Observed, Step, decide, unplanned};
+use crate::message;
 
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
 const ROUNDS: usize = 100;
 
 /// The last line of a plan that is told whole: who reads it as warnings of an API server may get less.
-pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
+pub const WHOLE: &str = "End of plan. Nothing was changed.";
 /// How a plan begins that holds only if a silent source turns out to be lost.
-pub const UNDECIDED: &str = "Whether cluster";
+pub const UNDECIDED: &str = "Site loss not confirmed: ";
 /// How the line begins that says that the failover would end badly.
-pub const ENDS: &str = "It ends ";
+pub const ENDS: &str = "The failover would end as ";
 /// How the line begins that says that it would wait.
-pub const WAITS: &str = "It waits in ";
+pub const WAITS: &str = "The failover would wait in ";
 /// How the line about the downtime begins.
 pub const DOWNTIME: &str = "Expected downtime: ";
 /// How the line begins that says that no data would be lost.
 pub const NO_RISK: &str = "Data at risk: none";
 /// How the lines begin that tell of data that would be lost, or may.
-pub const RISKS: [&str; 2] = ["Not on cluster ", "Cluster "];
+pub const RISKS: [&str; 3] = [
+    "Data at risk: at least ",
+    "Data at risk: disks without a replica",
+    "Data at risk: unknown",
+];
 /// Characters that are told whole. An API server cuts every warning when they have more than 4096 together, and others
 /// warn too.
 const ROOM: usize = 3800;
@@ -93,7 +97,14 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
             break;
         }
     }
-    let status = world.request.status.unwrap_or_default();
+    let status = world.request.status.clone().unwrap_or_default();
+    // A state that lasts reports its cause.
+    let stuck = decide(&world, now + message::STUCK_AFTER).status;
+    let status = if stuck.state == status.state {
+        stuck
+    } else {
+        status
+    };
     let ends = status.state.unwrap_or(FailoverState::Pending);
     let (missing, unknown) = data_at_risk(seen);
     Plan {
@@ -131,8 +142,12 @@ impl Plan {
         let mut lines = Vec::new();
         if self.if_lost.is_some() {
             lines.push(format!(
-"{UNDECIDED} {} is lost is not known yet: it is silent, and DRBD on cluster {} is still connected to it, as it also is for some seconds after a loss. If that connection lasts {} s more, the failover ends {} and moves nothing. If it ends, this is the plan.",
-seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.ends));
+                "{UNDECIDED}{} is unreachable, but DRBD on {} is still connected to it. That is normal for a few seconds after a loss. If the connection lasts {} s more, the failover ends as {} and changes nothing. Otherwise this plan applies.",
+                seen.source.cluster,
+                seen.target.cluster,
+                unplanned::STOP_LIMIT.as_secs(),
+                self.ends
+            ));
         }
         lines.extend(self.if_lost.as_deref().unwrap_or(self).sentences(seen));
         if lines.iter().map(|l| l.chars().count()).sum::<usize>() <= ROOM {
@@ -151,43 +166,51 @@ seen.source.cluster, seen.target.cluster, unplanned::STOP_LIMIT.as_secs(), self.
         };
         let obstacle = self.obstacle.iter();
         let mut lines: Vec<String> = obstacle
-            .map(|why| format!("{how}{}: {why}", self.ends))
+            .map(|why| format!("{how}{}. {why}", self.ends))
             .collect();
         if self.ends == FailoverState::Completed {
             lines.push(match &self.downtime {
-                Some((name, seconds)) => format!(
-                    "{DOWNTIME}{seconds} s, as in {name}, the group's last move."
-                ),
-                None => format!("{DOWNTIME}not known, because no move of the group has completed yet; at most the budget."),
+                Some((name, seconds)) => {
+                    format!("{DOWNTIME}{seconds} s, as in the group's last failover ({name}).")
+                }
+                None => format!("{DOWNTIME}unknown, because the group has not failed over yet; at most the failover timeout."),
             });
         }
+        let [at_least, unreplicated, unknown] = RISKS;
         if !self.missing.is_empty() {
-            let missing: Vec<_> = self.missing.iter().collect();
             lines.push(format!(
-                "Not on cluster {target} when this was planned: {}.",
-                words::list_by(&missing, |(vm, bytes)| {
-                    format!("{} of VM {vm}", words::bytes(**bytes))
-                })
+                "{at_least}{}, not yet replicated to {target}.",
+                unplanned::missing_bytes(&self.missing)
             ));
         }
         // Of what stands still before anything is stopped, not everything was looked at.
         let known = self.ends == FailoverState::Completed && self.unknown.is_empty();
         if known && self.missing.is_empty() && self.unreplicated.is_empty() {
             lines.push(format!(
-                "{NO_RISK}; cluster {target} held everything that was written when this was planned."
+                "{NO_RISK}. Cluster {target} has every write so far."
             ));
         }
         if !self.unreplicated.is_empty() {
             lines.push(format!(
-                "Cluster {target} has no copy of some disks: {}.",
+                "{unreplicated} on {target}. {}.",
                 words::list(&self.unreplicated)
             ));
         }
         if !self.unknown.is_empty() {
             lines.push(format!(
-                "Cluster {target} holds what was written while it was connected to cluster {source}; whether more was written after that, nobody can say: VM {}. Look with: kubectl --context {target} get drbdresource -A",
+                "{unknown} for VM {}. Cluster {target} has every write up to its disconnect from {source}; later writes are unknown. Run: kubectl --context {target} get drbdresource -A",
                 words::list_by(&self.unknown, VmRef::to_string),
             ));
+        }
+        // A plan that only locks and unlocks has no steps worth listing.
+        let is_lock = |step: &Step| {
+            matches!(
+                step,
+                Step::AddFinalizer | Step::RemoveFinalizer | Step::WriteLock { .. }
+            )
+        };
+        if self.steps.iter().all(is_lock) {
+            return lines;
         }
         let steps = self.steps.chunk_by(is_alike);
         lines.extend(steps.filter_map(|alike| sentence(alike, seen)));
@@ -227,10 +250,7 @@ fn in_waves(seen: &Observed, desired: DesiredState) -> String {
 
 /// Steps that are alike, for a person; None for what only keeps the books.
 fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
-    let (vms, they) = match seen.members.len() {
-        1 => ("VM", "it is"),
-        _ => ("VMs", "they are"),
-    };
+    let vms = if seen.members.len() == 1 { "VM" } else { "VMs" };
     Some(match steps.first()? {
         Step::AddFinalizer | Step::RemoveFinalizer => return None,
         Step::WriteLock { purpose, .. } => {
@@ -249,7 +269,7 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
         } => {
             // The request that is asked about is not stored: the Job of the real one has another mark in its name.
             let name = name.replace(&names::hook_mark(seen.name(), seen.uid()), "*");
-            format!("Run Job {namespace}/{name} on cluster {cluster} and wait for its end.")
+            format!("Run Job {namespace}/{name} on {cluster}.")
         }
         Step::SetDesiredState {
             cluster, desired, ..
@@ -257,14 +277,10 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
             let names = in_waves(seen, *desired);
             match desired {
                 DesiredState::Stopped => {
-                    format!(
-                        "Stop {vms} {names} on cluster {cluster} and wait until {they} seen stopped."
-                    )
+                    format!("Stop {vms} {names} on {cluster}.")
                 }
                 DesiredState::Running => {
-                    format!(
-                        "Start {vms} {names} on cluster {cluster} and wait until {they} seen running."
-                    )
+                    format!("Start {vms} {names} on {cluster}.")
                 }
             }
         }
@@ -274,7 +290,7 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
             removed,
             ..
         } => format!(
-            "Take taint {} off node {node} of cluster {cluster}.",
+            "Remove taint {} from node {node} on {cluster}.",
             words::list(removed)
         ),
         Step::SetSourceCluster { to, .. } => {
@@ -285,7 +301,7 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
                 _ => String::new(),
             };
             format!(
-                "Give the role of ProtectionRequest {} to cluster {to} and wait until DRBD is Primary there.",
+                "Promote the disks of {} on {to}.",
                 words::list_by(steps, named)
             )
         }

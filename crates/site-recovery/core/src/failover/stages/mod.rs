@@ -1,4 +1,4 @@
-//! The states one by one: what each looks at, what it does while it waits, and where it leads.
+//! The states of a failover: what each checks, what it does while it waits, and where it leads.
 
 mod prepare;
 mod promote;
@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use farshore_common::conditions::Truth;
 use farshore_common::text::shell;
-use farshore_common::words::{self, moment};
-use farshore_common::{Note, Seen};
+use farshore_common::words::{self};
+use farshore_common::{Cause, Note, Problem, Seen};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
@@ -18,12 +18,16 @@ use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use jiff::Timestamp;
 
 use super::context::{FailoverContext, Member};
-use super::evidence::{is_up_to_date, may_have_been_primary, mirror_says, out_of_sync, reports};
+use super::evidence::{
+    complete_mirror, is_up_to_date, may_have_been_primary, out_of_sync, reports,
+};
+use super::hooks::When;
 use super::journal::{Failure, Journal};
 use super::observed::Side;
 use super::preflight::Obstacle;
 use super::step::Step;
 use super::{LOOK_AGAIN, unplanned};
+use crate::message;
 
 /// Where a state leads after one look.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,12 +51,10 @@ pub enum Next {
 /// Why a state is not left yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Wait {
-    /// Reason of the condition `Complete`.
-    pub reason: &'static str,
-    /// What is in the way, as a clause.
-    pub fact: String,
-    /// Five parts for a person.
-    pub sentence: String,
+    /// What it waits for.
+    pub obstacle: Obstacle,
+    /// The message of the status.
+    pub message: String,
     /// When to look again if no change wakes us.
     pub again: Duration,
 }
@@ -93,30 +95,66 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Stays: blocked by this fact, and this happens next.
-    fn wait(&self, obstacle: Obstacle, next: &str, steps: Vec<Step>) -> Next {
-        let trouble = words::trouble(self.seen.trouble.as_ref());
-        let fact = format!("{}{trouble}", obstacle.fact);
-        let sentence = words::Wait {
-            what: format!(
-                "Failover of {} to cluster {} is in {} since {}",
-                self.seen.group_title(),
-                self.seen.target.cluster,
-                self.state,
-                moment(self.since)
-            ),
-            by: fact.clone(),
-            since: None,
-            next,
-            command: obstacle.command,
-        };
+    /// Stays, and reports a problem.
+    fn wait(&self, reason: &'static str, problem: Problem, steps: Vec<Step>) -> Next {
+        let problem = message::with_last_error(problem, self.seen.trouble.as_ref());
         let wait = Wait {
-            reason: obstacle.reason,
-            fact,
-            sentence: sentence.to_string(),
+            message: problem.to_string(),
+            obstacle: Obstacle::new(reason, problem),
             again: self.again(),
         };
         Next::Wait(wait, steps)
+    }
+
+    /// Stays, and reports one line of progress. What it waits for is added once the state is stuck or a write fails.
+    fn progress(&self, line: String, problem: Problem, steps: Vec<Step>) -> Next {
+        let stuck = self.seen.trouble.is_some()
+            || self.now.duration_since(self.since) >= message::STUCK_AFTER;
+        let mut next = self.wait(reason::IN_PROGRESS, problem, steps);
+        if let Next::Wait(wait, _) = &mut next {
+            wait.message = if stuck {
+                format!("{line}. {}", wait.message)
+            } else {
+                format!("{line}.")
+            };
+        }
+        next
+    }
+
+    /// Stays until a side's mirror reports this state. A mirror that is missing, incomplete or unreadable is a problem at once.
+    fn wait_for_vms(
+        &self,
+        side: &Side,
+        state: CurrentState,
+        problem: Problem,
+        steps: Vec<Step>,
+    ) -> Next {
+        let Ok(mirror) = complete_mirror(self.seen, side, "") else {
+            return self.wait(reason::IN_PROGRESS, problem, steps);
+        };
+        let reported = mirror.status.iter().flat_map(|s| &s.vms);
+        let done = reported.filter(|vm| vm.state == state).count();
+        let verb = if state == CurrentState::Stopped {
+            "Stopping"
+        } else {
+            "Starting"
+        };
+        let line = format!(
+            "{verb} VMs on {} ({done} of {})",
+            side.cluster,
+            mirror.spec.members.len()
+        );
+        self.progress(line, problem, steps)
+    }
+
+    /// Stays while a hook runs.
+    fn wait_for_hook(&self, when: When, hook: &str, cause: Cause, step: Option<Step>) -> Next {
+        let line = format!("Running {}-failover hook {hook}", when.as_str());
+        self.progress(
+            line,
+            Problem::new(format!("Hook {hook} has not finished"), cause),
+            step.into_iter().collect(),
+        )
     }
 
     /// When to look again: soon, and not only after the deadline.
@@ -127,79 +165,61 @@ impl<'a> Stage<'a> {
             .map_or(LOOK_AGAIN, |left| left.min(LOOK_AGAIN))
     }
 
-    /// The next thing that happens if a state before the flip is not left in time.
-    fn or_gives_up(&self) -> String {
-        let how = if source_may_be_stopped(self.state) {
-            "rolls back"
-        } else {
-            "fails without having stopped anything"
-        };
-        format!(
-            "It goes on as soon as this has changed, and {how} at {}",
-            moment(self.deadline)
-        )
-    }
-
-    fn or_fails_resumable(&self) -> String {
-        format!(
-            "It goes on as soon as this has changed; at {} it fails, and a new FailoverRequest to cluster {} continues",
-            moment(self.deadline),
-            self.seen.target.cluster
-        )
-    }
-
-    fn command(&self, cluster: &str, what: &str) -> String {
-        format!("kubectl --context {} {what}", shell(cluster))
-    }
-
-    /// Gives up in the way that the state allows.
-    fn fail_or_roll_back(&self, reason: &'static str, why: String) -> Next {
+    /// Ends the failover in the way that the state allows.
+    fn fail_or_roll_back(&self, reason: &'static str, problem: Problem) -> Next {
         let seen = self.seen;
         let (target, source) = (&seen.target.cluster, &seen.source.cluster);
         let untouched = !source_may_be_stopped(self.state) && !self.state.is_past_flip();
-        let fail = |how: String, rolled_back, resumable| Next::Fail {
-            cause: Failure::new(reason, format!("{why} {how}")),
+        let fail = |outcome: String, rolled_back, resumable| Next::Fail {
+            cause: Failure::new(reason, problem.clone().advise(outcome)),
             rolled_back,
             resumable,
         };
         if untouched && !seen.any_flipped() {
-            let how = format!("Nothing was stopped: the group stays on cluster {source}.");
-            return fail(how, None, None);
+            return fail(
+                format!("Nothing was stopped; the group stays on {source}"),
+                None,
+                None,
+            );
         }
         if untouched {
-            // Members may stand on the target although this request flipped none: by hand, or by
-            // one before.
-            let how = format!(
-                "This request stopped nothing; roles were on cluster {target} before it. Create a new FailoverRequest with targetCluster {target} to bring the others there."
+            // An earlier request, or a manual change, has given some members to the target.
+            let outcome = format!(
+                "This request stopped nothing, but some VMs were already assigned to {target}. Create a new FailoverRequest to {target} to fail over the rest"
             );
-            return fail(how, None, Some(true));
+            return fail(outcome, None, Some(true));
         }
         let kept_from_it =
             self.state == State::PromotingTarget && !self.has_flipped && !seen.any_flipped();
         let stays = kept_from_it || !may_have_flipped(seen, self.state);
         if stays && unplanned::unreachable(seen).is_some() {
-            let how = format!(
-                "Nothing was moved to cluster {target}, and cluster {source} does not answer: what runs there goes on."
+            return fail(
+                format!(
+                    "Nothing was promoted on {target}. Any VMs that run on {source} keep running"
+                ),
+                Some(false),
+                None,
             );
-            return fail(how, Some(false), None);
         }
         if stays {
-            return Next::RollBack(Failure::new(reason, why));
+            return Next::RollBack(Failure::new(reason, problem));
         }
         let leaves = |g: &ProtectionGroup| g.metadata.deletion_timestamp.is_some();
-        let how = match self.state {
+        let outcome = match self.state {
             _ if seen.group.as_ref().is_some_and(leaves) => format!(
-                "Roles are on cluster {target}, or on their way, and {} is being deleted: nobody starts the VMs when it is gone. Create it again, and it starts them on cluster {target} when the disks there are UpToDate; or start them there by hand. Look with: kubectl --context {target} get vm,drbdresource -A",
+                "The disks are assigned to {target}, and {} is being deleted, so the VMs will not start. Recreate the group, which starts them when the disks on {target} are UpToDate, or start them there manually",
                 seen.group_title()
             ),
-            State::PromotingTarget => format!(
-                "Roles are on cluster {target}, or on their way, and the VMs are down on both. When the disks there are connected and UpToDate, DRBD becomes Primary and the group goes on there without another request; a new FailoverRequest with targetCluster {target} follows it and runs the hooks that are left. Look with: kubectl --context {target} get drbdresource -A"
-            ),
+            State::PromotingTarget => {
+                format!(
+                    "The VMs are down on both clusters. They start on {target} automatically when the disks there are connected and UpToDate. A new FailoverRequest to {target} tracks that and runs the remaining hooks"
+                )
+            }
             _ => format!(
-                "Roles may already be on cluster {target}, so nothing is rolled back; create a new FailoverRequest with targetCluster {target} to continue."
+                "Nothing is rolled back, because the disks may already be Primary on {target}. Create a new FailoverRequest to {target} to continue"
             ),
         };
-        fail(how, Some(false), Some(true))
+        fail(outcome, Some(false), Some(true))
     }
 }
 
@@ -208,7 +228,7 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
     if let Some(end) = interruption(stage) {
         return end;
     }
-    let returns = stage.state == State::PromotingTarget && may_return(stage).is_ok();
+    let returns = stage.state == State::PromotingTarget && may_return(stage);
     if stage.seen.request.spec.abort && stage.state.is_past_flip() && !returns {
         journal.ignore_abort(&abort_too_late(stage));
     }
@@ -224,7 +244,7 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         State::RollingBack => rollback::rolling_back(stage, journal),
         // These are not looked at: they are before the lock, or after the end.
         State::Pending | State::Completed | State::Failed => {
-            Next::Enter(State::Validating, "the lock is taken".into())
+            Next::Enter(State::Validating, "the group is locked".into())
         }
     };
     within_timeout(stage, next)
@@ -247,13 +267,16 @@ fn interruption(stage: &Stage) -> Option<Next> {
     if seen.request.metadata.deletion_timestamp.is_some() {
         return Some(stage.fail_or_roll_back(
             reason::DELETED,
-            "The FailoverRequest was deleted before the role flip.".into(),
+            Problem::new(
+                "Aborted before the role change",
+                "the FailoverRequest was deleted",
+            ),
         ));
     }
     if seen.request.spec.abort {
         return Some(stage.fail_or_roll_back(
             reason::ABORTED,
-            "Aborted by spec.abort before the role flip.".into(),
+            Problem::new("Aborted before the role change", "spec.abort is set"),
         ));
     }
     None
@@ -266,23 +289,27 @@ fn within_timeout(stage: &Stage, next: Next) -> Next {
         return next;
     }
     match next {
-        Next::Wait(wait, _) => time_out(stage, &wait.fact),
-        Next::Enter(..) => time_out(stage, "it had not come to the role flip"),
+        Next::Wait(wait, _) => stage.fail_or_roll_back(
+            reason::BUDGET_EXCEEDED,
+            timed_out(stage, wait.obstacle.problem),
+        ),
+        Next::Enter(..) => stage.fail_or_roll_back(
+            reason::BUDGET_EXCEEDED,
+            Problem::new(
+                format!("Timed out in {}", stage.state),
+                "the role change had not begun",
+            ),
+        ),
         ended => ended,
     }
 }
 
-fn time_out(stage: &Stage, what: &str) -> Next {
-    stage.fail_or_roll_back(reason::BUDGET_EXCEEDED, budget_sentence(stage, what))
-}
-
-fn budget_sentence(stage: &Stage, what: &str) -> String {
-    format!(
-        "The budget of this failover ended at {} while {what} (state {} since {}).",
-        moment(stage.deadline),
-        stage.state,
-        moment(stage.since)
-    )
+/// The problem that a state was waiting for when the failover timed out.
+fn timed_out(stage: &Stage, problem: Problem) -> Problem {
+    Problem {
+        fact: format!("Timed out in {}. {}", stage.state, problem.fact),
+        ..problem
+    }
 }
 
 /// What the hub wants the group to be, and what a mirror reports then.
@@ -297,7 +324,7 @@ fn wanted(seen: &FailoverContext) -> (DesiredState, CurrentState) {
 /// Why a failover ends whose group is gone.
 pub fn group_is_gone(seen: &FailoverContext, state: State) -> Failure {
     let message = format!(
-        "{} was deleted while this failover ran in {state}. Nothing more is done; see whether its VMs run: kubectl get vm -A on clusters {} and {}.",
+        "{} was deleted during {state}, so the failover stopped. Check on {} and {} whether its VMs are running. Run: kubectl get vm -A",
         seen.group_title(),
         seen.source.cluster,
         seen.target.cluster
@@ -308,48 +335,18 @@ pub fn group_is_gone(seen: &FailoverContext, state: State) -> Failure {
 /// The answer to an abort after the roles began to change.
 fn abort_too_late(stage: &Stage) -> String {
     let (target, source) = (&stage.seen.target.cluster, &stage.seen.source.cluster);
-    let next = match stage.state {
-        State::PromotingTarget => format!(
-            "It goes on to cluster {target}; if the disks there cannot be promoted by {}, it ends then, and goes back to cluster {source} where that is safe",
-            moment(stage.deadline)
-        ),
-        _ => format!(
-            "It goes on to its end, at {} at the latest",
-            moment(stage.deadline)
-        ),
+    let rollback = match stage.state {
+        State::PromotingTarget => {
+            " If the disks cannot be promoted before the timeout, it rolls back where that is safe."
+        }
+        _ => "",
     };
-    words::Wait {
-        what: format!(
-            "The failover of {} is not aborted",
-            stage.seen.group_title()
-        ),
-        by: format!(
-            "the roles have begun to move to cluster {target} (state {} since {})",
-            stage.state,
-            moment(stage.since)
-        ),
-        since: None,
-        next: &next,
-        command: format!(
-            "To go back afterwards, create a FailoverRequest with targetCluster {source}; look with: kubectl get failoverrequest -n {} {} -o yaml",
-            stage.seen.namespace(),
-            stage.seen.name()
-        ),
-    }
-    .to_string()
-}
-
-/// The answer to an abort of a failover that has ended.
-pub fn abort_after_the_end(seen: &FailoverContext, state: State) -> String {
     format!(
-        "The failover of {} is not aborted: it has ended as {state}, and nothing of it is undone. To move the group, create a new FailoverRequest; look with: kubectl get protectiongroup -n {} {}",
-        seen.group_title(),
-        seen.namespace(),
-        seen.group_name()
+        "Abort ignored: the role change to {target} has begun, so the failover continues.{rollback} To fail back afterwards, create a FailoverRequest to {source}."
     )
 }
 
-/// Whether the roles may go back to the source although they have changed; Err says why not. All of
+/// Whether the roles may go back to the source although they have changed. All of
 /// this must be seen, and unknown is not seen:
 ///
 /// - this request changed them for every VM, when the disks were equal and nothing ran;
@@ -359,66 +356,34 @@ pub fn abort_after_the_end(seen: &FailoverContext, state: State) -> String {
 ///
 /// Two Primaries cannot come of it: the source becomes Primary, at a further epoch, only when the
 /// agent of the target has reported Secondary at that epoch.
-pub fn may_return(stage: &Stage) -> Result<(), String> {
-    nothing_was_started(stage)?;
-    let seen = stage.seen;
-    let (source, target) = (&seen.source, &seen.target);
-    for Member { vm, .. } in &seen.vms {
-        if let Some(why) = may_have_been_primary(target, vm) {
-            return Err(format!("VM {vm} {why} on cluster {}", target.cluster));
-        }
-        if !is_up_to_date(source, vm) {
-            return Err(format!(
-                "VM {vm} is not seen UpToDate on cluster {}",
-                source.cluster
-            ));
-        }
-    }
-    let mut vms = seen.vms.iter();
-    if vms.all(|m| out_of_sync(target, &m.vm).is_none()) {
-        return Err(format!(
-            "the disks on cluster {} can be promoted",
-            target.cluster
-        ));
-    }
-    Ok(())
+pub fn may_return(stage: &Stage) -> bool {
+    let (source, target) = (&stage.seen.source, &stage.seen.target);
+    let vms = || stage.seen.vms.iter().map(|m| &m.vm);
+    nothing_was_started(stage)
+        && vms().all(|vm| !may_have_been_primary(target, vm) && is_up_to_date(source, vm))
+        && vms().any(|vm| out_of_sync(target, vm).is_some())
 }
 
-/// Whether this request brought the roles to the target and no VM was started there since; Err says why not.
-fn nothing_was_started(stage: &Stage) -> Result<(), String> {
-    if !stage.flipped_all {
-        return Err("roles were there before this request".into());
-    }
-    let target = &stage.seen.target;
-    match &target.mirror {
-        Seen::Present(m) if reports(m, DesiredState::Stopped, CurrentState::Stopped) => Ok(()),
-        _ => Err(mirror_says(stage.seen, target, "stopped")),
-    }
+/// Whether this request changed every role itself, and no VM was started on the target since.
+fn nothing_was_started(stage: &Stage) -> bool {
+    let mirror = stage.seen.target.mirror.present();
+    stage.flipped_all
+        && mirror.is_some_and(|m| reports(m, DesiredState::Stopped, CurrentState::Stopped))
 }
 
-/// Whether the roles may go back because a DRBDResource of the target is gone; Err says why not. Nothing
+/// Whether the roles may go back because a DRBDResource of the target is gone. Nothing
 /// ran on the target, and each disk of the source holds everything: its other side is gone or was
 /// never Primary, or the two were seen equal and connected.
-pub fn may_return_without(stage: &Stage) -> Result<(), String> {
-    nothing_was_started(stage)?;
-    let seen = stage.seen;
-    let (source, target) = (&seen.source, &seen.target);
-    for Member { vm, .. } in &seen.vms {
-        let untouched =
-            target.resource(vm).is_absent() || may_have_been_primary(target, vm).is_none();
-        let whole = if untouched {
+pub fn may_return_without(stage: &Stage) -> bool {
+    let (source, target) = (&stage.seen.source, &stage.seen.target);
+    let has_everything = |Member { vm, .. }: &Member| {
+        if target.resource(vm).is_absent() || !may_have_been_primary(target, vm) {
             is_up_to_date(source, vm)
         } else {
             out_of_sync(source, vm).is_none()
-        };
-        if !whole {
-            return Err(format!(
-                "VM {vm} is not seen to have everything on cluster {}",
-                source.cluster
-            ));
         }
-    }
-    Ok(())
+    };
+    nothing_was_started(stage) && stage.seen.vms.iter().all(has_everything)
 }
 
 /// Whether any member's role may be on the target: a point that no failover returns from.
@@ -450,21 +415,11 @@ fn set_desired_state(side: &Side, desired: DesiredState) -> Vec<Step> {
     }
 }
 
-fn mirror_command(stage: &Stage, side: &Side) -> String {
-    let what = format!(
-        "get protectiongroup -n {} {} -o yaml",
-        stage.seen.namespace(),
-        stage.seen.group_name()
-    );
-    stage.command(&side.cluster, &what)
-}
-
-fn target_silent(stage: &Stage, fact: String) -> Obstacle {
-    Obstacle {
-        reason: reason::CLUSTER_UNREACHABLE,
-        fact,
-        command: stage.command(&stage.seen.target.cluster, "get node"),
-    }
+fn safety_unknown(stage: &Stage, cause: Cause) -> Problem {
+    Problem::new("Cannot run the safety check", cause).run(format!(
+        "kubectl --context {} get nodes",
+        shell(&stage.seen.target.cluster)
+    ))
 }
 
 /// Records hooks that have ended. A failure that was passed over is told once as an event.
@@ -495,7 +450,7 @@ fn passed_hooks(passed_over: &[String], journal: &mut Journal) {
     for failure in passed_over {
         journal.note(Note::warning(
             reason::HOOK_FAILED,
-            format!("Passed over: {failure}."),
+            format!("Ignored a failed {failure}."),
         ));
     }
 }

@@ -1,23 +1,22 @@
-//! The flip and what follows it: `PromotingTarget`, `StartingOnTarget`, `RunningPostHooks`. From here
-//! it goes forward; what fails can be continued by another request. Only a target that cannot be
-//! promoted, and was seen not to have been, gives the roles back at the end of the budget.
+//! The role change and what follows it: `PromotingTarget`, `StartingOnTarget`, `RunningPostHooks`. From here a failover
+//! only goes forward, and another request can continue one that fails. The exception is a target that cannot be promoted
+//! and was seen not to have been: then it rolls back.
 
+use farshore_common::Problem;
 use farshore_common::conditions::Truth;
-use farshore_common::words::{self, moment};
+use farshore_common::words::{self};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::DesiredState;
 
 use super::{
-    Next, Stage, budget_sentence, may_return, may_return_without, mirror_command, passed_hooks,
-    set_desired_state, time_out, wanted,
+    Next, Stage, may_return, may_return_without, passed_hooks, set_desired_state, timed_out, wanted,
 };
 use crate::failover::context::{FailoverContext, Member};
-use crate::failover::evidence::{all_primary, group_reports};
+use crate::failover::evidence::{all_primary, group_reports, is_primary};
 use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::{Failure, Journal};
-use crate::failover::preflight::Obstacle;
 use crate::failover::step::Step;
 use crate::failover::unplanned;
 
@@ -37,20 +36,15 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
         .filter(|m| m.request.is_none_or(|r| !unplanned::flipped(seen, r)))
         .collect();
     if !to_flip.is_empty() {
-        let names: Vec<String> = to_flip.iter().map(|m| m.vm.to_string()).collect();
-        let command = format!("kubectl get protectionrequest -n {}", seen.namespace());
-        if let Err(fact) = unplanned::source_released(seen) {
-            // Somebody started the source again: no flip until it is stopped.
-            let obstacle = Obstacle {
-                reason: reason::IN_PROGRESS,
-                fact,
-                command: mirror_command(stage, &seen.source),
-            };
-            return wait_after_flip(
-                stage,
-                obstacle,
-                set_desired_state(&seen.source, DesiredState::Stopped),
-            );
+        if let Err(problem) = unplanned::source_released(seen) {
+            // The source was started again: no role changes until it is stopped.
+            return wait_after_role_change(stage, problem, |problem| {
+                stage.wait(
+                    reason::IN_PROGRESS,
+                    problem,
+                    set_desired_state(&seen.source, DesiredState::Stopped),
+                )
+            });
         }
         unplanned::report_data_at_risk(seen, journal);
         if journal.reason_of(reason::ROLES_FLIPPED).is_none() {
@@ -59,7 +53,7 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
             } else {
                 CONTINUING
             };
-            let sentence = format!("sourceCluster becomes {}.", seen.target.cluster);
+            let sentence = format!("Setting sourceCluster to {}.", seen.target.cluster);
             journal.fact(reason::ROLES_FLIPPED, Truth::False, how, &sentence);
         }
         let to = &seen.target.cluster;
@@ -72,19 +66,13 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
             })
         };
         let steps = to_flip.iter().filter_map(flip).collect();
-        let fact = format!(
-            "sourceCluster of VM {} is not {to} yet",
-            words::list(&names)
+        let cause = format!(
+            "sourceCluster of VM {} is not {to}",
+            words::list_by(&to_flip, |m| m.vm.to_string())
         );
-        return wait_after_flip(
-            stage,
-            Obstacle {
-                reason: reason::IN_PROGRESS,
-                fact,
-                command,
-            },
-            steps,
-        );
+        let problem = Problem::new("The role change is incomplete", cause)
+            .run(seen.hub_command("get protectionrequests"));
+        return wait_for_promotion(stage, problem, steps);
     }
     let sentence = format!("sourceCluster of every member is {}.", seen.target.cluster);
     let how = match journal.reason_of(reason::ROLES_FLIPPED) {
@@ -102,23 +90,9 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
     match all_primary(seen, &seen.target) {
         Ok(()) => Next::Enter(
             State::StartingOnTarget,
-            format!(
-                "DRBD is Primary for every VM on cluster {}",
-                seen.target.cluster
-            ),
+            format!("the disks are Primary on {}", seen.target.cluster),
         ),
-        Err(fact) => {
-            let command = stage.command(&seen.target.cluster, "get drbdresource -A");
-            wait_after_flip(
-                stage,
-                Obstacle {
-                    reason: reason::IN_PROGRESS,
-                    fact,
-                    command,
-                },
-                fence(seen),
-            )
-        }
+        Err(problem) => wait_for_promotion(stage, problem, fence(seen)),
     }
 }
 
@@ -136,21 +110,14 @@ pub(super) fn starting_on_target(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
     let (wanted, reached) = wanted(seen);
     let arrived = group_reports(seen, &seen.target, wanted, reached);
-    let Err(fact) = arrived else {
-        let sentence = format!(
-            "{} on cluster {} reports {reached}.",
-            seen.group_title(),
-            seen.target.cluster
-        );
+    let Err(problem) = arrived else {
+        let sentence = format!("The VMs on {} are {reached}.", seen.target.cluster);
         let (truth, why) = match wanted {
             DesiredState::Running => (Truth::True, "Running"),
             DesiredState::Stopped => (Truth::False, reason::GROUP_STOPPED),
         };
         journal.fact(reason::TARGET_RUNNING, truth, why, &sentence);
-        let because = format!(
-            "cluster {} reports the group {reached}",
-            seen.target.cluster
-        );
+        let because = format!("the VMs on {} are {reached}", seen.target.cluster);
         if hooks::of(seen, When::Post).is_empty() {
             return Next::Enter(State::Completed, because);
         }
@@ -160,31 +127,22 @@ pub(super) fn starting_on_target(stage: &Stage, journal: &mut Journal) -> Next {
         return without_resource(stage, &lost);
     }
     // DRBD must be Primary at the moment of the start, not only when the state was entered.
-    if let Err(fact) = all_primary(seen, &seen.target) {
-        let command = stage.command(&seen.target.cluster, "get drbdresource -A");
-        return wait_after_flip(
-            stage,
-            Obstacle {
-                reason: reason::IN_PROGRESS,
-                fact,
-                command,
-            },
-            vec![],
-        );
+    if let Err(problem) = all_primary(seen, &seen.target) {
+        return wait_after_role_change(stage, problem, |problem| {
+            stage.wait(reason::IN_PROGRESS, problem, vec![])
+        });
     }
-    journal.fact(reason::TARGET_RUNNING, Truth::Unknown, "Starting", &fact);
+    journal.fact(
+        reason::TARGET_RUNNING,
+        Truth::Unknown,
+        "Starting",
+        &format!("Starting VMs on {}.", seen.target.cluster),
+    );
     let mut steps = fence(seen);
     steps.extend(set_desired_state(&seen.target, wanted));
-    let command = mirror_command(stage, &seen.target);
-    wait_after_flip(
-        stage,
-        Obstacle {
-            reason: reason::IN_PROGRESS,
-            fact,
-            command,
-        },
-        steps,
-    )
+    wait_after_role_change(stage, problem, |problem| {
+        stage.wait_for_vms(&seen.target, reached, problem, steps)
+    })
 }
 
 /// Runs the group's Jobs on the target, now that it runs. What has no time left is passed over if
@@ -194,41 +152,25 @@ pub(super) fn running_post_hooks(stage: &Stage, journal: &mut Journal) -> Next {
     let failure = match hooks::follow(seen, When::Post, stage.since, stage.now) {
         Progress::Ended { passed_over } => {
             passed_hooks(&passed_over, journal);
-            return Next::Enter(
-                State::Completed,
-                "the post-failover hooks have ended".into(),
-            );
+            return Next::Enter(State::Completed, "the post-failover hooks finished".into());
         }
         Progress::Aborted { failure } => failure,
         Progress::Running {
             mut passed_over, ..
-        } if stage.now >= stage.deadline => {
-            match hooks::cut_off(seen, When::Post) {
-                Ok(rest) => {
-                    passed_over.extend(rest);
-                    passed_hooks(&passed_over, journal);
-                    return Next::Enter(State::Completed, "the budget is over; post-failover hooks that had not ended are passed over".into());
-                }
-                Err(failure) => failure,
+        } if stage.now >= stage.deadline => match hooks::cut_off(seen, When::Post) {
+            Ok(rest) => {
+                passed_over.extend(rest);
+                passed_hooks(&passed_over, journal);
+                return Next::Enter(
+                    State::Completed,
+                    "the failover timed out, so unfinished post-failover hooks are skipped".into(),
+                );
             }
-        }
+            Err(failure) => failure,
+        },
         Progress::Running {
-            hook, fact, step, ..
-        } => {
-            let obstacle = Obstacle {
-                reason: reason::IN_PROGRESS,
-                fact: format!("post-failover hook {hook}: {fact}"),
-                command: stage.command(
-                    &seen.target.cluster,
-                    "get job -A -l siterecovery.trilio.io/failover-request",
-                ),
-            };
-            let next = format!(
-                "It goes on when the hook has ended; at {} the budget is over. The VMs run already",
-                moment(stage.deadline)
-            );
-            return stage.wait(obstacle, &next, step.into_iter().collect());
-        }
+            hook, cause, step, ..
+        } => return stage.wait_for_hook(When::Post, &hook, cause, step),
     };
     journal.fact(
         reason::HOOKS_SUCCEEDED,
@@ -237,7 +179,7 @@ pub(super) fn running_post_hooks(stage: &Stage, journal: &mut Journal) -> Next {
         &failure,
     );
     let message = format!(
-        "A post-failover hook failed: {failure}. The group runs on cluster {}; nothing is left to continue but what the hook was for.",
+        "A post-failover hook failed: {failure}. The group is running on {}; only the work of the hook remains to be done.",
         seen.target.cluster
     );
     Next::Fail {
@@ -254,36 +196,42 @@ fn lost_on_target<'a>(seen: &'a FailoverContext) -> Option<Vec<&'a Member<'a>>> 
     (!lost.is_empty()).then_some(lost)
 }
 
-/// A VM cannot start where its DRBDResource is gone, and nobody makes it anew: its data would be taken
-/// for new. To wait would only keep the VMs down, so the roles go back, or it ends here and says how
-/// a person goes on.
+/// A VM cannot start where its DRBDResource is gone, and that is never recreated: its data would be taken for the newest.
+/// Waiting would only keep the VMs down, so the failover rolls back, or ends with instructions.
 fn without_resource(stage: &Stage, lost: &[&Member]) -> Next {
     let seen = stage.seen;
     let (source, target) = (&seen.source.cluster, &seen.target.cluster);
-    let vms = words::list_by(lost, |m| m.vm.to_string());
-    let why = format!("The DRBDResource of VM {vms} on cluster {target} is gone.");
-    let returns = stage.state == State::PromotingTarget && may_return_without(stage).is_ok();
-    if returns {
-        let why = format!(
-            "{why} Nothing was started on cluster {target}, so the roles go back to cluster {source}, whose disks hold everything."
-        );
-        return Next::RollBack(Failure::new(reason::RESOURCE_MISSING, why));
+    let fact = format!(
+        "VM {} cannot start on {target}",
+        words::list_by(lost, |m| m.vm.to_string())
+    );
+    if stage.state == State::PromotingTarget && may_return_without(stage) {
+        let problem =
+            Problem::new(fact, "its DRBDResource there is gone").advise(no_data_lost(stage));
+        return Next::RollBack(Failure::new(reason::RESOURCE_MISSING, problem));
     }
     let requests = requests_of(lost);
-    let own = format!(
-        "delete ProtectionRequest {requests}, which gives the VM its own disks back on cluster {target}; then start the VM there and protect it anew"
-    );
-    let here = |m: &&Member| seen.source.resource(&m.vm).is_absent();
-    let message = if lost.iter().any(here) {
-        format!(
-            "{why} So is that on cluster {source}, and no FailoverRequest makes them anew, because their data would be taken for new; the other members go on. To run the VM, {own}. Look with: kubectl get drbdresource -A, with --context {source} and with --context {target}"
-        )
+    let problem = if lost.iter().any(|m| seen.source.resource(&m.vm).is_absent()) {
+        Problem::new(fact, "its DRBDResources on both clusters are gone")
     } else {
-        format!(
-            "{why} No FailoverRequest makes it anew, because its data would be taken for new; the other members go on. To run the VM from its disks on cluster {source}, if they hold what you need, set spec.sourceCluster to {source} in ProtectionRequest {requests} and in those of the other members; or {own}. Look with: kubectl --context {source} get drbdresource -A"
-        )
+        Problem::new(fact, "its DRBDResource there is gone").advise(format!(
+            "To run the VM from its disks on {source}, check that they hold the data you need, then set spec.sourceCluster to {source} in ProtectionRequest {requests} and in those of the other members"
+        ))
     };
-    for_good(message)
+    fail_finally(
+        problem
+            .advise(format!(
+                "To run the VM from its disks on {target}, delete ProtectionRequest {requests}, start the VM there and protect it again"
+            ))
+            .run(format!("kubectl --context {source} get drbdresource -A")),
+    )
+}
+
+fn no_data_lost(stage: &Stage) -> String {
+    format!(
+        "Nothing was started on {}, and the disks on {} have all data",
+        stage.seen.target.cluster, stage.seen.source.cluster
+    )
 }
 
 /// The VMs whose DRBDResource on the source was seen gone while DRBD on the target does not call its copy
@@ -309,14 +257,19 @@ fn without_peer(stage: &Stage, stranded: &[&Member]) -> Next {
     let (source, target) = (&seen.source.cluster, &seen.target.cluster);
     let vms = words::list_by(stranded, |m| m.vm.to_string());
     let requests = requests_of(stranded);
-    let message = format!(
-        "The DRBDResource of VM {vms} on cluster {source} is gone, and DRBD on cluster {target} does not become Primary without it, because nobody confirms that its copy is the newest. The VM's own disks on cluster {source} hold everything. To run it there, set spec.sourceCluster of ProtectionRequest {requests} to {source} and delete it, which gives the VM those disks back; then start the VM and protect it anew. The other members go on. Look with: kubectl --context {target} get drbdresource -A"
+    let cause = format!(
+        "its DRBDResource on {source} is gone, so DRBD cannot confirm that the replica is current"
     );
-    for_good(message)
+    let problem = Problem::new(format!("VM {vms} cannot start on {target}"), cause).advise(
+        format!("The VM's own disks on {source} have all data. To run it there, set spec.sourceCluster of ProtectionRequest {requests} to {source} and delete that request. Then start the VM and protect it again"),
+    );
+    fail_finally(problem.run(format!("kubectl --context {target} get drbdresource -A")))
 }
 
 /// It ends where it stands, and no further request takes it up.
-fn for_good(message: String) -> Next {
+fn fail_finally(problem: Problem) -> Next {
+    let message = problem
+        .advise("A new FailoverRequest cannot repair this. The other members are not affected");
     Next::Fail {
         cause: Failure::new(reason::RESOURCE_MISSING, message),
         rolled_back: Some(false),
@@ -332,32 +285,58 @@ fn requests_of(members: &[&Member]) -> String {
     })
 }
 
-/// After the flip: stays, or ends when the budget is over. Where the roles may go back, they do so then, or when
-/// a person does not want to wait for it.
-fn wait_after_flip(stage: &Stage, obstacle: Obstacle, steps: Vec<Step>) -> Next {
-    let back = stage.state == State::PromotingTarget && may_return(stage).is_ok();
-    let (source, target) = (&stage.seen.source.cluster, &stage.seen.target.cluster);
-    let safely = format!(
-        "Nothing was promoted or started on cluster {target}, so the roles go back to cluster {source}, whose disks are UpToDate."
+/// Stays while the disks are promoted.
+fn wait_for_promotion(stage: &Stage, problem: Problem, steps: Vec<Step>) -> Next {
+    let (vms, target) = (&stage.seen.vms, &stage.seen.target);
+    let done = vms
+        .iter()
+        .filter(|m| is_primary(target, &m.vm).is_ok())
+        .count();
+    let line = format!(
+        "Promoting disks on {} ({done} of {})",
+        target.cluster,
+        words::count(vms.len(), "VM")
     );
-    if back && stage.seen.request.spec.abort {
-        let why = format!("Aborted by spec.abort while {}. {safely}", obstacle.fact);
-        return Next::RollBack(Failure::new(reason::ABORTED, why));
-    }
-    if stage.now < stage.deadline {
-        let next = if back {
-            format!(
-                "It goes on as soon as the disks on cluster {target} are connected and UpToDate; at {}, or when spec.abort is set, the roles go back and the group is started on cluster {source} again",
-                moment(stage.deadline)
-            )
+    wait_after_role_change(stage, problem, |problem| {
+        // Disks that cannot be promoted are a problem at once.
+        if may_return(stage) {
+            stage.wait(reason::IN_PROGRESS, problem, steps)
         } else {
-            stage.or_fails_resumable()
+            stage.progress(line, problem, steps)
+        }
+    })
+}
+
+/// After the role change: stays as `wait` decides, or ends on timeout. Where the roles may go back, they do so on timeout
+/// or on abort.
+fn wait_after_role_change(
+    stage: &Stage,
+    problem: Problem,
+    wait: impl FnOnce(Problem) -> Next,
+) -> Next {
+    let back = stage.state == State::PromotingTarget && may_return(stage);
+    if back && stage.seen.request.spec.abort {
+        let problem = Problem {
+            fact: format!("Aborted by spec.abort. {}", problem.fact),
+            ..problem
         };
-        return stage.wait(obstacle, &next, steps);
+        return Next::RollBack(Failure::new(
+            reason::ABORTED,
+            problem.advise(no_data_lost(stage)),
+        ));
     }
-    if !back {
-        return time_out(stage, &obstacle.fact);
+    match (stage.now < stage.deadline, back) {
+        (true, false) => wait(problem),
+        (true, true) => wait(problem.advise(format!(
+            "The failover rolls back to {} on timeout, or when you set spec.abort",
+            stage.seen.source.cluster
+        ))),
+        (false, false) => {
+            stage.fail_or_roll_back(reason::BUDGET_EXCEEDED, timed_out(stage, problem))
+        }
+        (false, true) => Next::RollBack(Failure::new(
+            reason::BUDGET_EXCEEDED,
+            timed_out(stage, problem).advise(no_data_lost(stage)),
+        )),
     }
-    let why = format!("{} {safely}", budget_sentence(stage, &obstacle.fact));
-    Next::RollBack(Failure::new(reason::BUDGET_EXCEEDED, why))
 }

@@ -1,17 +1,15 @@
-//! `RollingBack`: the source is started again after a failover that gave up before the flip, or whose
-//! target could not be promoted and gives the roles back.
+//! `RollingBack`: restarts the source after a failover that ended before the role change, or whose target could not be
+//! promoted.
 
+use farshore_common::Problem;
 use farshore_common::conditions::Truth;
-use farshore_common::words::moment;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::protection_group::DesiredState;
-use jiff::SignedDuration;
 
-use super::{Next, Stage, may_have_flipped, mirror_command, set_desired_state, wanted};
+use super::{Next, Stage, may_have_flipped, set_desired_state, wanted};
 use crate::failover::ROLLBACK_LIMIT;
 use crate::failover::evidence::{all_primary, group_reports};
 use crate::failover::journal::{Failure, Journal};
-use crate::failover::preflight::Obstacle;
 use crate::failover::step::Step;
 
 /// Reason of `RolesFlipped` when the roles go back.
@@ -26,7 +24,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
     if flipped && !(stage.has_flipped && stage.flipped_all) {
         // Never start a source whose role is gone.
         let message = format!(
-            "{why} The rollback stopped: roles are on cluster {0} already; create a new FailoverRequest with targetCluster {0} to continue.",
+            "Cannot roll back: some disks are already assigned to {0}. Create a new FailoverRequest to {0} to continue. {why}",
             seen.target.cluster
         );
         return Next::Fail {
@@ -36,23 +34,29 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
         };
     }
     if stage.has_flipped {
-        let sentence = format!("sourceCluster goes back to {}.", source.cluster);
+        let sentence = format!("Setting sourceCluster back to {}.", source.cluster);
         journal.fact(reason::ROLES_FLIPPED, Truth::False, RETURNED, &sentence);
     }
     let (wanted, reached) = wanted(seen);
     // The source's roles come back before anything is started.
     let not_primary = match all_primary(seen, source) {
         Err(fact) if stage.has_flipped => Some(fact),
-        _ if flipped => Some(format!("sourceCluster is not {} yet", source.cluster)),
+        _ if flipped => Some(
+            Problem::new(
+                "The role change is not undone",
+                format!("sourceCluster is not {}", source.cluster),
+            )
+            .run(seen.hub_command("get protectionrequests")),
+        ),
         _ => None,
     };
-    let arrived = group_reports(seen, source, wanted, reached);
-    if not_primary.is_none() && arrived.is_ok() {
+    let waits_for_role = not_primary.is_some();
+    let Some(problem) = not_primary.or(group_reports(seen, source, wanted, reached).err()) else {
         started_again(stage, journal);
         let cause = Failure::new(
             cause,
             format!(
-                "{why} Rolled back: the group is {reached} on cluster {}.",
+                "Rolled back: the group is {reached} on {}. {why}",
                 source.cluster
             ),
         );
@@ -64,49 +68,39 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
             rolled_back: Some(true),
             resumable: None,
         };
-    }
-    let steps = match &not_primary {
-        Some(_) => return_roles(stage),
-        None => set_desired_state(source, wanted),
     };
-    let waits_for_role = not_primary.is_some();
-    let fact = not_primary.or(arrived.err()).unwrap_or_default();
-    let limit = SignedDuration::from_secs(ROLLBACK_LIMIT.as_secs() as i64);
-    let until = stage.since + limit;
-    if stage.now >= until {
-        let how = if stage.has_flipped && waits_for_role {
-            format!(
-                ": DRBD becomes Primary there when the agents on cluster {} have confirmed Secondary",
+    let limit = ROLLBACK_LIMIT.as_secs();
+    if stage.now >= stage.since + ROLLBACK_LIMIT {
+        let fact = format!(
+            "The rollback after {cause} did not finish within {limit} s. {}",
+            problem.fact
+        );
+        let mut problem = Problem { fact, ..problem }.advise(format!(
+            "The group is set to {wanted} on {} and may still get there",
+            source.cluster
+        ));
+        if stage.has_flipped && waits_for_role {
+            problem = problem.advise(format!(
+                "Its disks are promoted when the agents on {} confirm Secondary",
                 seen.target.cluster
-            )
-        } else {
-            String::new()
-        };
-        let advice = format!(
-            "The group shall be {wanted} on cluster {} and may still get there{how}; look with: {}",
-            source.cluster,
-            mirror_command(stage, source)
-        );
-        let message = format!(
-            "{why} The rollback was not observed within {} s: {fact}. {advice}",
-            ROLLBACK_LIMIT.as_secs()
-        );
+            ));
+        }
         return Next::Fail {
-            cause: Failure::new(cause, message),
+            cause: Failure::new(cause, problem),
             rolled_back: Some(false),
             resumable: None,
         };
     }
-    let obstacle = Obstacle {
-        reason: cause,
-        fact,
-        command: mirror_command(stage, source),
+    let steps = if waits_for_role {
+        return_roles(stage)
+    } else {
+        set_desired_state(source, wanted)
     };
-    let next = format!(
-        "It ends when the group is seen {reached}, or at {} without",
-        moment(until)
-    );
-    stage.wait(obstacle, &next, steps)
+    stage.progress(
+        format!("Rolling back to {} ({cause})", source.cluster),
+        problem,
+        steps,
+    )
 }
 
 /// The source runs again: that it had stopped is no longer true. A group that shall be stopped stays so.
@@ -114,11 +108,7 @@ fn started_again(stage: &Stage, journal: &mut Journal) {
     let seen = stage.seen;
     let had_stopped = journal.reason_of(reason::SOURCE_STOPPED).is_some();
     if had_stopped && wanted(seen).0 == DesiredState::Running {
-        let sentence = format!(
-            "{} runs on cluster {} again.",
-            seen.group_title(),
-            seen.source.cluster
-        );
+        let sentence = format!("The VMs are running on {} again.", seen.source.cluster);
         journal.fact(
             reason::SOURCE_STOPPED,
             Truth::False,

@@ -1,4 +1,4 @@
-//! Who belongs to a group, and who may move it now.
+//! The members of a group, and the FailoverRequest that holds its lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,6 @@ use farshore_common::conditions;
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_group::GroupMember;
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, names};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -30,15 +29,8 @@ impl Member<'_> {
     /// Whether the VM is past the swap, so that a group may run it. One whose request is being deleted stays until its
     /// removal begins, which a silent site can keep waiting for long.
     pub fn ready(&self) -> bool {
-        self.taken_by.is_none() && !self.repeated && self.request.is_some_and(is_settled)
+        self.taken_by.is_none() && !self.repeated && self.request.is_some_and(crate::is_replicated)
     }
-}
-
-/// Whether the VM of a request runs from its replicated disks.
-fn is_settled(request: &ProtectionRequest) -> bool {
-    use ProtectionPhase::{Degraded, FailingOver, Protected};
-    let phase = request.status.as_ref().and_then(|s| s.phase);
-    matches!(phase, Some(Protected | Degraded | FailingOver))
 }
 
 /// The request that a member names.
@@ -150,8 +142,9 @@ impl<'a> Hub<'a> {
         members: &[Member],
     ) -> Result<String, BTreeMap<String, Vec<String>>> {
         let mut by_cluster: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let leaves =
-            |r: &&ProtectionRequest| r.metadata.deletion_timestamp.is_some() && !is_settled(r);
+        let leaves = |r: &&ProtectionRequest| {
+            r.metadata.deletion_timestamp.is_some() && !crate::is_replicated(r)
+        };
         let free = members.iter().filter(|m| m.taken_by.is_none());
         let named: Vec<&ProtectionRequest> = free.filter_map(|m| m.request).collect();
         let all_leave = named.iter().all(leaves);

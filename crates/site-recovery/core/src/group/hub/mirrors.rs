@@ -11,14 +11,14 @@ use farshore_site_recovery_api::replication_group_status::ReplicationGroupStatus
 use farshore_site_recovery_api::{
     LocalRef, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::members::Member;
 use super::{Hub, Step};
-use crate::vm;
+use crate::{refs, vm};
 
-/// Seconds between polls of a group's replication (S1).
+/// Seconds between polls of a group's replication.
 const POLLING_SECONDS: i32 = 15;
 
 /// A member as a mirror lists it.
@@ -205,18 +205,10 @@ impl<'a> Hub<'a> {
                         (labels::ZONE.into(), self.zone_name().into()),
                         (labels::PROTECTION_GROUP.into(), self.name.into()),
                     ])),
-                    owner_references: Some(vec![OwnerReference {
-                        api_version: format!(
-                            "{}/{}",
-                            farshore_site_recovery_api::GROUP,
-                            farshore_site_recovery_api::VERSION
-                        ),
-                        kind: "ProtectionGroup".into(),
-                        name: self.name.into(),
-                        uid: self.seen.group.metadata.uid.clone().unwrap_or_default(),
-                        controller: Some(true),
-                        block_owner_deletion: Some(true),
-                    }]),
+                    owner_references: Some(vec![refs::controller(
+                        "ProtectionGroup",
+                        &self.seen.group.metadata,
+                    )]),
                     ..status.metadata
                 };
                 let status = Box::new(status);

@@ -1,5 +1,5 @@
 //! The group on the hub: resolves its members, keeps its mirrors on both workload clusters in step
-//! and reports what they report (S2).
+//! and reports what they report.
 //!
 //! A mirror's `desiredState` belongs to whoever holds the failover lock of the group. This decision
 //! touches it only while nobody does; since mirrors are read before the lock, and written only as they
@@ -12,12 +12,15 @@ mod report;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::message;
+use crate::zone::access;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::Wait;
-use farshore_common::{Note, Seen};
+use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::meta::{finalizers, labels};
-use farshore_site_recovery_api::protection_group::{GroupMember, ProtectionGroupStatus};
+use farshore_site_recovery_api::protection_group::{
+    CurrentState, GroupMember, ProtectionGroupStatus,
+};
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     names,
@@ -120,7 +123,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut hub = Hub {
         seen,
         now,
-        name: seen.group.metadata.name.as_deref().unwrap_or_default(),
+        name: meta::name(&seen.group.metadata),
         locked_by: locked_by(seen.lease.as_ref(), &seen.failovers, now),
         decision: Decision {
             status,
@@ -129,10 +132,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             requeue: Some(SETTLED),
         },
     };
-    let finalizers = seen.group.metadata.finalizers.iter().flatten();
-    let held = finalizers
-        .into_iter()
-        .any(|f| f == finalizers::GROUP_CLEANUP);
+    let held = crate::has_finalizer(&seen.group.metadata, finalizers::GROUP_CLEANUP);
     match (seen.group.metadata.deletion_timestamp.is_some(), held) {
         (true, false) => hub.decision.requeue = None,
         (true, true) => hub.clean_up(),
@@ -155,24 +155,29 @@ fn note_changes(old: &ProtectionGroupStatus, decision: &mut Decision) {
         && old.active_cluster.as_ref() != Some(active)
     {
         let before = match &old.active_cluster {
-            Some(before) => format!(" instead of {before}"),
+            Some(before) => format!(" (was {before})"),
             None => String::new(),
         };
-        let message = format!("Cluster {active} is the active one of this group{before}");
+        let message = format!("The active cluster is now {active}{before}.");
         notes.push(Note::normal("ActiveClusterChanged", message));
     }
     if let Some(state) = new.current_state
         && old.current_state != Some(state)
     {
         let before = match old.current_state {
-            Some(before) => format!("{before} → "),
+            Some(before) => format!(" (was {before})"),
             None => String::new(),
         };
         let on = match &new.active_cluster {
-            Some(active) => format!(" on cluster {active}"),
+            Some(active) => format!(" on {active}"),
             None => String::new(),
         };
-        let message = format!("The VMs of this group: {before}{state}{on}");
+        let state = match state {
+            CurrentState::Mixed => "partly running",
+            CurrentState::Unknown => "in an unknown state",
+            state => state.as_str(),
+        };
+        let message = format!("The group is {state}{on}{before}.");
         notes.push(Note::normal("CurrentStateChanged", message));
     }
     decision.notes.append(&mut notes);
@@ -193,47 +198,41 @@ impl<'a> Hub<'a> {
         conditions::set(all, type_, truth, reason, message, generation, self.now);
     }
 
-    fn wait(&mut self, (type_, truth, reason): (&str, Truth, &str), mut told: Wait) {
-        let all = &self.decision.status.conditions;
-        told.since = Some(crate::protection::since(all, type_, truth, self.now));
-        let message = told.after(self.seen.trouble.as_deref());
-        self.set(type_, truth, reason, message);
+    fn wait(&mut self, (type_, truth, reason): (&str, Truth, &str), problem: Problem) {
+        let problem = message::with_last_error(problem, self.seen.trouble.as_ref());
+        self.set(type_, truth, reason, problem);
     }
 
     fn clusters(&self) -> Vec<&'a str> {
         self.seen.mirrors.keys().map(String::as_str).collect()
     }
 
-    fn look(&self) -> String {
-        let namespace = self
-            .seen
-            .group
-            .metadata
-            .namespace
-            .as_deref()
-            .unwrap_or_default();
-        format!(
-            "kubectl -n {namespace} describe protectiongroup {}",
-            self.name
-        )
+    fn namespace(&self) -> &'a str {
+        meta::namespace(&self.seen.group.metadata)
     }
 
     /// Removes the mirrors, never a VM.
     fn clean_up(&mut self) {
         self.decision.requeue = Some(WAITING);
         if let Some(failover) = self.locked_by.clone() {
-            let told = Wait {
-                what: format!("ProtectionGroup {} is not removed", self.name),
-                by: format!(
-                    "ProtectionGroup {} is locked by FailoverRequest {failover}",
-                    self.name
-                ),
-                since: None,
-                next: "It is removed as soon as that failover has ended; its VMs stay as they are then, and nobody starts those that are down",
-                command: self.look(),
-            };
+            let cause = Cause::from(format!(
+                "ProtectionGroup {} is locked by FailoverRequest {failover}",
+                self.name
+            ));
+            let told = Problem::new(
+                "The group cannot be deleted yet",
+                cause.about(ObjectRef::new(
+                    "FailoverRequest",
+                    self.namespace(),
+                    &failover,
+                )),
+            )
+            .advise(
+                "It is deleted when that failover ends. VMs that are stopped then stay stopped",
+            );
             return self.wait((condition::READY, Truth::False, FAILOVER_ACTIVE), told);
         }
+        const DELETING: &str = "Deleting the mirrors of the group";
         let mut left = Vec::new();
         for (cluster, mirror) in &self.seen.mirrors {
             match mirror {
@@ -243,39 +242,35 @@ impl<'a> Hub<'a> {
                             cluster: cluster.clone(),
                         });
                     }
-                    left.push(format!(
-                        "ProtectionGroup {} on cluster {cluster} still exists",
-                        self.name
-                    ));
+                    let mirror =
+                        ObjectRef::new("ProtectionGroup", self.namespace(), self.name).on(cluster);
+                    left.push(Problem::new(DELETING, Cause::of(mirror, "still exists")));
                 }
                 Seen::Unknown(why) => {
-                    left.push(format!("cluster {cluster} does not answer ({why})"))
+                    let zone = self
+                        .seen
+                        .zone
+                        .as_ref()
+                        .map_or("ZONE", |z| meta::name(&z.metadata));
+                    left.insert(0, access::unreachable(zone, cluster, why).problem(DELETING));
                 }
                 Seen::Absent => {}
             }
         }
-        if left.is_empty() {
-            self.decision.steps.push(Step::RemoveFinalizer);
-            return;
-        }
-        self.decision.requeue = Some(MOVING);
-        let told = Wait {
-            what: format!(
-                "ProtectionGroup {} is not removed, since its mirrors must go first",
-                self.name
-            ),
-            by: left.join("; "),
-            since: None,
-            next: "It goes on as soon as no mirror is left; its VMs stay as they are",
-            command: self.look(),
+        let Some(problem) = left.into_iter().next() else {
+            return self.decision.steps.push(Step::RemoveFinalizer);
         };
-        self.wait((condition::READY, Truth::False, "Deleting"), told);
+        self.decision.requeue = Some(MOVING);
+        self.wait(
+            (condition::READY, Truth::False, "Deleting"),
+            problem.advise("The VMs are not touched"),
+        );
     }
 
     /// A server that knows no rules on names has let one in that does not fit.
     fn refuse_name(&mut self) {
         let message = format!(
-            "the name of this ProtectionGroup has {} characters and may have {}: it is the value of the label {} on its mirrors. Nothing was changed; delete this group and create it anew with a shorter name",
+            "The name has {} characters, but at most {} fit into the label {}. Nothing was changed. Recreate the group with a shorter name.",
             self.name.len(),
             names::LABEL_LIMIT,
             labels::PROTECTION_GROUP
@@ -288,26 +283,15 @@ impl<'a> Hub<'a> {
 
     /// This hub has older data than its clusters: whom it would stop may be the one that runs.
     fn report_overtaken(&mut self, cluster: &str) {
-        let told = Wait {
-            what: format!(
-                "ProtectionGroup {} starts and stops nothing, and cannot fail over",
-                self.name
-            ),
-            by: format!(
-                "cluster {cluster} has later roles than this hub knows of, as after it was restored from an older backup"
-            ),
-            since: None,
-            next: "It goes on when its ProtectionRequests have taken the later roles over; each says what it needs for that",
-            command: format!(
+        let cause = format!(
+            "cluster {cluster} has newer roles than this hub, which may have been restored from an older backup"
+        );
+        let told = Problem::new("The group cannot start, stop or fail over", cause)
+            .advise("Each ProtectionRequest reports what it needs to catch up")
+            .run(format!(
                 "kubectl -n {} describe protectionrequests",
-                self.seen
-                    .group
-                    .metadata
-                    .namespace
-                    .as_deref()
-                    .unwrap_or_default()
-            ),
-        };
+                self.namespace()
+            ));
         self.wait(
             (condition::READY, Truth::False, condition::HUB_BEHIND),
             told,

@@ -1,20 +1,19 @@
-//! What the group's status says.
+//! The status of a group on the hub.
 
 use std::collections::BTreeMap;
 
-use farshore_common::Seen;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::{self, Wait};
+use farshore_common::words::{self};
+use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::conditions::{group as condition, request};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupClusterStatus};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_api::{FailoverRequest, names};
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use farshore_site_recovery_api::{FailoverRequest, VmRef, names};
 
 use super::members::Member;
 use super::{Hub, SETTLED, Step, WAITING};
+use crate::message;
 
 impl Hub<'_> {
     pub(super) fn report(&mut self, active: Option<&str>) {
@@ -29,13 +28,15 @@ impl Hub<'_> {
                 .iter()
                 .find(|c| c.cluster == *cluster)
                 .and_then(|c| c.unreachable_since.clone());
-            let now = Timestamp::from_second(self.now.as_second()).unwrap_or(self.now);
+
             status.clusters.push(GroupClusterStatus {
                 cluster: cluster.clone(),
                 current_state: reported.current_state.unwrap_or(CurrentState::Unknown),
                 desired_state: mirror.present().map(|m| m.spec.desired_state),
                 observed_generation: reported.observed_generation,
-                unreachable_since: mirror.unknown().map(|_| since.unwrap_or(Time(now))),
+                unreachable_since: mirror
+                    .unknown()
+                    .map(|_| since.unwrap_or(meta::time(self.now))),
             });
         }
         let of_active = active
@@ -85,7 +86,7 @@ impl Hub<'_> {
         match self.locked_by.clone() {
             Some(failover) => {
                 let message =
-                    format!("ProtectionGroup {group} is locked by FailoverRequest {failover}");
+                    format!("ProtectionGroup {group} is locked by FailoverRequest {failover}.");
                 self.set(
                     condition::FAILOVER_IN_PROGRESS,
                     Truth::True,
@@ -97,7 +98,7 @@ impl Hub<'_> {
                 condition::FAILOVER_IN_PROGRESS,
                 Truth::False,
                 "NotLocked",
-                "no failover runs",
+                "No failover is in progress.",
             ),
         }
         self.report_mirrors();
@@ -127,7 +128,7 @@ impl Hub<'_> {
                 self,
                 Truth::False,
                 condition::FAILOVER_IN_PROGRESS,
-                format!("FailoverRequest {failover} moves the group"),
+                format!("FailoverRequest {failover} is in progress."),
             );
         }
         match active {
@@ -137,7 +138,7 @@ impl Hub<'_> {
                     .map(|(cluster, vms)| format!("{cluster} ({})", words::list(vms)))
                     .collect();
                 let message = format!(
-                    "members of ProtectionGroup {group} have different source clusters: {}. No mirror is started or stopped until they agree; a FailoverRequest to one of the clusters brings them together",
+                    "The members have different source clusters: {}. No VM is started or stopped until they agree. Create a FailoverRequest to one of the clusters.",
                     told.join(", ")
                 );
                 ready(self, Truth::False, "MembersDisagree", message);
@@ -158,31 +159,22 @@ impl Hub<'_> {
                 self,
                 Truth::True,
                 "Ready",
-                format!("ProtectionGroup {group} can fail over"),
+                format!("The group can fail over."),
             ),
         }
     }
 
     fn report_mirrors(&mut self) {
         let Some(zone) = &self.seen.zone else {
-            let message = "there is no ProtectionZone in this namespace; create one, or wait until it is back";
+            let message = "This namespace has no ProtectionZone. Create one.";
             return self.set(condition::SYNCED, Truth::Unknown, "ZoneNotFound", message);
         };
         for (cluster, mirror) in &self.seen.mirrors {
             let Some(why) = mirror.unknown() else {
                 continue;
             };
-            let (by, command) = crate::zone::access::describe(zone, cluster, why);
-            let told = Wait {
-                what: format!(
-                    "the mirror of ProtectionGroup {} is not known to be in step",
-                    self.name
-                ),
-                by,
-                since: None,
-                next: "It is brought in step as soon as the cluster answers; the other cluster goes on",
-                command,
-            };
+            let told = crate::zone::access::unreadable(zone, cluster, why)
+                .problem(format!("Cannot update the mirror on {cluster}"));
             return self.wait(
                 (condition::SYNCED, Truth::Unknown, "ClusterUnreachable"),
                 told,
@@ -206,21 +198,18 @@ impl Hub<'_> {
                 .trouble
                 .as_ref()
                 .map_or(String::new(), |t| format!(" The last attempt failed: {t}"));
-            let message = format!(
-                "the mirror on {} is being written.{trouble}",
-                words::list(&behind)
-            );
+            let message = format!("Updating the mirrors on {}.{trouble}", words::list(&behind));
             self.set(condition::SYNCED, Truth::False, "Writing", message);
         } else if missing {
             self.set(
                 condition::SYNCED,
                 Truth::False,
                 "NoMirror",
-                "no member can be mirrored yet; the condition MembersProtected says why",
+                "No member can be mirrored yet. See the condition MembersProtected.",
             );
         } else {
             let message = format!(
-                "the mirrors on {} are as the group says",
+                "The mirrors on {} are up to date.",
                 words::list(&self.clusters())
             );
             self.set(condition::SYNCED, Truth::True, "InStep", message);
@@ -229,17 +218,10 @@ impl Hub<'_> {
 
     /// Whether every member is there and protected.
     fn report_members(&mut self, members: &[Member]) -> bool {
-        let namespace = self
-            .seen
-            .group
-            .metadata
-            .namespace
-            .as_deref()
-            .unwrap_or_default()
-            .to_string();
+        let namespace = self.namespace();
         if let Some(member) = members.iter().find(|m| m.taken_by.is_some()) {
             let message = format!(
-                "{0} already belongs to ProtectionGroup {1}, which keeps it. Take it out of one of the two, with: kubectl -n {namespace} edit protectiongroup {2}, or {1}",
+                "{} already belongs to ProtectionGroup {}. Remove it from one of the two groups. Run: kubectl -n {namespace} edit protectiongroup {}",
                 member.named,
                 member.taken_by.as_deref().unwrap_or_default(),
                 self.name
@@ -254,7 +236,7 @@ impl Hub<'_> {
         }
         if let Some(member) = members.iter().find(|m| m.repeated) {
             let message = format!(
-                "{} stands twice in spec.members of ProtectionGroup {1}, and counts once. Take it out, or name the VM that was meant, with: kubectl -n {namespace} edit protectiongroup {1}",
+                "{} is listed twice in spec.members. Remove one entry, or name the VM that you meant. Run: kubectl -n {namespace} edit protectiongroup {}",
                 member.named, self.name
             );
             self.set(
@@ -272,7 +254,7 @@ impl Hub<'_> {
             .collect();
         if !missing.is_empty() {
             let message = format!(
-                "no ProtectionRequest in namespace {namespace} for {}; create it or take the member out of the group",
+                "Namespace {namespace} has no ProtectionRequest for {}. Create it, or remove the member from the group.",
                 words::list(&missing)
             );
             self.set(
@@ -284,25 +266,21 @@ impl Hub<'_> {
             return false;
         }
         let phase = |m: &Member| m.request.and_then(|r| r.status.as_ref()?.phase);
-        let behind: Vec<String> = members
+        let behind: Vec<(VmRef, String)> = members
             .iter()
             .filter(|m| phase(m) != Some(ProtectionPhase::Protected))
-            .map(|m| {
-                let name = m
-                    .request
-                    .and_then(|r| r.metadata.name.clone())
-                    .unwrap_or_default();
+            .filter_map(|m| {
                 let phase = phase(m).map_or("new", ProtectionPhase::as_str);
-                let told = m.request.and_then(|r| r.status.as_ref());
-                let why = told
+                let status = m.request?.status.as_ref();
+                let why = status
                     .and_then(|s| conditions::get(&s.conditions, request::PROTECTED))
                     .filter(|c| c.status != "True" && c.reason != phase)
-                    .map_or(String::new(), |c| format!(" ({})", c.reason));
-                format!("ProtectionRequest {name} is {phase}{why}")
+                    .map_or(String::new(), |c| format!(", {}", c.reason));
+                Some((m.request?.vm(), format!("{phase}{why}")))
             })
             .collect();
         if behind.is_empty() {
-            let message = format!("{} protected", words::count(members.len(), "member"));
+            let message = format!("{} protected.", words::count(members.len(), "member"));
             self.set(
                 condition::MEMBERS_PROTECTED,
                 Truth::True,
@@ -312,8 +290,8 @@ impl Hub<'_> {
             return true;
         }
         let message = format!(
-            "{}. Look with: kubectl -n {namespace} get protectionrequests",
-            words::list(&behind)
+            "Not every member is Protected: {}. Run: kubectl -n {namespace} get protectionrequests",
+            message::by_cause(behind)
         );
         self.set(
             condition::MEMBERS_PROTECTED,

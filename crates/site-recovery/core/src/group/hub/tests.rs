@@ -145,10 +145,7 @@ fn mirrors_run_the_group_where_its_members_are_and_stop_it_elsewhere() {
         ]
     );
     let decision = decide(&seen, now());
-    assert_eq!(
-        ready(&decision),
-        "True Ready: ProtectionGroup shop can fail over"
-    );
+    assert_eq!(ready(&decision), "True Ready: The group can fail over.");
     assert_eq!(decision.status.active_cluster.as_deref(), Some("east"));
 }
 
@@ -229,9 +226,8 @@ fn a_name_that_no_label_can_have_is_told_and_holds_nobody() {
     let decision = decide(&seen, now());
     assert_eq!(decision.steps, []);
     assert!(
-        ready(&decision).starts_with(
-            "False NameTooLong: the name of this ProtectionGroup has 64 characters and may have 63"
-        ),
+        ready(&decision)
+            .starts_with("False NameTooLong: The name has 64 characters, but at most 63 fit"),
         "{}",
         ready(&decision)
     );
@@ -505,7 +501,7 @@ fn a_change_of_state_or_of_the_active_cluster_is_told_once() {
     };
     let first = heard(&mut seen);
     assert_eq!(first[0].0, "ActiveClusterChanged");
-    assert!(first[0].1.contains("Cluster east is the active one"));
+    assert!(first[0].1.contains("The active cluster is now east"));
     assert_eq!(heard(&mut seen), [], "nothing changed");
     for name in ["db01", "app01"] {
         seen.requests
@@ -517,8 +513,7 @@ fn a_change_of_state_or_of_the_active_cluster_is_told_once() {
         moved
             .iter()
             .any(|(reason, message)| reason == "ActiveClusterChanged"
-                && message
-                    .contains("Cluster west is the active one of this group instead of east")),
+                && message.contains("The active cluster is now west (was east).")),
         "{moved:?}"
     );
     assert_eq!(heard(&mut seen), [], "nothing changed");
@@ -533,7 +528,9 @@ fn a_change_of_state_or_of_the_active_cluster_is_told_once() {
     let turned = heard(&mut seen);
     assert_eq!(turned.len(), 1, "{turned:?}");
     assert_eq!(turned[0].0, "CurrentStateChanged");
-    assert!(turned[0].1.contains(&format!("{was} → {is}")), "{turned:?}");
+    assert_eq!((was, is), (CurrentState::Stopped, CurrentState::Unknown));
+    let message = "The group is in an unknown state on west (was stopped).";
+    assert_eq!(turned[0].1, message);
     assert_eq!(heard(&mut seen), [], "nothing changed");
 }
 
@@ -615,7 +612,7 @@ fn a_vm_that_is_named_twice_counts_once_and_is_told() {
     assert_eq!(named(&seen), [1, 1]);
     let told = ready(&decide(&seen, now()));
     assert!(
-        told.contains("VirtualMachine shop/db01 stands twice"),
+        told.contains("VirtualMachine shop/db01 is listed twice"),
         "{told}"
     );
 }

@@ -42,7 +42,7 @@ fn a_brisk_flip_writes_the_status_twice_and_a_slow_one_says_who_is_slow() {
     let (_, reason, message) = world.says("Protected").unwrap();
     assert_eq!(reason, "NotSecondary");
     assert!(
-        message.contains("cluster east is not Secondary"),
+        message.contains("DRBD on east is not Secondary"),
         "{message}"
     );
     world.agent(EAST);
@@ -51,7 +51,7 @@ fn a_brisk_flip_writes_the_status_twice_and_a_slow_one_says_who_is_slow() {
     }
     let (_, reason, message) = world.says("Protected").unwrap();
     assert_eq!(reason, "NotPrimary");
-    assert!(message.contains("cluster west is not Primary"), "{message}");
+    assert!(message.contains("DRBD on west is not Primary"), "{message}");
 }
 
 /// `kubectl wait` takes a condition of an older generation for none.
@@ -73,10 +73,7 @@ fn no_condition_grows_old_when_the_roles_have_moved() {
         );
     }
     let (_, _, message) = world.says("Validated").unwrap();
-    assert!(
-        message.contains("on cluster west can be protected"),
-        "{message}"
-    );
+    assert!(message.contains("on west can be protected"), "{message}");
 }
 
 /// The side that gives way was deleted by hand while the roles moved: there is nothing left that could
@@ -97,7 +94,10 @@ fn a_flip_whose_old_side_is_gone_goes_on_and_makes_it_anew() {
         }
         assert_ne!(world.role(WEST), Some(Role::Primary));
         let (_, _, message) = world.says("Protected").unwrap();
-        assert!(message.contains("cluster east"), "{message}");
+        assert!(
+            message.contains("DRBDResource on east is gone"),
+            "{message}"
+        );
     }
     world.side(EAST).vmi = Seen::Absent;
     world.settle();
@@ -124,7 +124,7 @@ fn a_flip_whose_new_side_is_gone_says_how_to_go_on() {
     let (_, reason, message) = world.says("Protected").unwrap();
     assert_eq!(reason, "ResourceMissing");
     assert!(
-        message.contains("Set spec.sourceCluster of this ProtectionRequest to east"),
+        message.contains("set spec.sourceCluster to east"),
         "{message}"
     );
     world.seen.request.spec.source_cluster = EAST.into();
@@ -156,8 +156,8 @@ fn the_event_of_a_flip_says_who_gives_way_to_whom() {
     let told = notes.iter().find(|n| n.reason == "FailingOver").unwrap();
     for part in [
         "Protected → FailingOver",
-        "first DRBD on cluster east becomes Secondary",
-        "then it becomes Primary on cluster west",
+        "demoted on east first",
+        "Promoting the disks on west",
         "role epoch 2",
     ] {
         assert!(told.message.contains(part), "{part}: {}", told.message);

@@ -54,7 +54,7 @@ fn an_added_disk_is_said_loudly_until_it_is_detached() {
         let (_, reason, message) = world.says("Protected").unwrap();
         assert_eq!(reason, "UnreplicatedVolume");
         assert!(
-            message.contains(", and also ") && message.contains("not connected"),
+            message.contains(". Also, ") && message.contains("not connected"),
             "{message}"
         );
         world.link = true;
@@ -164,15 +164,15 @@ fn a_pair_of_which_nothing_is_left_is_told_as_that() {
     world.reconcile();
     let (_, _, message) = world.says("Protected").unwrap();
     for part in [
-        "east and west, are gone",
-        "delete it",
-        "then start the VM there",
-        "get vm",
+        "east and west are gone",
+        "delete this ProtectionRequest",
+        "Then start the VM there",
+        "describe vm",
     ] {
         assert!(message.contains(part), "{part}: {message}");
     }
     let (_, _, message) = world.says("DRBDCreated").unwrap();
-    assert!(message.contains("clusters east and west"), "{message}");
+    assert!(message.contains("gone from east and west"), "{message}");
 }
 
 #[test]
@@ -246,17 +246,17 @@ fn a_split_brain_is_told_with_the_command_that_ends_it() {
     resource.status.as_mut().unwrap().out_of_sync_bytes = Some(0);
     let status = decide(&world.seen, world.now).status;
     let told = conditions::get(&status.conditions, "SplitBrain").unwrap();
-    let both = "wrote while apart: cluster east 0 B, cluster west 3 MiB.";
+    let both = "wrote while disconnected (cluster east 0 B, cluster west 3 MiB).";
     assert!(told.message.contains(both), "{}", told.message);
     let told = conditions::get(&status.conditions, "Protected").unwrap();
     assert_eq!(told.reason, "SplitBrainDetected");
     for part in [
-        "choose whose data is kept",
+        "choose which data to keep",
         "kubectl -n dr-metro1 annotate --overwrite protectionrequest db01 siterecovery.trilio.io/resolve-split-brain=<cluster>",
     ] {
         assert!(told.message.contains(part), "{part}: {}", told.message);
     }
-    assert!(!told.message.contains("by itself"), "{}", told.message);
+    assert!(!told.message.contains("resyncs when"), "{}", told.message);
 }
 
 /// Each disk replicates by itself: one that only the source wrote to has been copied again when the split of another is
@@ -308,7 +308,7 @@ fn only_the_whole_side_can_be_kept(witnesses: &[&str]) {
     world.reconcile();
     let (_, _, message) = world.says("SplitBrain").unwrap();
     assert!(
-        message.contains("only the data of cluster east is whole"),
+        message.contains("only the data of east is consistent"),
         "{message}"
     );
 }
@@ -408,7 +408,7 @@ fn a_hub_with_older_roles_than_its_sites_touches_nothing_that_runs() {
     let told = conditions::get(&decision.status.conditions, "Protected").unwrap();
     assert_eq!(told.reason, "HubBehind");
     assert!(
-        told.message.contains("cluster west has its role"),
+        told.message.contains("the VM is assigned to west"),
         "{}",
         told.message
     );
@@ -447,7 +447,7 @@ fn what_is_given_up_in_a_split_brain_is_told_once() {
         WEST.into(),
     );
     let message = &told(&world)[0];
-    assert!(message.contains("What cluster east wrote"), "{message}");
+    assert!(message.contains("What east wrote"), "{message}");
     world.reconcile();
     assert_eq!(told(&world), [""; 0]);
 }
@@ -480,12 +480,12 @@ fn a_side_that_is_going_is_degraded_although_it_still_replicates() {
             assert_eq!(decision.status.phase, Some(ProtectionPhase::Degraded));
             let protected = conditions::get(&decision.status.conditions, "Protected").unwrap();
             let (reason, fact) = if deleted {
-                ("ResourceBeingDeleted", "is being deleted since")
+                ("ResourceBeingDeleted", "is being deleted")
             } else {
                 ("VolumeLost", "PersistentVolume pv-1 is gone")
             };
             assert_eq!(protected.reason, reason);
-            let look = format!("Look with: kubectl --context {cluster} ");
+            let look = format!("Run: kubectl --context {cluster} ");
             for part in [fact, look.as_str()] {
                 assert!(protected.message.contains(part), "{}", protected.message);
             }
@@ -525,7 +525,7 @@ fn what_cannot_be_seen_is_not_called_created() {
             ("Unknown", "ClusterUnreachable")
         );
         assert!(
-            message.contains(&format!("cluster {dark} does not answer")),
+            message.contains(&format!("cluster {dark} cannot be read")),
             "{message}"
         );
         let status = world.seen.request.status.take();
@@ -549,7 +549,7 @@ fn a_cut_link_with_nothing_to_copy_says_why_it_is_not_called_100_percent() {
     assert_eq!(status.volumes[0].out_of_sync_bytes, Some(0));
     let (truth, _, message) = world.says("Synced").unwrap();
     assert_eq!(truth, "False");
-    assert!(message.contains("no block was seen to differ"), "{message}");
+    assert!(message.contains("No block is known to differ"), "{message}");
 }
 
 #[test]
@@ -577,9 +577,9 @@ fn a_gone_source_resource_is_told_with_the_way_out() {
         ("False", "ResourceMissing")
     );
     assert!(
-        message.contains("delete this ProtectionRequest")
+        message.contains("recreate this ProtectionRequest")
             && message.contains("--context west")
-            && !message.contains("goes on by itself"),
+            && !message.contains("resyncs when"),
         "{message}"
     );
 }
@@ -707,7 +707,7 @@ fn the_side_whose_disks_lack_something_is_the_one_that_is_named() {
     }
     let status = decide(&world.seen, world.now).status;
     let protected = conditions::get(&status.conditions, "Protected").unwrap();
-    let said = "cluster east lack what only cluster west holds";
+    let said = "east lack data that only west has";
     assert!(protected.message.contains(said), "{}", protected.message);
 }
 

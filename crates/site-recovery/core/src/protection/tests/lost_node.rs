@@ -43,11 +43,13 @@ fn a_lost_standby_is_told_with_the_way_to_replace_it_and_is_kept_until_somebody_
         message.contains(&format!("{REPLACE_NODE}={node}")),
         "{message}"
     );
+    assert_eq!(world.says("StandbyNodeLost").unwrap().0, "True");
     replace(&mut world, &node);
     assert!(abandons(&world));
     world.settle();
     assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
     assert!(world.says("NodeLost").is_none());
+    assert!(world.says("StandbyNodeLost").is_none());
 }
 
 #[test]
@@ -85,11 +87,12 @@ fn the_source_is_never_given_up() {
     assert!(
         notes
             .iter()
-            .any(|n| n.message.contains("move its group away first")),
+            .any(|n| n.message.contains("fail over its group first")),
         "{notes:?}"
     );
     world.settle();
     assert!(world.says("NodeLost").unwrap().2.contains("unplanned"));
+    assert!(world.says("StandbyNodeLost").is_none());
 }
 
 #[test]
@@ -104,6 +107,6 @@ fn a_copy_that_was_written_alone_is_not_given_up_with_its_node() {
         replace(&mut world, &node);
         assert!(!abandons(&world));
         let told = decide(&world.seen, world.now).notes;
-        assert!(told.iter().any(|n| n.message.contains("Choose whose data")));
+        assert!(told.iter().any(|n| n.message.contains("Choose which data")));
     }
 }

@@ -38,14 +38,12 @@ fn the_conditions_of_a_request_that_goes_stay_current() {
         agrees(world.seen.request.status.as_ref().unwrap());
         let (status, _, message) = world.says("Unprotected").unwrap();
         assert_eq!(status, "False");
-        for part in [
-            "VirtualMachine shop/db01 is not unprotected yet: ",
-            " since 2026-",
-            ". ",
-            "Look with: kubectl ",
-        ] {
-            assert!(message.contains(part), "{part} is not in {message}");
-        }
+        // A step is one sentence until it lasts; then its cause and a command follow.
+        let is_one_line = !message.contains(':') && message.ends_with('.');
+        assert!(
+            is_one_line || message.contains(" Run: kubectl "),
+            "{message}"
+        );
         assert_eq!(world.says("Protected").unwrap().2, message);
         if told.last() != Some(&message) {
             told.push(message);
@@ -146,7 +144,7 @@ fn unprotecting_touches_nothing_while_the_vm_runs_on_the_side_that_is_to_lose_it
         let status = world.seen.request.status.clone().unwrap();
         let told = conditions::get(&status.conditions, "Protected").unwrap();
         assert!(
-            told.message.contains("runs on cluster east"),
+            told.message.contains("is running on east"),
             "{}",
             told.message
         );

@@ -136,27 +136,27 @@ fn what_is_unknown_is_not_treated_as_absent() {
 fn a_pair_that_requests_fail_with_is_replaced_at_once() {
     type Change = fn(&mut Held);
     let cases: [(&str, i64, Change); 6] = [
-        ("its certificate cannot be read", 5, |h| h.served = None),
-        ("its key is not that of its certificate", 5, |h| {
+        ("the certificate cannot be read", 5, |h| h.served = None),
+        ("the key does not match the certificate", 5, |h| {
             h.served.as_mut().unwrap().key_fits = false
         }),
         (
-            "its certificate is not signed by an authority of its bundle",
+            "the certificate is not signed by a CA of the bundle",
             5,
             |h| h.served.as_mut().unwrap().authority = None,
         ),
         (
-            "its certificate is not good before 2026-01-01T00:00:00Z",
+            "the certificate is not valid before 2026-01-01T00:00:00Z",
             -5,
             |_| {},
         ),
         (
-            "its certificate ended at 2027-01-01T00:00:00Z",
+            "the certificate expired at 2027-01-01T00:00:00Z",
             365 * DAYS,
             |_| {},
         ),
         (
-            "its certificate is not for manager-control-plane.dr-metro1.svc",
+            "the certificate is not valid for manager-control-plane.dr-metro1.svc",
             5,
             |h| h.served.as_mut().unwrap().names.clear(),
         ),
@@ -181,14 +181,14 @@ fn a_pair_that_still_works_is_replaced_in_steps() {
     assert_eq!(
         staged(decided(5, without)),
         (
-            "its certificate is not for manager-control-plane".into(),
+            "the certificate is not valid for manager-control-plane".into(),
             vec!["a".into()]
         )
     );
     assert_eq!(
         staged(decided(336 * DAYS, |_| {})),
         (
-            "its certificate ends at 2027-01-01T00:00:00Z, in less than 30 days".into(),
+            "the certificate expires at 2027-01-01T00:00:00Z, in less than 30 days".into(),
             vec!["a".into()]
         )
     );

@@ -1,17 +1,16 @@
-//! What the clusters of a zone are, for its status.
+//! The probe results of the clusters, for the zone's status.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::status_differs;
+use farshore_common::{meta, status_differs};
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::zone::{
     CredentialStatus, ProtectionZoneStatus, WebhookCertificateStatus, ZoneClusterStatus,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::super::access::CLUSTER_USABLE;
 use super::super::certificate::Certificate;
 use super::super::{Claim, Fault, Site};
-use super::{Writer, second};
+use super::Writer;
 
 impl Writer<'_> {
     /// What the clusters are: the status without this cycle's phase and the conditions of the whole zone.
@@ -55,7 +54,7 @@ impl Writer<'_> {
                 Err(fault) => ZoneClusterStatus {
                     name: cluster.name.clone(),
                     reachable: fault.is_certificate() || !(fault.is_unknown() || unread(fault)),
-                    message: Some(fault.by.clone()),
+                    message: Some(fault.cause.to_string()),
                     ..before.cloned().unwrap_or_default()
                 },
             };
@@ -63,7 +62,7 @@ impl Writer<'_> {
             entry.last_probe_time = before
                 .filter(|_| same)
                 .and_then(|b| b.last_probe_time.clone())
-                .or_else(|| Some(Time(second(self.now))));
+                .or_else(|| Some(meta::time(self.now)));
             status.clusters.push(entry);
             status.credentials.push(CredentialStatus {
                 cluster: cluster.name.clone(),
@@ -95,7 +94,7 @@ impl Writer<'_> {
                 &type_,
                 Truth::False,
                 &fault.reason,
-                &fault.by,
+                fault.cause.to_string(),
                 status.observed_generation,
                 self.now,
             );
@@ -113,7 +112,7 @@ impl Writer<'_> {
             if let Some(Certificate::Good { until, .. } | Certificate::Renewing { until, .. }) =
                 seen
             {
-                let not_after = Some(Time(second(*until)));
+                let not_after = Some(meta::time(*until));
                 return Some(WebhookCertificateStatus { cluster, not_after });
             }
             let mut before = self.old.webhook_certificates.iter();

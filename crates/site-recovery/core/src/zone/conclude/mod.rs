@@ -1,4 +1,4 @@
-//! What stands in a zone's status, from what was seen and what the steps gave.
+//! The status of a zone, from what was observed and the outcomes of the steps.
 
 mod facts;
 mod notes;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::{self, Wait};
+use farshore_common::words::{self};
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::names;
@@ -18,6 +18,8 @@ pub use outcomes::{Crds, Outcomes, Policy, Stack};
 
 use super::certificate::{self, Certificate, Service};
 use super::{CYCLE, Claim, Fault, Observed, ROLLOUT_LOOK, Site, free_command};
+
+const VALIDATED: &str = "Both clusters are probed and claimed. The control planes and the default policy are installed.";
 
 /// What follows from a cycle.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,7 +45,7 @@ pub fn paused(observed: &Observed, now: Timestamp) -> Conclusion {
     let mut status = observed.zone.status.clone().unwrap_or_default();
     status.observed_generation = observed.zone.metadata.generation;
     let message = format!(
-        "ProtectionZone {namespace}/{zone} is not reconciled, not even when it is deleted, because spec.paused is true. It goes on when that is changed: kubectl -n {namespace} patch protectionzone {zone} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'"
+        "The zone is paused by spec.paused and is not reconciled, even if you delete it. Resume it when you are ready. Run: kubectl -n {namespace} patch protectionzone {zone} --type=merge -p '{{\"spec\":{{\"paused\":false}}}}'"
     );
     let before = ready_reason(&status);
     conditions::set(
@@ -159,40 +161,26 @@ impl<'a> Writer<'a> {
         let complete = fault.is_none() && unfinished.is_none();
         let validated = complete || kept || (self.observed.validated() && fault.is_none());
         let validated_condition = if validated {
-            NewCondition::new(Truth::True, types::VALIDATED, self.validated_message())
+            NewCondition::new(Truth::True, types::VALIDATED, VALIDATED)
         } else {
             match (fault, unfinished) {
-                (Some(fault), _) => NewCondition::new(
-                    Truth::False,
-                    &fault.reason,
-                    self.fault_message(&faults, fault),
-                ),
-                (None, Some((type_, condition))) => NewCondition::new(
-                    Truth::False,
-                    &condition.reason,
-                    format!("{type_} is not True yet: {}", condition.message),
-                ),
-                (None, None) => {
-                    NewCondition::new(Truth::True, types::VALIDATED, self.validated_message())
+                (Some(fault), _) => {
+                    NewCondition::new(Truth::False, &fault.reason, fault_message(&faults, fault))
                 }
+                (None, Some((_, condition))) => {
+                    NewCondition::new(Truth::False, &condition.reason, &condition.message)
+                }
+                (None, None) => NewCondition::new(Truth::True, types::VALIDATED, VALIDATED),
             }
         };
         let ready = match (fault, unfinished) {
-            (Some(fault), _) => NewCondition::new(
-                Truth::False,
-                &fault.reason,
-                self.fault_message(&faults, fault),
-            ),
-            (None, Some((type_, condition))) => NewCondition::new(
-                Truth::False,
-                &condition.reason,
-                format!("{type_} is not True: {}", condition.message),
-            ),
-            (None, None) => NewCondition::new(
-                Truth::True,
-                types::READY,
-                "both clusters are claimed, provisioned and running",
-            ),
+            (Some(fault), _) => {
+                NewCondition::new(Truth::False, &fault.reason, fault_message(&faults, fault))
+            }
+            (None, Some((_, condition))) => {
+                NewCondition::new(Truth::False, &condition.reason, &condition.message)
+            }
+            (None, None) => NewCondition::new(Truth::True, types::READY, "The zone is ready."),
         };
 
         let mut status = self.facts();
@@ -309,9 +297,7 @@ impl<'a> Writer<'a> {
                 return NewCondition::new(
                     Truth::False,
                     "ClaimFailed",
-                    format!(
-                        "the claim on cluster {name} was not written: {why}. It is tried again"
-                    ),
+                    format!("Cannot claim cluster {name}: {why}. Retrying."),
                 );
             }
             match self.claim(name) {
@@ -320,7 +306,7 @@ impl<'a> Writer<'a> {
                     return NewCondition::new(
                         Truth::False,
                         "NotClaimed",
-                        format!("cluster {name} is not claimed yet"),
+                        format!("Cluster {name} is not claimed yet."),
                     );
                 }
                 Some(Claim::Terminating) => {
@@ -328,7 +314,7 @@ impl<'a> Writer<'a> {
                         Truth::False,
                         "NamespaceTerminating",
                         format!(
-                            "cluster {name} cannot be claimed while its Namespace {WORKLOAD_NAMESPACE} is being deleted. It is looked at again within 5 min. Look with: kubectl --context {name} get namespace {WORKLOAD_NAMESPACE} -o yaml"
+                            "Cannot claim cluster {name}: Namespace {WORKLOAD_NAMESPACE} is being deleted. Run: kubectl --context {name} get namespace {WORKLOAD_NAMESPACE} -o yaml"
                         ),
                     );
                 }
@@ -336,7 +322,7 @@ impl<'a> Writer<'a> {
                     return NewCondition::new(
                         Truth::False,
                         types::CLUSTER_ALREADY_CLAIMED,
-                        format!("cluster {name} is claimed by ProtectionZone {zone}"),
+                        format!("Cluster {name} is claimed by ProtectionZone {zone}."),
                     );
                 }
                 None => return self.unseen(name),
@@ -345,7 +331,7 @@ impl<'a> Writer<'a> {
         NewCondition::new(
             Truth::True,
             "Held",
-            format!("Namespace {WORKLOAD_NAMESPACE} of both clusters carries this zone's claim"),
+            format!("This zone has claimed both clusters."),
         )
     }
 
@@ -361,7 +347,7 @@ impl<'a> Writer<'a> {
         NewCondition::new(
             Truth::Unknown,
             reason,
-            format!("cluster {cluster} could not be looked at; whatever runs there was left alone"),
+            format!("Cluster {cluster} failed its probe. Nothing was changed there."),
         )
     }
 
@@ -381,9 +367,7 @@ impl<'a> Writer<'a> {
                     return NewCondition::new(
                         Truth::False,
                         "ApplyFailed",
-                        format!(
-                            "CustomResourceDefinitions of {site}: {why}. They are applied again"
-                        ),
+                        format!("Cannot apply the CRDs on {site}: {why}. Retrying."),
                     );
                 }
                 None => return self.untried(site),
@@ -392,7 +376,7 @@ impl<'a> Writer<'a> {
         NewCondition::new(
             Truth::True,
             "Applied",
-            "the CustomResourceDefinitions of all three clusters are as this version ships them",
+            "The CRDs on all three clusters are up to date.",
         )
     }
 
@@ -414,7 +398,7 @@ impl<'a> Writer<'a> {
                         Truth::False,
                         types::ISSUE_FAILED,
                         format!(
-                            "the webhook certificate of {site} is not known to be good: {why}. It is tried again; all but the admission webhooks of {site} goes on meanwhile. Look with: {}",
+                            "Cannot verify the webhook certificate of {site}: {why}. Only its admission webhooks are affected. Retrying. Run: {}",
                             self.look_at_certificate(&site)
                         ),
                     );
@@ -427,11 +411,10 @@ impl<'a> Writer<'a> {
                 Truth::False,
                 types::RENEWING,
                 format!(
-                    "the webhook certificate of {site} is being renewed: the next one is served once ValidatingWebhookConfiguration {} has trusted it for {} s; the current one is served until then and ends at {}. It is looked at again every {} s. Look with: {}",
+                    "Renewing the webhook certificate of {site}. The new one is served once ValidatingWebhookConfiguration {} has trusted it for {} s. The current one expires at {}. Run: {}",
                     certificate::configuration(&site, self.observed.name()),
                     certificate::SETTLE.as_secs(),
                     words::moment(until),
-                    certificate::SETTLE.as_secs(),
                     self.look_at_certificate(&site)
                 ),
             ),
@@ -439,7 +422,7 @@ impl<'a> Writer<'a> {
                 Truth::True,
                 "Issued",
                 format!(
-                    "the webhook certificates of all three stacks are good; the first to end is that of {site}, at {}, and it is renewed 30 days before",
+                    "All three webhook certificates are valid. That of {site} expires first, at {}, and is renewed 30 days before.",
                     words::moment(until)
                 ),
             ),
@@ -471,14 +454,12 @@ impl<'a> Writer<'a> {
             Site::Cluster(_) => NewCondition::new(
                 Truth::False,
                 "Waiting",
-                format!(
-                    "nothing was done on {site}: it must be usable and claimed by this zone first"
-                ),
+                format!("Waiting until {site} is usable and claimed."),
             ),
             Site::Hub => NewCondition::new(
                 Truth::False,
                 "Waiting",
-                "nothing was done on the hub: both clusters must be usable and claimed first",
+                "Waiting until both clusters are usable and claimed.",
             ),
         }
     }
@@ -495,14 +476,14 @@ impl<'a> Writer<'a> {
                     return NewCondition::new(
                         Truth::False,
                         types::HELM_INSTALL_FAILED,
-                        format!("the stack of {site} is not installed: {why}. It is tried again"),
+                        format!("Cannot install the control plane on {site}: {why}. Retrying."),
                     );
                 }
                 None => return self.untried(site),
             }
         }
         if waiting.is_empty() {
-            return NewCondition::new(Truth::True, "Deployed", "installed and running");
+            return NewCondition::new(Truth::True, "Deployed", "Installed and running.");
         }
         let first = sites
             .iter()
@@ -522,9 +503,8 @@ impl<'a> Writer<'a> {
             Truth::False,
             types::ROLLOUT_PENDING,
             format!(
-                "the roll-out is waited for: {}. It is looked at again every {} s. Look with: {}",
+                "Waiting for the rollout: {}. Run: {}",
                 words::list(&waiting),
-                ROLLOUT_LOOK.as_secs(),
                 command.unwrap_or_default()
             ),
         )
@@ -537,67 +517,49 @@ impl<'a> Writer<'a> {
             Some(Policy::Ready) => NewCondition::new(
                 Truth::True,
                 "Ready",
-                format!("DRBDReplicationPolicy {name} is the default"),
+                format!("DRBDReplicationPolicy {name} is the default."),
             ),
             Some(Policy::NotDefault) => NewCondition::new(
                 Truth::False,
                 "NotDefault",
                 format!(
-                    "DRBDReplicationPolicy {namespace}/{name} has isDefault false, so nothing governs new ProtectionRequests. It is looked at again within 5 min. Change it with: kubectl -n {namespace} patch drbdreplicationpolicy {name} --type=merge -p '{{\"spec\":{{\"isDefault\":true}}}}'"
+                    "New ProtectionRequests have no policy: DRBDReplicationPolicy {namespace}/{name} has isDefault false. Run: kubectl -n {namespace} patch drbdreplicationpolicy {name} --type=merge -p '{{\"spec\":{{\"isDefault\":true}}}}'"
                 ),
             ),
             Some(Policy::Failed(why)) => NewCondition::new(
                 Truth::False,
                 "CreateFailed",
-                format!(
-                    "DRBDReplicationPolicy {namespace}/{name} was not created: {why}. It is tried again"
-                ),
+                format!("Cannot create DRBDReplicationPolicy {namespace}/{name}: {why}. Retrying."),
             ),
             None => self.untried(&Site::Hub),
         }
-    }
-
-    fn validated_message(&self) -> String {
-        "both clusters passed all probes and are claimed, the stacks are installed and the default policy is there".into()
-    }
-
-    fn fault_message(&self, faults: &[Fault], first: &Fault) -> String {
-        let zone = self.observed.name();
-        let known: Vec<&str> = std::iter::once(first)
-            .chain(faults.iter().filter(|f| *f != first))
-            .map(|f| f.by.as_str())
-            .collect();
-        let since =
-            conditions::get(&self.old.conditions, types::READY).filter(|c| c.status == "False");
-        let since = words::moment(since.map_or(self.now, |c| c.last_transition_time.0));
-        Wait {
-            // The moment stands here: behind a list of causes it would seem to belong to the last.
-            what: format!("ProtectionZone {}/{zone} is not ready since {since}", self.observed.namespace()),
-            by: known.join("; "),
-            since: None,
-            next: "It is tried again within 5 min, and at once when the zone, its kubeconfig Secrets or the claim change; nothing is taken down",
-            command: first.command.clone(),
-        }
-        .to_string()
     }
 }
 
 fn claimed(cluster: &str, zone: &str, namespace_uid: &str) -> Fault {
     let owner = match (zone, namespace_uid) {
         ("", uid) => format!("a zone whose namespace has the UID {uid}"),
-        (zone, "") => format!("ProtectionZone {zone}, which left no namespace UID"),
-        (zone, uid) => format!("ProtectionZone {zone} (its namespace has the UID {uid})"),
+        (zone, "") => format!("ProtectionZone {zone} (no namespace UID recorded)"),
+        (zone, uid) => format!("ProtectionZone {zone} (namespace UID {uid})"),
     };
-    Fault {
-        reason: types::CLUSTER_ALREADY_CLAIMED.into(),
-        by: format!(
-            "cluster {cluster} is claimed by {owner}; a claim is never taken over. Delete that zone on its hub or, when it is gone for good, remove the claim: {}",
-            free_command(cluster)
-        ),
-        command: format!("kubectl --context {cluster} get namespace {WORKLOAD_NAMESPACE} -o yaml"),
-    }
+    let command = format!("kubectl --context {cluster} get namespace {WORKLOAD_NAMESPACE} -o yaml");
+    Fault::new(
+        types::CLUSTER_ALREADY_CLAIMED,
+        format!("cluster {cluster} is claimed by {owner}"),
+        command,
+    )
+    .advise(format!(
+        "A claim is never taken over. Delete that zone on its hub. Only if that hub is permanently lost, remove the claim with `{}`",
+        free_command(cluster)
+    ))
 }
 
-fn second(now: Timestamp) -> Timestamp {
-    Timestamp::from_second(now.as_second()).unwrap_or(now)
+/// The first fault with its command, and the causes of the others.
+fn fault_message(faults: &[Fault], first: &Fault) -> String {
+    let others = faults.iter().filter(|f| *f != first);
+    others
+        .fold(first.problem("The zone is not ready"), |problem, other| {
+            problem.advise(format!("Also, {}", other.cause))
+        })
+        .into()
 }

@@ -1,4 +1,4 @@
-//! What a person hears of a cycle: transitions, and what was written.
+//! Events of a reconcile: transitions, and what was written.
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Note, words};
@@ -35,50 +35,56 @@ impl Writer<'_> {
 
     /// Tells what was written of certificates.
     pub(super) fn issued(&self) -> Vec<Note> {
-        let told = self.outcomes.certificates.iter().filter_map(|(site, certificate)| {
-            let (Certificate::Good { until, done } | Certificate::Renewing { until, done }) =
-                certificate
-            else {
-                return None;
-            };
-            let secret = format!(
-                "Secret {}/{} of {site}",
-                Service::of(site, self.observed.namespace()).namespace,
-                certificate::SECRET
-            );
-            let until = words::moment(*until);
-            Some(match done.as_ref()? {
-                Done::Issued(why) => Note::normal(
-                    "WebhookCertificateIssued",
-                    format!("{secret} has a new webhook certificate, good until {until}: {why}"),
-                ),
-                Done::Staged(why) => Note::normal(
-                    "WebhookCertificateStaged",
-                    format!(
-                        "{secret} has the next webhook certificate beside the one that is served until it is trusted: {why}"
+        let told = self
+            .outcomes
+            .certificates
+            .iter()
+            .filter_map(|(site, certificate)| {
+                let (Certificate::Good { until, done } | Certificate::Renewing { until, done }) =
+                    certificate
+                else {
+                    return None;
+                };
+                let secret = format!(
+                    "Secret {}/{} of {site}",
+                    Service::of(site, self.observed.namespace()).namespace,
+                    certificate::SECRET
+                );
+                let until = words::moment(*until);
+                Some(match done.as_ref()? {
+                    Done::Issued(why) => Note::normal(
+                        "WebhookCertificateIssued",
+                        format!("Issued a webhook certificate in {secret}, valid until {until}: {why}."),
                     ),
-                ),
-                Done::Switched => Note::normal(
-                    "WebhookCertificateRenewed",
-                    format!("{secret} serves its next webhook certificate, good until {until}"),
-                ),
-            })
-        });
+                    Done::Staged(why) => Note::normal(
+                        "WebhookCertificateStaged",
+                        format!("Staged the next webhook certificate in {secret}: {why}. It is served once it is trusted."),
+                    ),
+                    Done::Switched => Note::normal(
+                        "WebhookCertificateRenewed",
+                        format!("Renewed the webhook certificate in {secret}. It is valid until {until}."),
+                    ),
+                })
+            });
         told.collect()
     }
 
     pub(super) fn reverted(&self) -> Vec<Note> {
-        let told = self.outcomes.crds.iter().filter_map(|(site, crds)| match crds {
-            Crds::Applied(names) if !names.is_empty() => Some(Note::warning(
-                "CRDReverted",
-                format!(
-                    "{} of {site} differed from what this version ships and was put back: {}. Change the product's version, not its definitions",
-                    words::count(names.len(), "CustomResourceDefinition"),
-                    words::list(names)
-                ),
-            )),
-            _ => None,
-        });
+        let told = self
+            .outcomes
+            .crds
+            .iter()
+            .filter_map(|(site, crds)| match crds {
+                Crds::Applied(names) if !names.is_empty() => Some(Note::warning(
+                    "CRDReverted",
+                    format!(
+                        "Reverted {} on {site} to the shipped version: {}. Change CRDs only by upgrading Farshore.",
+                        words::count(names.len(), "CustomResourceDefinition"),
+                        words::list(names)
+                    ),
+                )),
+                _ => None,
+            });
         told.collect()
     }
 }

@@ -1,4 +1,4 @@
-//! What the steps of a cycle gave.
+//! The outcomes of the steps of one reconcile.
 
 use std::collections::BTreeMap;
 

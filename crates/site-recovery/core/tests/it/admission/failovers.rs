@@ -273,7 +273,7 @@ fn a_group_has_one_test_and_its_namespace_is_the_managers() {
         Case(
             "testNamespace by hand",
             judge(&named(json!({"testNamespace": "mine"})), &test_facts()),
-            Some("status.testNamespace is written by Site Recovery alone; leave it as it is"),
+            Some("status.testNamespace can only be set by Site Recovery"),
         ),
         Case(
             "testNamespace by the manager",
@@ -298,7 +298,7 @@ fn a_group_has_one_test_and_its_namespace_is_the_managers() {
     ));
     assert!(could_not_read(
         &judge(&new(), &with(|f| f.failover = unknown())),
-        "whether a failover moves ProtectionGroup shop"
+        "the failover lock of ProtectionGroup shop"
     ));
     assert!(could_not_read(
         &judge(&new(), &with(|f| f.tests = unknown())),

@@ -201,11 +201,11 @@ fn a_group_under_failover_keeps_members_and_sla() {
     let blind = with(|f| f.failover = unknown());
     assert!(could_not_read(
         &judge(&less, &blind),
-        "whether a failover moves ProtectionGroup shop"
+        "the failover lock of ProtectionGroup shop"
     ));
     assert!(could_not_read(
         &judge(&sla, &blind),
-        "whether a failover moves ProtectionGroup shop"
+        "the failover lock of ProtectionGroup shop"
     ));
     assert!(judge(&stop, &blind).is_allowed());
     let new = create(&group("a", &["db01"]));

@@ -62,8 +62,7 @@ fn a_protected_vm_stays_where_it_is_and_keeps_its_disks() {
     let disks = Some(
         "VirtualMachine shop/db01 is protected by Site Recovery: replicated volumes cannot be changed; unprotect it first",
     );
-    let copy =
-        Some("VirtualMachine shop/db01 is the standby copy; it can only be started by a failover");
+    let copy = Some("VirtualMachine shop/db01 is a standby; it can only be started by a failover");
     let gone = Some(
         "VirtualMachine shop/db01 is protected by Site Recovery; delete its ProtectionRequest first",
     );
@@ -340,7 +339,7 @@ fn a_node_is_not_emptied_of_what_holds_the_disks_of_a_protected_vm() {
         farshore_site_recovery_api::names::anchor_pod(primary.metadata.name.as_deref().unwrap());
     let all = |resource: DRBDResource| Seen::Present(vec![resource]);
     let runs = Some(
-        "node n1 cannot be emptied: VirtualMachine shop/db01 is protected by Site Recovery, and its disks are there alone on this cluster",
+        "node n1 cannot be drained: VirtualMachine shop/db01 is protected by Site Recovery and pinned to it",
     );
     let cases = [
         Case(
@@ -360,7 +359,7 @@ fn a_node_is_not_emptied_of_what_holds_the_disks_of_a_protected_vm() {
             "standby disks",
             seen(pod(&anchor, None), all(resource("Secondary", &[7000]))),
             Some(
-                "node n1 holds the standby disks of VirtualMachine shop/db01, which is protected by Site Recovery: this pod keeps them attached",
+                "this pod keeps the standby disks of VirtualMachine shop/db01 attached to node n1; the VM is protected by Site Recovery",
             ),
         ),
         Case(

@@ -130,7 +130,7 @@ fn a_request_is_accepted_when_it_can_be_carried_out() {
                 &with(|f| f.zone = Seen::Present(leaving(&zone()))),
             ),
             Some(
-                "ProtectionZone metro1 is being deleted; create nothing new in namespace dr-metro1 until it is made again",
+                "ProtectionZone metro1 is being deleted; recreate it before you create objects in namespace dr-metro1",
             ),
         ),
         Case(
@@ -324,7 +324,7 @@ fn what_could_not_be_read_is_never_taken_for_absent() {
             ),
         ),
         (
-            "whether a failover moves ProtectionRequest db01",
+            "the failover lock of ProtectionRequest db01",
             judge(&flip, &with(|f| f.failover = unknown())),
         ),
         (
@@ -346,7 +346,7 @@ fn what_could_not_be_read_is_never_taken_for_absent() {
             ),
         ),
         (
-            "whether a failover moves ProtectionRequest db01",
+            "the failover lock of ProtectionRequest db01",
             judge(&delete(&old), &with(|f| f.failover = unknown())),
         ),
     ];

@@ -62,9 +62,7 @@ fn a_drbd_resource_is_the_products() {
         Case(
             "roleEpoch back",
             edit(|r| r.spec.role_epoch = 2),
-            Some(
-                "spec.roleEpoch cannot go back from 3 to 2: the agent has carried out the later one",
-            ),
+            Some("spec.roleEpoch cannot decrease from 3 to 2"),
         ),
         Case(
             "the flip",
@@ -121,21 +119,21 @@ fn a_drbd_resource_is_the_products() {
             "DR-4 a port of another",
             made(&[7000, 7005]),
             Some(
-                "spec.volumes[1].port: port 7005 is taken by DRBDResource shop/drbd-shop-web-00000000; choose one that no other volume of this cluster has",
+                "spec.volumes[1].port: port 7005 is taken by DRBDResource shop/drbd-shop-web-00000000; choose a port that is free on this cluster",
             ),
         ),
         Case(
             "DR-4 a port twice",
             made(&[7002, 7002]),
             Some(
-                "spec.volumes[1].port: port 7002 is taken by spec.volumes[0] itself; choose one that no other volume of this cluster has",
+                "spec.volumes[1].port: port 7002 is taken by spec.volumes[0] itself; choose a port that is free on this cluster",
             ),
         ),
         Case(
             "DR-4 a port of another, later",
             edit(|r| r.spec.volumes[0].port = 7006),
             Some(
-                "spec.volumes[0].port: port 7006 is taken by DRBDResource shop/drbd-shop-web-00000000; choose one that no other volume of this cluster has",
+                "spec.volumes[0].port: port 7006 is taken by DRBDResource shop/drbd-shop-web-00000000; choose a port that is free on this cluster",
             ),
         ),
     ];

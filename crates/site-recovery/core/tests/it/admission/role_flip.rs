@@ -213,7 +213,7 @@ fn who_does_what_a_condition_says_about_source_cluster_may_do_it() {
     };
     let (here, there) = (
         "now east",
-        "spec.sourceCluster of this ProtectionRequest to west, whose disks are UpToDate",
+        "from the UpToDate replica, set spec.sourceCluster to west",
     );
     for (request, east, west, says, to) in [
         (well(), Seen::Absent, on("Secondary"), there, "west"),
@@ -222,14 +222,14 @@ fn who_does_what_a_condition_says_about_source_cluster_may_do_it() {
             source(well(), "north"),
             on("Primary"),
             on("Secondary"),
-            "set it to east or west",
+            "Set it to east or west",
             "east",
         ),
         (
             source(in_phase("db01", "Syncing"), "west"),
             on("Primary"),
             on("Secondary"),
-            "set it back to east",
+            "Set it back to east",
             "east",
         ),
         (leaving(&well()), on("Primary"), on("Secondary"), "", "west"),
@@ -274,10 +274,10 @@ fn no_sentence_about_source_cluster_came_unseen() {
     );
     let known = [
         ("bring_up.rs", 1),
-        ("flip.rs", 2),
+        ("promote.rs", 2),
         ("health.rs", 2),
-        ("scene.rs", 1),
-        ("unprotect.rs", 3),
+        ("context.rs", 1),
+        ("unprotect.rs", 2),
         ("validate.rs", 2),
     ];
     let known: BTreeMap<String, usize> = known.map(|(f, n)| (f.to_string(), n)).into();

@@ -41,7 +41,7 @@ fn a_zone_has_a_namespace_and_keeps_its_clusters() {
     let mut old_fashioned = zone();
     network(&mut old_fashioned);
     ten(&mut old_fashioned);
-    let widened = Some("spec.ports can only be widened: it must hold 7000 to 8000");
+    let widened = Some("spec.ports can only be widened: it must include 7000 to 8000");
     let fixed = Some("spec.clusters: names and order of clusters are immutable");
     let teleport = Some(
         "spec.featureGates: there is no feature gate \"Teleport\"; there are CustomReplicationPolicy and ReplicationProtocolA",

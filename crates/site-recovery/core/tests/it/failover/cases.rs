@@ -677,6 +677,17 @@ pub fn cases() -> Vec<(&'static str, World)> {
         );
     });
     case(
+        "starting_is_stuck",
+        World::in_state(StartingOnTarget),
+        &|w| {
+            flipped(w);
+            told(&mut w.seen.target, DesiredState::Running);
+            World::report(&mut w.seen.target, CurrentState::Mixed);
+            complain(&mut w.seen.target, "no node matches its selector gpu=yes");
+            w.now = at(45);
+        },
+    );
+    case(
         "starting_is_not_done_while_the_mirror_lacks_a_vm",
         World::in_state(StartingOnTarget),
         &|w| {
@@ -922,8 +933,8 @@ fn every_state_and_every_bad_input_is_decided_as_recorded() {
 
 #[test]
 fn the_requests_of_members_that_share_a_node_are_summed() {
+    use farshore_site_recovery_core::failover::context::FailoverContext;
     use farshore_site_recovery_core::failover::preflight;
-    use farshore_site_recovery_core::failover::scene::Scene;
     for (memory, fits) in [("4Gi", true), ("6Gi", false)] {
         let mut seen = World::new().seen;
         let mut small = node(&[]);
@@ -935,7 +946,8 @@ fn the_requests_of_members_that_share_a_node_are_summed() {
             needs.requests.insert("memory".into(), memory.into());
         }
         seen.standby = Seen::Present(standby);
-        let fact = preflight::obstacle(&Scene::new(&seen)).map(|o| o.fact);
+        let fact =
+            preflight::obstacle(&FailoverContext::new(&seen)).map(|o| o.problem.cause.to_string());
         assert_eq!(fact.is_none(), fits, "{fact:?}");
         let cause = "together request more than Node west-1 can allocate (memory=8Gi)";
         assert!(fact.is_none_or(|fact| fact.contains(cause)));

@@ -84,8 +84,8 @@ fn a_plan_names_the_waves_of_a_group() {
     last(world.seen.group.as_mut().unwrap());
     let told = text(&plan(&world.seen, world.now), &world);
     for line in [
-        "Stop VMs shop/web01, then shop/db01 on cluster east and wait",
-        "Start VMs shop/db01, then 10 s later shop/web01 on cluster west and wait",
+        "Stop VMs shop/web01, then shop/db01 on east.",
+        "Start VMs shop/db01, then 10 s later shop/web01 on west.",
     ] {
         assert!(told.contains(line), "{told}");
     }
@@ -168,12 +168,12 @@ fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_wh
         obstacle: Some("a hook failed".into()),
         if_lost: None,
         downtime: None,
-        uncopied: vec![],
+        unreplicated: vec![],
         missing: vms.clone().map(|vm| (vm, 5 << 20)).collect(),
         unknown: vms.collect(),
     };
     let lines = long.lines(&world.seen);
-    assert_eq!(lines[0], "It ends Failed: a hook failed");
+    assert_eq!(lines[0], "The failover would end as Failed. a hook failed");
     assert_eq!(lines.last().unwrap(), WHOLE);
     assert!(lines.concat().len() < 1000, "{lines:#?}");
     long.obstacle = Some("x".repeat(4096));
@@ -209,7 +209,7 @@ fn a_target_that_stands_alone_does_not_know_what_it_lacks() {
     }
     let alone = plan(&world.seen, world.now);
     assert_eq!(alone.unknown, vms());
-    assert!(text(&alone, &world).contains("Look with: kubectl --context west"));
+    assert!(text(&alone, &world).contains("Run: kubectl --context west"));
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn a_certificate_error_on_the_source_does_not_suggest_an_unplanned_failover() {
         world.seen.zone.status = serde_json::from_value(status).unwrap();
         world.round();
         let message = json!(world.status()).to_string();
-        for words in ["failoverType unplanned", "does not answer"] {
+        for words in ["failoverType unplanned", "is unreachable"] {
             assert_eq!(message.contains(words), !reachable, "{message}");
         }
     }

@@ -7,7 +7,7 @@ use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::failover_request::FailoverState::{self, *};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
-use farshore_site_recovery_core::failover::lock::{Standing, standing};
+use farshore_site_recovery_core::failover::lock::{LockState, lock_state};
 use farshore_site_recovery_core::failover::{Decision, ROLLBACK_LIMIT, Step, decide};
 use proptest::prelude::*;
 use serde_json::json;
@@ -273,7 +273,7 @@ proptest! {
         let stopped = reports(&world, true, DesiredState::Stopped, CurrentState::Stopped);
         let any_flipped = world.seen.any_flipped();
         let stopped_group = world.seen.group.as_ref().is_some_and(|g| g.spec.desired_state == DesiredState::Stopped);
-        let ours = matches!(standing(world.seen.lease.as_ref(), UID, world.now), Standing::OwnIdentities { expired: false, .. });
+        let ours = matches!(lock_state(world.seen.lease.as_ref(), UID, world.now), LockState::Ours { expired: false, .. });
         let writes_world = decision.steps.iter().any(|s| !matches!(s, Step::WriteLock { .. } | Step::AddFinalizer | Step::RemoveFinalizer));
 
         // (a) No flip before the source was observed stopped, in this very look, in the state for it.

@@ -296,7 +296,7 @@ fn roles_do_not_go_back_unless_all_that_it_needs_was_seen() {
         assert_eq!(world.status().resumable, Some(true), "{name}");
         let message = world.status().message.unwrap();
         assert!(
-            message.contains("targetCluster west") && message.contains("down on both"),
+            message.contains("FailoverRequest to west") && message.contains("down on both"),
             "{name}: {message}"
         );
     }
@@ -388,8 +388,14 @@ fn an_end_after_the_flip_names_what_is_missing_and_who_starts_the_vms() {
     }
     both.round();
     let message = both.status().message.unwrap();
-    assert!(message.contains("So is that on cluster east"), "{message}");
-    assert!(message.contains("then start the VM there"), "{message}");
+    assert!(
+        message.contains("DRBDResources on both clusters are gone"),
+        "{message}"
+    );
+    assert!(
+        message.contains("start the VM there and protect it again"),
+        "{message}"
+    );
     assert!(!message.contains("set spec.sourceCluster"), "{message}");
 
     let mut leaves = stuck();
@@ -400,10 +406,13 @@ fn an_end_after_the_flip_names_what_is_missing_and_who_starts_the_vms() {
     leaves.round();
     let message = leaves.status().message.unwrap();
     assert!(
-        message.contains("is being deleted: nobody starts the VMs"),
+        message.contains("is being deleted, so the VMs will not start"),
         "{message}"
     );
-    assert!(!message.contains("without another request"), "{message}");
+    assert!(
+        !message.contains("start on west automatically"),
+        "{message}"
+    );
 }
 
 /// The other way round: the copy on the target calls itself the newest only with its peer.
@@ -426,7 +435,7 @@ fn a_copy_whose_peer_is_gone_is_not_waited_for() {
     );
     let message = world.status().message.unwrap();
     assert!(
-        message.contains("ProtectionRequest db01 to east and delete it"),
+        message.contains("ProtectionRequest db01 to east and delete that request"),
         "{message}"
     );
     // One that may be promoted alone, or is silent, is waited for.
@@ -458,7 +467,7 @@ fn an_abort_after_the_end_is_answered_and_no_condition_grows_old() {
         ("False", "AbortIgnored")
     );
     assert!(
-        aborted.message.contains("has ended as Completed"),
+        aborted.message.contains("has already ended as Completed"),
         "{}",
         aborted.message
     );
@@ -641,7 +650,10 @@ fn an_abort_before_the_flip_turns_back_and_after_it_is_too_late() {
         ("False", "AbortIgnored")
     );
     let message = &answer.message;
-    assert!(message.contains("it has ended as Completed"), "{message}");
+    assert!(
+        message.contains("has already ended as Completed"),
+        "{message}"
+    );
 }
 
 /// While it only looks, an abort or a deletion ends it, whatever stands elsewhere.
@@ -717,7 +729,7 @@ fn a_request_that_queues_goes_on_when_the_other_group_is_gone() {
         .last()
         .and_then(|s| s.message.clone())
         .unwrap_or_default();
-    assert!(told.contains("billing-1 was made earlier"), "{told}");
+    assert!(told.contains("billing-1 was created earlier"), "{told}");
     world.seen.queued_ahead = None;
     assert_eq!(world.run(), Completed);
     assert!(!conditions::is_true(&world.status().conditions, "Blocked"));
@@ -854,7 +866,7 @@ fn a_planned_failover_stops_nothing_while_a_vm_is_gone_from_the_source() {
     assert_eq!((world.state(), kinds(&world)), (Validating, vec![]));
     let message = world.status().message.unwrap();
     assert!(
-        message.contains("cluster east has no VirtualMachine shop/web01"),
+        message.contains("on east: VM shop/web01 does not exist"),
         "{message}"
     );
     world.pass(Duration::from_secs(60));

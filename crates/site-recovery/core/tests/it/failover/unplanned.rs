@@ -86,7 +86,7 @@ fn a_lost_source_that_did_not_wait_for_its_copy_may_have_written_more() {
         assert_eq!(world.run(), Completed);
         let status = world.status();
         let risk = conditions::get(&status.conditions, "DataAtRisk").unwrap();
-        let told = risk.message.contains("writes of the last moments of VM");
+        let told = risk.message.contains("may also lack its last writes");
         assert_eq!(told, protocol == Protocol::A, "{}", risk.message);
     }
 }
@@ -331,7 +331,7 @@ fn who_is_blocked_hears_that_force_takes_bad_disks_too() {
     assert_eq!(world.run(), Blocked);
     let message = world.status().message.unwrap_or_default();
     assert!(
-        message.contains("also takes disks that are known to be out of date or not whole"),
+        message.contains("also accepts outdated or inconsistent disks"),
         "{message}"
     );
 }
@@ -348,7 +348,7 @@ fn a_plan_tells_both_ends_while_drbd_has_not_noticed_a_loss() {
     world.seen.target.nodes = nodes;
     let early = plan(&world.seen, world.now).lines(&world.seen);
     assert!(
-        early[0].contains("lasts 60 s more, the failover ends Failed"),
+        early[0].contains("lasts 60 s more, the failover ends as Failed"),
         "{early:#?}"
     );
     alone(&mut world, DiskState::Consistent);

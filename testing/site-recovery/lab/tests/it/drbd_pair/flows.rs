@@ -115,7 +115,7 @@ async fn roles_follow_their_epoch_and_an_open_device_is_waited_for() {
         pair.status(EAST)
             .await
             .message
-            .is_some_and(|m| m.contains("epoch 1 is not carried out"))
+            .is_some_and(|m| m.contains("epoch 1 is ignored"))
     })
     .await;
     sleep(Duration::from_secs(60)).await;
@@ -173,7 +173,7 @@ async fn without_its_peer_a_side_is_promoted_only_by_the_managers_word() {
         pair.status(WEST)
             .await
             .message
-            .is_some_and(|m| m.contains("the connection to its peer in cluster east"))
+            .is_some_and(|m| m.contains("the data on east is DUnknown, and the connection is"))
     })
     .await;
     assert_eq!(pair.status(WEST).await.role, Some(Role::Secondary));

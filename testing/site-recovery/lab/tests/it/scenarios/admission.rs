@@ -120,10 +120,10 @@ async fn a_dry_run_tells_what_a_failover_would_do() {
             .unwrap_or_else(|| panic!("{what}: {told:#?}"))
     };
     assert!(
-        at("Stop VMs shop/db01, shop/web01 on cluster east")
-            < at("Give the role of ProtectionRequest db01, web01 to cluster west")
+        at("Stop VMs shop/db01, shop/web01 on east")
+            < at("Promote the disks of db01, web01 on west")
     );
-    assert!(at("to cluster west") < at("Start VMs shop/db01, shop/web01 on cluster west"));
+    assert!(at("Promote the disks") < at("Start VMs shop/db01, shop/web01 on west"));
     let failovers: Api<FailoverRequest> = user(&lab).api();
     assert!(
         failovers
@@ -186,8 +186,8 @@ async fn nobody_starts_migrates_or_deletes_by_hand_what_is_protected() {
 
     // As `kubectl drain` does it.
     for (cluster, why) in [
-        ("east", "its disks are there alone"),
-        ("west", "holds the standby disks"),
+        ("east", "cannot be drained"),
+        ("west", "keeps the standby disks"),
     ] {
         let admin = &lab.cluster(cluster).admin;
         let pods: Api<Pod> = Api::namespaced(admin.clone(), "shop");

@@ -145,7 +145,10 @@ async fn what_a_vm_refers_to_is_missed_before_the_failover_and_copied_when_asked
 
     let refused = user(&lab).fail_over("too-early", "shop", "west").await;
     let why = refused.unwrap_err().to_string();
-    assert!(why.contains("lacks what VirtualMachine shop/db01"), "{why}");
+    assert!(
+        why.contains("VM shop/db01 cannot start on west: objects that it refers to"),
+        "{why}"
+    );
     assert_eq!(lab.guests.places("shop/db01"), ["east"]);
 
     copy(&lab, "db01").await;

@@ -94,7 +94,7 @@ async fn the_way_out_of_a_lost_site_is_planned_in_time() {
     let hub = &lab.cluster("hub").admin;
     let told = plan::plan(hub, &request).await.unwrap().join("\n");
     assert!(
-        told.contains("Start VMs shop/db01, shop/web01 on cluster west"),
+        told.contains("Start VMs shop/db01, shop/web01 on west"),
         "{told}"
     );
     // Nobody plans for a namespace that is no zone's, and the hub says yes all the same.
@@ -119,10 +119,6 @@ async fn a_slow_site_is_not_planned_as_lost() {
         let told = plan.map_or_else(|error| error.to_string(), |lines| lines.join("\n"));
         assert!(told.contains(expected), "{fault}: {told}");
         let lost = fault == "slow east 60000";
-        assert_eq!(
-            told.contains("cluster east does not answer"),
-            lost,
-            "{told}"
-        );
+        assert_eq!(told.contains("cluster east is unreachable"), lost, "{told}");
     }
 }

@@ -360,9 +360,9 @@ async fn a_link_that_is_cut_between_the_role_changes_brings_the_group_back_to_th
     }
     let message = status.message.unwrap();
     for part in [
-        "cluster east: Secondary, disk UpToDate",
-        "cluster west: Secondary, disk Consistent",
-        "go back",
+        "east: Secondary, disk UpToDate",
+        "west: Secondary, disk Consistent",
+        "rolls back to east",
     ] {
         assert!(message.contains(part), "{part}: {message}");
     }
@@ -439,7 +439,7 @@ async fn a_target_that_is_lost_between_the_role_changes_is_waited_for_and_never_
     );
     let message = status.message.unwrap();
     assert!(
-        message.contains("cluster west: not known") && message.contains("down on both"),
+        message.contains("west: unknown") && message.contains("down on both"),
         "{message}"
     );
     pass(60).await;
@@ -504,8 +504,8 @@ async fn a_source_whose_resource_is_deleted_between_the_role_changes_ends_it_wit
     let status = resource_lost_while_promoting(&lab, &vms, "east").await;
     let message = status.message.unwrap();
     for part in [
-        "set spec.sourceCluster of ProtectionRequest db01 to east and delete it",
-        "then start the VM",
+        "set spec.sourceCluster of ProtectionRequest db01 to east and delete that request",
+        "Then start the VM",
     ] {
         assert!(message.contains(part), "{part}: {message}");
     }

@@ -168,7 +168,10 @@ async fn a_site_that_merely_cannot_be_asked_keeps_its_vms() {
     let status = ended.status.unwrap();
     let message = status.message.unwrap_or_default();
     assert_eq!(status.state, Some(FailoverState::Failed), "{message}");
-    for words in ["is connected to cluster west", "what runs there goes on"] {
+    for words in [
+        "DRBD on west is still connected to east",
+        "Any VMs that run on east keep running",
+    ] {
         assert!(message.contains(words), "{message}");
     }
     lab.cluster("east").server.set_down(false);

@@ -82,7 +82,7 @@ async fn the_last_copy_of_a_vm_does_not_go_with_its_protection() {
         let status = requests.get(&vm.name).await?.status.unwrap_or_default();
         let told = status.conditions.iter().find(|c| c.type_ == "Unprotected");
         Ok(told
-            .filter(|c| c.message.contains("cluster west has the last copy"))
+            .filter(|c| c.message.contains("west has the last replica"))
             .map(drop))
     })
     .await

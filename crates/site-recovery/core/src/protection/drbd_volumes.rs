@@ -1,0 +1,151 @@
+//! The DRBDVolumes of a request: the hub's view of each replicated disk.
+
+use super::Step;
+use super::context::RequestContext;
+use super::health::{self, Health};
+use crate::refs;
+use farshore_common::conditions::{self, Truth};
+use farshore_site_recovery_api::drbd_volume::{DRBDVolumePhase, DRBDVolumeSpec as VolumeView};
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::{DRBDVolume, LocalRef, names};
+
+/// Creates the DRBDVolumes that are not there. One that is deleted by hand is made again as long as
+/// its request is to stay.
+pub(crate) fn missing_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Vec<Step> {
+    if ctx.seen.request.metadata.deletion_timestamp.is_some() {
+        return Vec::new();
+    }
+    let there = |view: &DRBDVolume| {
+        let mut all = ctx.seen.drbd_volumes.iter();
+        all.any(|v| v.metadata.name == view.metadata.name)
+    };
+    volumes
+        .iter()
+        .enumerate()
+        .map(|(index, volume)| drbd_volume(ctx, index, volume))
+        .filter(|view| !there(view))
+        .map(|view| Step::CreateDrbdVolume {
+            volume: Box::new(view),
+        })
+        .collect()
+}
+
+/// The DRBDVolumes whose disk was grown since.
+pub(crate) fn grown_views(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for (index, volume) in volumes.iter().enumerate() {
+        let name = name_of(ctx, index);
+        let mut all = ctx.seen.drbd_volumes.iter();
+        let live = all.find(|v| v.metadata.name.as_deref() == Some(&name));
+        if live.is_some_and(|v| v.spec.size_bytes < volume.size_bytes) {
+            steps.push(Step::GrowDrbdVolume {
+                name,
+                size_bytes: volume.size_bytes,
+            });
+        }
+    }
+    steps
+}
+
+/// The DRBDVolume of a volume, owned by the request.
+fn drbd_volume(ctx: &RequestContext, index: usize, volume: &ProtectedVolume) -> DRBDVolume {
+    let index = i32::try_from(index).unwrap_or(i32::MAX);
+    let name = names::drbd_volume(&ctx.resource, index);
+    let mut view = DRBDVolume::new(
+        &name,
+        VolumeView {
+            drbd_resource_ref: LocalRef {
+                name: ctx.resource.clone(),
+            },
+            volume_index: index,
+            pvc_name: volume.pvc.clone(),
+            namespace: ctx.vm.namespace.clone(),
+            size_bytes: volume.size_bytes,
+        },
+    );
+    view.metadata
+        .namespace
+        .clone_from(&ctx.seen.request.metadata.namespace);
+    view.metadata.labels = Some(ctx.labels());
+    view.metadata.owner_references = Some(vec![refs::controller(
+        "ProtectionRequest",
+        &ctx.seen.request.metadata,
+    )]);
+    view
+}
+
+/// The reports of the DRBDVolumes that have something new to say. `Synced` is said for the first
+/// time only when both sides were seen in sync with nothing left to copy. One that was made again
+/// knows from its request whether that time has been.
+pub(crate) fn reports(ctx: &RequestContext, health: &Health) -> Vec<Step> {
+    let mut steps = Vec::new();
+    let settled = crate::is_replicated(&ctx.seen.request);
+    for (index, volume) in health.volumes.iter().enumerate() {
+        let name = name_of(ctx, index);
+        let live = ctx
+            .seen
+            .drbd_volumes
+            .iter()
+            .find(|v| v.metadata.name.as_deref() == Some(&name));
+        let Some(live) = live else { continue };
+        let old = live.status.clone().unwrap_or_default();
+        let mut new = old.clone();
+        let was_synced = settled
+            || old.phase == Some(DRBDVolumePhase::Synced)
+            || old.phase == Some(DRBDVolumePhase::Degraded);
+        let in_sync = volume.sync_percent == Some(100);
+        let up = volume.connection_state.is_some();
+        new.phase = Some(match (in_sync, was_synced, up, ctx.s.resource.present()) {
+            (true, ..) => DRBDVolumePhase::Synced,
+            (_, true, ..) => DRBDVolumePhase::Degraded,
+            (_, _, true, _) => DRBDVolumePhase::Syncing,
+            (_, _, _, Some(_)) => DRBDVolumePhase::Provisioning,
+            _ => DRBDVolumePhase::Pending,
+        });
+        new.sync_percent = volume.sync_percent;
+        new.connection_state = volume.connection_state;
+        if health::frontend_ready(ctx.s) {
+            new.frontend_pvc = Some(names::frontend_pvc(&volume.pvc));
+        }
+        let (truth, reason, message) = if in_sync {
+            (Truth::True, "FullSync", "The volume is in sync.")
+        } else if was_synced {
+            (Truth::False, "Resyncing", "The volume is out of sync.")
+        } else {
+            (
+                Truth::False,
+                "InitialSync",
+                "The initial sync is in progress.",
+            )
+        };
+        conditions::set(
+            &mut new.conditions,
+            "Synced",
+            truth,
+            reason,
+            message,
+            live.metadata.generation,
+            ctx.now,
+        );
+        if farshore_common::status_differs(&old, &new) {
+            steps.push(Step::ReportDrbdVolume { name, status: new });
+        }
+    }
+    steps
+}
+
+/// Whether every volume's DRBDVolume has reported its full sync: the gate of the swap.
+pub(crate) fn all_reported(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> bool {
+    !volumes.is_empty()
+        && (0..volumes.len()).all(|index| {
+            let name = name_of(ctx, index);
+            ctx.seen.drbd_volumes.iter().any(|v| {
+                v.metadata.name.as_deref() == Some(&name)
+                    && v.status.as_ref().and_then(|s| s.phase) == Some(DRBDVolumePhase::Synced)
+            })
+        })
+}
+
+fn name_of(ctx: &RequestContext, index: usize) -> String {
+    names::drbd_volume(&ctx.resource, i32::try_from(index).unwrap_or(i32::MAX))
+}
