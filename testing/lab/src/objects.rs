@@ -12,10 +12,14 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 28] = [
+const KINDS: [(&str, &str, bool, &str); 32] = [
     ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet"),
+    ("coordination.k8s.io", "v1", true, "Lease"),
+    ("snapshot.storage.k8s.io", "v1", true, "VolumeSnapshot"),
+    ("snapshot.storage.k8s.io", "v1", false, "VolumeSnapshotContent VolumeSnapshotClass"),
+    ("kubevirt.io", "v1", true, "VirtualMachine VirtualMachineInstance VirtualMachineInstanceMigration"),
     ("batch", "v1", true, "Job CronJob"),
     ("autoscaling", "v2", true, "HorizontalPodAutoscaler"),
     ("networking.k8s.io", "v1", true, "Ingress NetworkPolicy"),
@@ -49,6 +53,17 @@ const KINDS: [(&str, &str, bool, &str); 28] = [
     ("argoproj.io", "v1alpha1", true, "ApplicationSet"),
 ];
 
+/// The group, version and plural of a kind, and whether it is namespaced. Panics on a kind that `KINDS` lacks.
+pub fn resource(kind: &str) -> (ApiResource, bool) {
+    let known = KINDS.iter().find(|k| k.3.split(' ').any(|k| k == kind));
+    let (group, version, namespaced, _) =
+        known.unwrap_or_else(|| panic!("add the kind {kind} to KINDS in {}", file!()));
+    (
+        ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind)),
+        *namespaced,
+    )
+}
+
 /// The objects of one kind on one cluster.
 #[derive(Clone)]
 pub struct Objects {
@@ -56,22 +71,27 @@ pub struct Objects {
     resource: ApiResource,
     namespace: Option<String>,
     request: Request,
+    params: PatchParams,
 }
 
 impl Objects {
-    /// Those of a namespace; `""` is all. A kind without namespaces ignores it. Panics on a kind that `KINDS` lacks.
+    /// Those of a namespace; `""` is all. A kind without namespaces ignores it.
     pub fn new(client: &Client, kind: &str, namespace: &str) -> Self {
-        let known = KINDS.iter().find(|k| k.3.split(' ').any(|k| k == kind));
-        let (group, version, namespaced, _) =
-            known.unwrap_or_else(|| panic!("add the kind {kind} to KINDS in {}", file!()));
-        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-        let namespace = Some(namespace).filter(|n| *namespaced && !n.is_empty());
+        let (resource, namespaced) = resource(kind);
+        let namespace = Some(namespace).filter(|n| namespaced && !n.is_empty());
         Self {
             client: client.clone(),
             request: Request::new(DynamicObject::url_path(&resource, namespace)),
             resource,
             namespace: namespace.map(str::to_owned),
+            params: PatchParams::default(),
         }
+    }
+
+    /// The same, with a field manager for its patches.
+    pub fn managed_by(mut self, manager: &str) -> Self {
+        self.params = PatchParams::apply(manager);
+        self
     }
 
     /// The kind of this name, if [`Self::new`] takes it.
@@ -83,13 +103,6 @@ impl Objects {
     /// Their group, version and plural.
     pub fn resource(&self) -> &ApiResource {
         &self.resource
-    }
-
-    /// Whether they live in namespaces.
-    pub fn is_namespaced(kind: &str) -> bool {
-        KINDS
-            .iter()
-            .any(|k| k.2 && k.3.split(' ').any(|k| k == kind))
     }
 
     /// Their kind.
@@ -122,9 +135,31 @@ impl Objects {
 
     /// Applies a merge patch.
     pub async fn patch(&self, name: &str, patch: Value) -> kube::Result<Value> {
-        let params = PatchParams::default();
-        self.send(self.request.patch(name, &params, &Patch::Merge(patch)))
+        self.send(self.request.patch(name, &self.params, &Patch::Merge(patch)))
             .await
+    }
+
+    /// Merges fields into the status of one, if it is there.
+    pub async fn merge_status(&self, name: &str, status: Value) -> kube::Result<Value> {
+        self.patch_subresource(name, json!({ "status": status }))
+            .await
+    }
+
+    async fn patch_subresource(&self, name: &str, patch: Value) -> kube::Result<Value> {
+        let request =
+            self.request
+                .patch_subresource("status", name, &self.params, &Patch::Merge(patch));
+        or_null(self.send(request).await)
+    }
+
+    /// Sends an object to a subresource of one.
+    pub async fn post(&self, name: &str, subresource: &str, object: Value) -> kube::Result<Value> {
+        let body = object.to_string().into_bytes();
+        self.send(
+            self.request
+                .create_subresource(subresource, name, &Default::default(), body),
+        )
+        .await
     }
 
     /// Replaces one, unless it has changed since it was read.
@@ -149,11 +184,7 @@ impl Objects {
     /// Merges fields into the status of an object, unless another has taken its name since.
     pub async fn patch_status(&self, object: &Value, status: Value) -> kube::Result<Value> {
         let patch = json!({ "metadata": { "uid": object["metadata"]["uid"] }, "status": status });
-        let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
-        let request = self
-            .request
-            .patch_subresource("status", name_of(object), &params, &patch);
-        or_null(self.send(request).await)
+        self.patch_subresource(name_of(object), patch).await
     }
 
     /// Deletes one, if it is there.
@@ -247,7 +278,8 @@ impl Objects {
     }
 }
 
-fn or_null(answer: kube::Result<Value>) -> kube::Result<Value> {
+/// `null` in place of the error `not found`.
+pub fn or_null(answer: kube::Result<Value>) -> kube::Result<Value> {
     match answer {
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Value::Null),
         other => other,

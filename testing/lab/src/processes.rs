@@ -2,16 +2,15 @@
 //! task with the pod's arguments, environment and ServiceAccount token.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
 use farshore_runtime::{Clock, Process, ProcessError};
 use futures::future::BoxFuture;
-use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
-use k8s_openapi::api::core::v1::{Container, Pod, ServiceAccount};
-use kube::api::PostParams;
-use kube::{Api, Client, ResourceExt};
+use kube::api::DynamicObject;
+use kube::{Client, ResourceExt};
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
@@ -19,6 +18,7 @@ use tracing::Instrument;
 use crate::faults::short;
 use crate::fence::{CrashPoint, Fence};
 use crate::logs::Log;
+use crate::objects::{Objects, items, text};
 use crate::pod_network::{PodNetwork, PodPorts};
 use crate::subprocesses::Subprocesses;
 use crate::wire::Wire;
@@ -123,13 +123,13 @@ impl Processes {
 
     /// From now on, pods with the images of these programs run them.
     pub fn add(&self, programs: impl IntoIterator<Item = Program>) {
-        let mut known = self.0.programs.lock().expect("no panic while held");
+        let mut known = lock(&self.0.programs);
         known.extend(programs.into_iter().map(|p| (short(p.image), p)));
     }
 
     /// The program of an image, from whichever registry.
     fn program(&self, image: &str) -> Option<Program> {
-        let known = self.0.programs.lock().expect("no panic while held");
+        let known = lock(&self.0.programs);
         known.get(short(image).split([':', '@']).next()?).cloned()
     }
 
@@ -145,45 +145,31 @@ impl Processes {
 
     /// Never starts the process of this pod: its image is that of an earlier release.
     pub(crate) fn keep_idle(&self, pod_uid: &str) {
-        let mut idle = self.0.idle.lock().expect("no panic while held");
+        let mut idle = lock(&self.0.idle);
         idle.insert(pod_uid.into());
-    }
-
-    fn is_idle(&self, pod_uid: &str) -> bool {
-        let idle = self.0.idle.lock().expect("no panic while held");
-        idle.contains(pod_uid)
     }
 
     /// Starts the process of a pod, if its image is one of ours and it does not run yet.
     pub(crate) async fn start(
         &self,
         host: Host<'_>,
-        pod: &Pod,
+        pod: &DynamicObject,
         address: &str,
     ) -> anyhow::Result<()> {
         let (uid, node) = (pod.uid().unwrap_or_default(), host.node);
-        let mut containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-        let ours = containers.find_map(|c| Some((self.program(c.image.as_deref()?)?, c)));
-        let Some((program, container)) = ours.filter(|_| !self.is_idle(&uid)) else {
+        let mut containers = items(&pod.data["spec"]["containers"]);
+        let ours = containers.find_map(|c| Some((self.program(text(&c["image"]))?, c)));
+        let Some((program, container)) = ours.filter(|_| !lock(&self.0.idle).contains(&uid)) else {
             return Ok(());
         };
-        if self
-            .0
-            .running
-            .lock()
-            .expect("no panic while held")
-            .contains_key(&uid)
-        {
+        if lock(&self.0.running).contains_key(&uid) {
             return Ok(());
         }
         let (process, namespace) = (program.image, pod.namespace().unwrap_or_default());
-        let account = pod
-            .spec
-            .as_ref()
-            .and_then(|s| s.service_account_name.as_deref());
+        let account = pod.data["spec"]["serviceAccountName"].as_str();
         let token = account_token(host.client, &namespace, account.unwrap_or("default")).await?;
         let end = self.0.shutdown.child_token();
-        let mut env = environment(container, pod, node);
+        let mut env = environment(container, pod);
         let ports = PodPorts::of(host.network, host.client, pod, address, &mut env, &end).await?;
         let log = Log::new(self.0.clock.clone());
         let start = Start {
@@ -193,7 +179,7 @@ impl Processes {
             cluster: host.cluster.into(),
             node: node.into(),
             env,
-            args: container.args.clone().unwrap_or_default(),
+            args: items(&container["args"]).map(|a| text(a).into()).collect(),
             token,
             ports,
             log: log.clone(),
@@ -218,17 +204,13 @@ impl Processes {
             end,
             supervisor,
         };
-        self.0
-            .running
-            .lock()
-            .expect("no panic while held")
-            .insert(uid, entry);
+        lock(&self.0.running).insert(uid, entry);
         Ok(())
     }
 
     /// The log of a pod, if it runs a process of ours.
     pub(crate) fn log(&self, cluster: &str, namespace: &str, pod: &str) -> Option<Log> {
-        let running = self.0.running.lock().expect("no panic while held");
+        let running = lock(&self.0.running);
         let mut here = running.values().filter(|r| r.cluster == cluster);
         here.find(|r| r.pod.0 == namespace && r.pod.1 == pod)
             .map(|r| r.log.clone())
@@ -236,41 +218,29 @@ impl Processes {
 
     /// How often the container of a pod was started again.
     pub fn restarts(&self, pod_uid: &str) -> i32 {
-        let running = self.0.running.lock().expect("no panic while held");
-        running
-            .get(pod_uid)
-            .map_or(0, |r| *r.restarts.lock().expect("no panic while held"))
+        let running = lock(&self.0.running);
+        running.get(pod_uid).map_or(0, |r| *lock(&r.restarts))
     }
 
     /// Ends the process of a pod that was deleted: a polite end, then none.
     pub fn stop(&self, pod_uid: &str) {
-        if let Some(entry) = self
-            .0
-            .running
-            .lock()
-            .expect("no panic while held")
-            .remove(pod_uid)
-        {
+        if let Some(entry) = lock(&self.0.running).remove(pod_uid) {
             entry.end.cancel();
         }
     }
 
     /// The node lost power.
     pub fn kill_on(&self, cluster: &str, node: &str) {
-        self.0
-            .running
-            .lock()
-            .expect("no panic while held")
-            .retain(|_, entry| {
-                let dies = entry.cluster == cluster && entry.node == node;
-                if dies {
-                    entry.supervisor.abort();
-                    if let Some(life) = entry.life.lock().expect("no panic while held").as_ref() {
-                        life.kill();
-                    }
+        lock(&self.0.running).retain(|_, entry| {
+            let dies = entry.cluster == cluster && entry.node == node;
+            if dies {
+                entry.supervisor.abort();
+                if let Some(life) = lock(&entry.life).as_ref() {
+                    life.kill();
                 }
-                !dies
-            });
+            }
+            !dies
+        });
     }
 
     /// Kills every process of a name; each is started again. Returns where they ran.
@@ -295,12 +265,12 @@ impl Processes {
     }
 
     fn each(&self, process: &str, cluster: Option<&str>, what: impl Fn(&Life)) -> Vec<String> {
-        let running = self.0.running.lock().expect("no panic while held");
+        let running = lock(&self.0.running);
         running
             .values()
             .filter(|entry| entry.process == process && cluster.is_none_or(|c| c == entry.cluster))
             .map(|entry| {
-                if let Some(life) = entry.life.lock().expect("no panic while held").as_ref() {
+                if let Some(life) = lock(&entry.life).as_ref() {
                     what(life);
                 }
                 format!("{}/{}", entry.cluster, entry.node)
@@ -310,7 +280,7 @@ impl Processes {
 
     /// Names of the processes that run now.
     pub fn names(&self) -> Vec<String> {
-        let running = self.0.running.lock().expect("no panic while held");
+        let running = lock(&self.0.running);
         let mut names: Vec<String> = running.values().map(|r| r.process.clone()).collect();
         names.sort();
         names.dedup();
@@ -370,7 +340,7 @@ async fn supervise(
             Some(program) => tokio::spawn(program),
             None => tokio::spawn((start.program.main)(process, &start.cluster).instrument(span)),
         };
-        *life.lock().expect("no panic while held") = Some(Life {
+        *lock(&life) = Some(Life {
             fence: fence.clone(),
             task: task.abort_handle(),
         });
@@ -409,7 +379,7 @@ async fn supervise(
                 tracing::error!(process = start.program.image, cluster = start.cluster, %panic, "the process panicked; starting it again")
             }
         }
-        *restarts.lock().expect("no panic while held") += 1;
+        *lock(&restarts) += 1;
         tokio::select! {
             biased;
             () = end.cancelled() => return,
@@ -444,45 +414,27 @@ pub async fn account_token(
     namespace: &str,
     account: &str,
 ) -> anyhow::Result<String> {
-    let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), namespace);
-    let request = TokenRequest {
-        spec: TokenRequestSpec {
-            expiration_seconds: Some(365 * 24 * 3600),
-            ..TokenRequestSpec::default()
-        },
-        ..TokenRequest::default()
-    };
-    let answer = accounts
-        .create_token_request(account, &PostParams::default(), &request)
-        .await?;
-    let token = answer.status.map(|s| s.token);
+    let request = json!({
+        "apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": { "expirationSeconds": 365 * 24 * 3600 },
+    });
+    let accounts = Objects::new(client, "ServiceAccount", namespace);
+    let response = accounts.post(account, "token", request).await?;
+    let token = response["status"]["token"].as_str().map(Into::into);
     token.with_context(|| format!("no token for ServiceAccount {namespace}/{account}"))
 }
 
-fn environment(container: &Container, pod: &Pod, node: &str) -> BTreeMap<String, String> {
-    container
-        .env
-        .iter()
-        .flatten()
-        .map(|variable| {
-            let field = variable
-                .value_from
-                .as_ref()
-                .and_then(|v| v.field_ref.as_ref())
-                .map(|f| f.field_path.as_str());
-            let value = match field {
-                Some("metadata.name") => pod.name_any(),
-                Some("metadata.namespace") => pod.namespace().unwrap_or_default(),
-                Some("metadata.uid") => pod.uid().unwrap_or_default(),
-                Some("spec.nodeName") => node.to_string(),
-                Some("spec.serviceAccountName") => pod
-                    .spec
-                    .as_ref()
-                    .and_then(|s| s.service_account_name.clone())
-                    .unwrap_or_default(),
-                _ => variable.value.clone().unwrap_or_default(),
-            };
-            (variable.name.clone(), value)
-        })
-        .collect()
+fn environment(container: &Value, pod: &DynamicObject) -> BTreeMap<String, String> {
+    let pod = json!(pod);
+    let variable = |variable: &Value| {
+        let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+            Some(path) => path.split('.').fold(&pod, |object, field| &object[field]),
+            None => &variable["value"],
+        };
+        (text(&variable["name"]).into(), text(value).into())
+    };
+    items(&container["env"]).map(variable).collect()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -493,7 +493,7 @@ mod tests {
             .map(|e| e.to_string())
             .unwrap_or_default();
         assert!(
-            partial.contains("kube-apiserver, kube-controller-manager is missing"),
+            partial.contains("lacks kube-apiserver, kube-controller-manager"),
             "{partial}"
         );
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use kube::api::DynamicObject;
 
 /// The addresses that pods of one cluster have, by the pods' UIDs.
 #[derive(Default)]
@@ -24,7 +24,7 @@ impl Addresses {
     }
 
     /// The address of a pod, the same for as long as it lives.
-    pub fn of(&self, pod: &Pod) -> String {
+    pub fn of(&self, pod: &DynamicObject) -> String {
         let mut given = self.given.lock().unwrap_or_else(PoisonError::into_inner);
         let (last, all) = &mut *given;
         let number = *all.entry(pod.uid().unwrap_or_default()).or_insert_with(|| {

@@ -3,6 +3,7 @@
 
 mod addresses;
 pub mod apps;
+pub mod crds;
 pub(crate) mod kubelet;
 mod nodes;
 pub mod placement;
@@ -12,22 +13,21 @@ mod volumes;
 mod workloads;
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::{FutureExt, StreamExt};
-use kube::api::{ApiResource, DynamicObject};
+use futures::{FutureExt, StreamExt, TryFutureExt};
+use kube::api::DynamicObject;
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::watcher;
-use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use kube::{Api, Client};
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::objects::{Objects, resource};
 use crate::pod_network::PodNetwork;
 use crate::processes::{Host, Processes};
 use crate::storage::Storage;
@@ -118,12 +118,6 @@ impl From<anyhow::Error> for SimError {
     }
 }
 
-/// A peer's CRD as it is installed.
-pub fn peer_crd<Crd: DeserializeOwned>(own: Value) -> Result<Crd, SimError> {
-    let crd = crate::upstream::or_own(own).and_then(|crd| Ok(serde_json::from_value(crd)?));
-    Ok(crd?)
-}
-
 impl Sim {
     /// Whether a node has power.
     pub fn is_up(&self, node: &str) -> bool {
@@ -183,97 +177,74 @@ impl Sim {
         }
     }
 
-    fn all(&self, kind: &ApiResource) -> Api<DynamicObject> {
-        Api::all_with(self.client.clone(), kind)
+    /// Objects of a kind; the namespace `""` is all. Simulators use plain JSON, so that no kind costs compile time.
+    pub fn objects(&self, kind: &str, namespace: &str) -> Objects {
+        Objects::new(&self.client, kind, namespace).managed_by(MANAGER)
     }
 
-    /// A controller of a kind. It is untyped, so that kube's controller is not compiled once for each kind.
-    pub fn controller(&self, kind: ApiResource) -> Controller<DynamicObject> {
-        Controller::new_with(self.all(&kind), watch(), kind)
+    /// Objects of a kind in the namespace of another object.
+    pub fn beside(&self, object: &DynamicObject, kind: &str) -> Objects {
+        self.objects(
+            kind,
+            object.metadata.namespace.as_deref().unwrap_or_default(),
+        )
+    }
+
+    /// Creates a peer's CRD unless it exists. See [`crate::upstream`].
+    pub async fn install_crd(&self, own: Value) -> Result<(), SimError> {
+        let definitions = self.objects("CustomResourceDefinition", "");
+        present_is_fine(definitions.create(crate::upstream::or_own(own)?).await)
+    }
+
+    fn all(&self, kind: &str) -> Api<DynamicObject> {
+        Api::all_with(self.client.clone(), &resource(kind).0)
+    }
+
+    /// A controller of a kind.
+    pub fn controller(&self, kind: &str) -> Controller<DynamicObject> {
+        Controller::new_with(self.all(kind), watch(), resource(kind).0)
     }
 
     /// A controller that also watches the objects that its own objects own.
-    pub fn owner_controller(
-        &self,
-        kind: ApiResource,
-        owned: ApiResource,
-    ) -> Controller<DynamicObject> {
+    pub fn owner_controller(&self, kind: &str, owned: &str) -> Controller<DynamicObject> {
         self.controller(kind)
-            .owns_with(self.all(&owned), owned, watch())
+            .owns_with(self.all(owned), resource(owned).0, watch())
     }
 }
 
 /// When to reconcile an object again, if it does not change before.
-type Requeue = Result<Option<Duration>, SimError>;
-type Reconcile<K> = Box<dyn Fn(Arc<Sim>, Arc<K>) -> BoxFuture<'static, Requeue> + Send + Sync>;
+pub type Requeue = Result<Option<Duration>, SimError>;
+type Reconcile =
+    Box<dyn Fn(Arc<Sim>, Arc<DynamicObject>) -> BoxFuture<'static, Requeue> + Send + Sync>;
 
 /// Runs one simulator. `reconcile` is called for each object that changed, and again after the duration that it
 /// returns, or a second after an error.
-pub fn drive_dynamic<Fut: Future<Output = Requeue> + Send + 'static>(
+pub fn drive<Fut: Future<Output = Requeue> + Send + 'static>(
     sim: &Arc<Sim>,
-    name: &'static str,
     controller: Controller<DynamicObject>,
     reconcile: impl Fn(Arc<Sim>, Arc<DynamicObject>) -> Fut + Send + Sync + 'static,
 ) {
-    run_dynamic(
+    run(
         sim,
-        name,
         controller,
         Box::new(move |sim, object| reconcile(sim, object).boxed()),
     );
 }
 
-/// As [`drive_dynamic`], for a `reconcile` that takes a typed object.
-fn drive<
-    K: DeserializeOwned + Send + Sync + 'static,
-    Fut: Future<Output = Requeue> + Send + 'static,
->(
-    sim: &Arc<Sim>,
-    name: &'static str,
-    controller: Controller<DynamicObject>,
-    reconcile: fn(Arc<Sim>, Arc<K>) -> Fut,
-) {
-    let typed = move |sim, object: Arc<DynamicObject>| {
-        let object = serde_json::from_value(json!(*object)).map_err(anyhow::Error::from);
-        async move { reconcile(sim, Arc::new(object?)).await }.boxed()
-    };
-    run_dynamic(sim, name, controller, Box::new(typed));
-}
-
-/// Not generic, so that other crates use this crate's instance of [`run`].
-fn run_dynamic(
-    sim: &Arc<Sim>,
-    name: &'static str,
-    controller: Controller<DynamicObject>,
-    reconcile: Reconcile<DynamicObject>,
-) {
-    run(sim, name, controller, reconcile);
-}
-
-fn run<K>(sim: &Arc<Sim>, name: &'static str, controller: Controller<K>, reconcile: Reconcile<K>)
-where
-    K: Clone + Resource + DeserializeOwned + Debug + Send + Sync + 'static,
-    K::DynamicType: Clone + Debug + Eq + std::hash::Hash + Unpin + Send + Sync,
-{
-    let shutdown = sim.shutdown.clone();
+/// Not generic, so that kube's controller is compiled once.
+fn run(sim: &Arc<Sim>, controller: Controller<DynamicObject>, reconcile: Reconcile) {
+    let action = |again: Option<Duration>| again.map_or_else(Action::await_change, Action::requeue);
     let stream = controller
-        .graceful_shutdown_on(shutdown.clone().cancelled_owned())
+        .graceful_shutdown_on(sim.shutdown.clone().cancelled_owned())
         .run(
-            move |object, sim: Arc<Sim>| {
-                let reconciled = reconcile(sim, object);
-                async move {
-                    Ok(reconciled
-                        .await?
-                        .map_or_else(Action::await_change, Action::requeue))
-                }
-            },
+            move |object, sim| reconcile(sim, object).map_ok(action),
             |_, _: &SimError, _| Action::requeue(Duration::from_secs(1)),
             sim.clone(),
         );
     let cluster = sim.cluster.clone();
     tokio::spawn(stream.for_each(move |result| {
         if let Err(error) = result {
-            tracing::debug!(%cluster, simulator = name, %error, "simulator will retry");
+            tracing::debug!(%cluster, %error, "simulator will retry");
         }
         futures::future::ready(())
     }));

@@ -2,22 +2,21 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Node;
-use kube::api::{Patch, PatchParams, PostParams};
-use kube::{Api, ResourceExt};
+use kube::Api;
+use kube::api::{DynamicObject, Patch, PatchParams};
 use serde_json::json;
 
-use super::{MANAGER, Sim, SimError, absent_is_fine, present_is_fine};
+use super::{MANAGER, Sim, SimError, present_is_fine};
+use crate::objects::{condition, resource};
 use crate::topology::{node_address, node_names};
 
 /// virt-handler sets this label, and every launcher pod selects it.
 pub const SCHEDULABLE: &str = "kubevirt.io/schedulable";
 
 pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
-    let nodes: Api<Node> = Api::all(sim.client.clone());
+    let nodes = sim.objects("Node", "");
     for (i, name) in node_names(&sim.cluster, count).enumerate() {
-        let node: Node = from(json!({
+        let node = json!({
             "apiVersion": "v1", "kind": "Node",
             "metadata": { "name": name, "labels": {
                 "kubernetes.io/hostname": name, "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64",
@@ -27,13 +26,13 @@ pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
                 "k8s.ovn.org/node-subnets": format!("{{\"default\":[\"10.{}.{}.0/24\"]}}", 128 + sim.index, i + 1),
             } },
             "spec": {},
-        }))?;
-        present_is_fine(nodes.create(&PostParams::default(), &node).await)?;
+        });
+        present_is_fine(nodes.create(node).await)?;
         let resources = json!({
             "cpu": "8", "memory": "32Gi", "pods": "250", "ephemeral-storage": "100Gi",
             "hugepages-2Mi": "8Gi", "hugepages-1Gi": "8Gi",
         });
-        let status = json!({ "status": {
+        let status = json!({
             "addresses": [
                 { "type": "InternalIP", "address": node_address(sim.index, i + 1) },
                 { "type": "Hostname", "address": name },
@@ -45,10 +44,8 @@ pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
                 "containerRuntimeVersion": "lab://1", "architecture": "amd64", "operatingSystem": "linux",
                 "bootID": name, "machineID": name, "systemUUID": name, "kubeProxyVersion": "",
             },
-        } });
-        nodes
-            .patch_status(&name, &PatchParams::apply(MANAGER), &Patch::Merge(status))
-            .await?;
+        });
+        nodes.merge_status(&name, status).await?;
         report(sim, &name).await?;
     }
     Ok(())
@@ -56,15 +53,18 @@ pub(super) async fn install(sim: &Sim, count: usize) -> Result<(), SimError> {
 
 /// Writes whether a node is ready, as the node controller does.
 pub(super) async fn report(sim: &Sim, node: &str) -> Result<(), SimError> {
-    let nodes: Api<Node> = Api::all(sim.client.clone());
-    let Some(live) = absent_is_fine(nodes.get(node).await)? else {
+    let nodes = sim.objects("Node", "");
+    let live = nodes.get(node).await?;
+    if live.is_null() {
         return Ok(());
-    };
+    }
     // For virt-handler. A value that a scenario has set stays.
-    if !live.labels().contains_key(SCHEDULABLE) {
-        let label = Patch::Merge(json!({ "metadata": { "labels": { SCHEDULABLE: "true" } } }));
+    if live["metadata"]["labels"][SCHEDULABLE].is_null() {
         nodes
-            .patch(node, &PatchParams::apply(MANAGER), &label)
+            .patch(
+                node,
+                json!({ "metadata": { "labels": { SCHEDULABLE: "true" } } }),
+            )
             .await?;
     }
     let up = sim.is_up(node);
@@ -77,32 +77,22 @@ pub(super) async fn report(sim: &Sim, node: &str) -> Result<(), SimError> {
             "Kubelet stopped posting node status.",
         )
     };
-    let already = live
-        .status
-        .as_ref()
-        .and_then(|s| s.conditions.as_ref())
-        .is_some_and(|conditions| {
-            conditions
-                .iter()
-                .any(|c| c.type_ == "Ready" && c.status == status)
-        });
-    if already {
+    if condition(&live, "Ready")["status"] == status {
         return Ok(());
     }
     let now = sim.clock.now().to_string();
-    let patch = json!({ "status": { "conditions": [{
+    let patch = json!({ "conditions": [{
         "type": "Ready", "status": status, "reason": reason, "message": message,
         "lastTransitionTime": now, "lastHeartbeatTime": now,
-    }] } });
-    nodes
-        .patch_status(node, &PatchParams::apply(MANAGER), &Patch::Merge(patch))
-        .await?;
+    }] });
+    nodes.merge_status(node, patch).await?;
     Ok(())
 }
 
 /// Renews each live node's Lease, and reports its readiness again after the server was away.
 pub(super) async fn heartbeats(sim: Arc<Sim>, count: usize) {
-    let leases: Api<Lease> = Api::namespaced(sim.client.clone(), "kube-node-lease");
+    let leases: Api<DynamicObject> =
+        Api::namespaced_with(sim.client.clone(), "kube-node-lease", &resource("Lease").0);
     loop {
         for name in node_names(&sim.cluster, count) {
             if let Err(error) = report(&sim, &name).await {
@@ -132,9 +122,4 @@ pub(super) async fn heartbeats(sim: Arc<Sim>, count: usize) {
             () = tokio::time::sleep(sim.timings.node_heartbeat) => {}
         }
     }
-}
-
-/// Turns JSON that this module wrote into a typed object.
-fn from<T: serde::de::DeserializeOwned>(value: serde_json::Value) -> Result<T, SimError> {
-    serde_json::from_value(value).map_err(|error| SimError::Other(error.to_string()))
 }

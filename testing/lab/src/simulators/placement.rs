@@ -1,26 +1,17 @@
 //! The scheduler's filters for a pod or a VM: node selector and affinity, taints, and the topology of volumes. Written
 //! apart from the product's, so that they share no mistake.
 
-use k8s_openapi::api::core::v1::{
-    Node, PersistentVolume, PersistentVolumeClaim, Taint, Toleration,
-};
-use kube::Api;
-use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::{SELECTED_NODE, Sim, SimError, absent_is_fine};
-use crate::objects::{Objects, items, selects, text};
+use super::{SELECTED_NODE, Sim, SimError};
+use crate::objects::{Objects, items, name_of, selects, text};
 
 /// What restricts the choice of a node.
 pub struct Constraints<'a> {
     /// Namespace of the claims.
     pub namespace: &'a str,
-    /// Labels that the node must have.
-    pub selector: Vec<(String, String)>,
-    /// `spec.affinity`, of which the required node affinity counts.
-    pub affinity: Value,
-    /// Taints that may stand on it.
-    pub tolerations: &'a [Toleration],
+    /// Its `nodeSelector`, its `tolerations`, and the required node affinity in its `affinity` count.
+    pub spec: &'a Value,
     /// Claims whose volumes must be reachable from it.
     pub claims: &'a [String],
 }
@@ -42,14 +33,14 @@ pub async fn choose(sim: &Sim, constraints: &Constraints<'_>) -> Result<Choice, 
 pub async fn choose_unless(
     sim: &Sim,
     constraints: &Constraints<'_>,
-    objection: &(dyn Fn(&Node) -> Option<String> + Sync),
+    objection: &(dyn Fn(&Value) -> Option<String> + Sync),
 ) -> Result<Choice, SimError> {
     let claims = Objects::new(&sim.client, "PersistentVolumeClaim", constraints.namespace);
     let (mut topologies, mut late) = (Vec::new(), Vec::new());
     for name in constraints.claims {
         if let Some(volume) = bound_volume(sim, constraints.namespace, name).await? {
-            let affinity = json!(volume.spec.and_then(|s| s.node_affinity));
-            topologies.push(affinity["required"]["nodeSelectorTerms"].clone());
+            topologies
+                .push(volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"].clone());
         } else if let Some(class) = waiting_class(sim, &claims.get(name).await?).await? {
             topologies.push(allowed_terms(&class));
             late.push(name);
@@ -60,12 +51,11 @@ pub async fn choose_unless(
             )));
         }
     }
-    let nodes: Api<Node> = Api::all(sim.client.clone());
     let mut why = String::from("the cluster has no node");
-    for node in nodes.list(&ListParams::default()).await?.items {
-        let name = node.metadata.name.clone().unwrap_or_default();
+    for node in sim.objects("Node", "").list("").await? {
+        let name = name_of(&node);
         if let Some(reason) =
-            refusal(sim, &node, &name, constraints, &topologies).or_else(|| objection(&node))
+            refusal(sim, &node, constraints.spec, &topologies).or_else(|| objection(&node))
         {
             why = format!("node {name} {reason}");
             continue;
@@ -74,7 +64,7 @@ pub async fn choose_unless(
             let selected = json!({ "metadata": { "annotations": { SELECTED_NODE: name } } });
             claims.patch(claim, selected).await?;
         }
-        return Ok(Choice::Node(name));
+        return Ok(Choice::Node(name.into()));
     }
     Ok(Choice::Wait(why))
 }
@@ -104,41 +94,35 @@ fn allowed_terms(class: &Value) -> Value {
     }
 }
 
-fn refusal(
-    sim: &Sim,
-    node: &Node,
-    name: &str,
-    constraints: &Constraints<'_>,
-    topologies: &[Value],
-) -> Option<String> {
-    let labels = json!(node.metadata.labels);
-    let spec = node.spec.clone().unwrap_or_default();
-    let tolerated = |taint: &Taint| constraints.tolerations.iter().any(|t| tolerates(t, taint));
+fn refusal(sim: &Sim, node: &Value, spec: &Value, topologies: &[Value]) -> Option<String> {
+    let (name, labels) = (name_of(node), &node["metadata"]["labels"]);
+    let tolerated = |taint: &Value| items(&spec["tolerations"]).any(|t| tolerates(t, taint));
     if !sim.is_up(name) {
         return Some("is down".into());
     }
-    let cordon = Taint {
-        key: "node.kubernetes.io/unschedulable".into(),
-        effect: "NoSchedule".into(),
-        ..Taint::default()
-    };
-    if spec.unschedulable == Some(true) && !tolerated(&cordon) {
+    let cordon = json!({ "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule" });
+    if node["spec"]["unschedulable"] == true && !tolerated(&cordon) {
         return Some("is cordoned".into());
     }
-    if let Some((key, value)) = constraints.selector.iter().find(|(k, v)| labels[k] != *v) {
-        return Some(format!("does not have the label {key}={value}"));
+    let mut selector = spec["nodeSelector"].as_object().into_iter().flatten();
+    if let Some((key, value)) = selector.find(|(key, value)| labels[*key] != **value) {
+        return Some(format!("does not have the label {key}={}", text(value)));
     }
-    let mut taints = spec.taints.iter().flatten();
-    if let Some(taint) = taints.find(|t| t.effect != "PreferNoSchedule" && !tolerated(t)) {
-        return Some(format!("has the taint {}:{}", taint.key, taint.effect));
+    let mut taints = items(&node["spec"]["taints"]);
+    if let Some(taint) = taints.find(|t| t["effect"] != "PreferNoSchedule" && !tolerated(t)) {
+        return Some(format!(
+            "has the taint {}:{}",
+            text(&taint["key"]),
+            text(&taint["effect"])
+        ));
     }
     let required =
-        &constraints.affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
-    if !admits(&required["nodeSelectorTerms"], &labels, name) {
+        &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+    if !admits(&required["nodeSelectorTerms"], labels, name) {
         return Some("does not match the pod's node affinity".into());
     }
     // Kubernetes matches a volume against a node that has labels and no name.
-    let reachable = topologies.iter().all(|terms| admits(terms, &labels, ""));
+    let reachable = topologies.iter().all(|terms| admits(terms, labels, ""));
     (!reachable).then(|| "cannot reach a volume of the pod".into())
 }
 
@@ -152,11 +136,11 @@ fn admits(terms: &Value, labels: &Value, name: &str) -> bool {
         })
 }
 
-fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let text = |field: &Option<String>| field.clone().unwrap_or_default();
-    ["", &taint.effect].contains(&text(&toleration.effect).as_str())
-        && ["", &taint.key].contains(&text(&toleration.key).as_str())
-        && (text(&toleration.operator) == "Exists" || text(&toleration.value) == text(&taint.value))
+fn tolerates(toleration: &Value, taint: &Value) -> bool {
+    let covers = |field: &str| ["", text(&taint[field])].contains(&text(&toleration[field]));
+    let value =
+        toleration["operator"] == "Exists" || text(&toleration["value"]) == text(&taint["value"]);
+    covers("effect") && covers("key") && value
 }
 
 /// The volume that a claim is bound to, or `None` while it is not.
@@ -164,15 +148,17 @@ pub async fn bound_volume(
     sim: &Sim,
     namespace: &str,
     claim: &str,
-) -> Result<Option<PersistentVolume>, SimError> {
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(sim.client.clone(), namespace);
-    let Some(claim) = absent_is_fine(claims.get(claim).await)? else {
+) -> Result<Option<Value>, SimError> {
+    let claim = sim
+        .objects("PersistentVolumeClaim", namespace)
+        .get(claim)
+        .await?;
+    let Some(name) = claim["spec"]["volumeName"]
+        .as_str()
+        .filter(|_| claim["status"]["phase"] == "Bound")
+    else {
         return Ok(None);
     };
-    let bound = claim.status.as_ref().and_then(|s| s.phase.as_deref()) == Some("Bound");
-    let Some(name) = claim.spec.and_then(|s| s.volume_name).filter(|_| bound) else {
-        return Ok(None);
-    };
-    let volumes: Api<PersistentVolume> = Api::all(sim.client.clone());
-    absent_is_fine(volumes.get(&name).await)
+    let volume = sim.objects("PersistentVolume", "").get(name).await?;
+    Ok(Some(volume).filter(Value::is_object))
 }

@@ -4,17 +4,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::runtime::Controller;
+use futures::StreamExt;
+use kube::api::{DeleteParams, DynamicObject, Preconditions};
+use kube::runtime::watcher::{Event, watcher};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::apps::{containers, scheduler};
 use super::placement::{Choice, Constraints, bound_volume, choose};
-use super::workloads::{JOB_DURATION, JOB_EXIT_CODE, is_ready};
-use super::{MANAGER, Sim, SimError, absent_is_fine, watch};
+use super::workloads::{JOB_DURATION, JOB_EXIT_CODE};
+use super::{Requeue, Sim, SimError, absent_is_fine, drive, watch};
+use crate::objects::{condition, items, name_of, resource, text};
+
+type Pod = DynamicObject;
 
 const RETRY: Duration = Duration::from_millis(500);
 
@@ -24,105 +26,82 @@ const SHUTDOWN_SECONDS: i64 = 2;
 /// How long pods tolerate a node that does not report, unless they say otherwise (DefaultTolerationSeconds).
 const DEFAULT_TOLERATION: Duration = Duration::from_secs(300);
 
-/// How long a pod stays on a node that does not report.
+/// How long a pod stays on a node that does not report. Those of DaemonSets, and those that tolerate everything, stay.
 fn toleration(pod: &Pod) -> Duration {
-    let tolerations = pod.spec.iter().flat_map(|s| s.tolerations.iter().flatten());
-    let silent = tolerations.filter(|t| t.key.as_deref() == Some("node.kubernetes.io/unreachable"));
-    let seconds = silent.filter_map(|t| u64::try_from(t.toleration_seconds?).ok());
+    let tolerations = items(&pod.data["spec"]["tolerations"]);
+    let everything = |t: &Value| t["key"].is_null() && t["operator"] == "Exists";
+    if is_owned_by(pod, "DaemonSet") || tolerations.clone().any(everything) {
+        return Duration::MAX;
+    }
+    let unreachable = tolerations.filter(|t| t["key"] == "node.kubernetes.io/unreachable");
+    let seconds = unreachable.filter_map(|t| t["tolerationSeconds"].as_u64());
     seconds
         .min()
         .map_or(DEFAULT_TOLERATION, Duration::from_secs)
 }
 
-/// Whether a pod waits for its node for ever: those of DaemonSets do, and those that tolerate everything.
-fn stays(pod: &Pod) -> bool {
-    let tolerations = pod.spec.iter().flat_map(|s| s.tolerations.iter().flatten());
-    let owners = pod.metadata.owner_references.iter().flatten();
-    owners.into_iter().any(|o| o.kind == "DaemonSet")
-        || tolerations
-            .into_iter()
-            .any(|t| t.key.is_none() && t.operator.as_deref() == Some("Exists"))
-}
-
 pub(super) fn start(sim: &Arc<Sim>) {
-    let pods: Api<Pod> = Api::all(sim.client.clone());
-    // Typed, unlike the others: it looks at every pod every few seconds.
-    let kubelet = Box::new(|sim, pod| reconcile(sim, pod).boxed());
-    super::run(sim, "kubelet", Controller::new(pods, watch()), kubelet);
+    drive(sim, sim.controller("Pod"), reconcile);
     tokio::spawn(collect(sim.clone()));
 }
 
-async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Result<Option<Duration>, SimError> {
-    let namespace = pod.namespace().unwrap_or_default();
-    let pods: Api<Pod> = Api::namespaced(sim.client.clone(), &namespace);
-    let spec = pod.spec.clone().unwrap_or_default();
-    let phase = pod
-        .status
-        .as_ref()
-        .and_then(|s| s.phase.clone())
-        .unwrap_or_else(|| "Pending".into());
+async fn reconcile(sim: Arc<Sim>, pod: Arc<Pod>) -> Requeue {
     if pod.metadata.deletion_timestamp.is_some() {
-        let mut at_once = DeleteParams::default().grace_period(0);
-        if sim.apps.is_some() {
-            if spec.node_name.is_some_and(|node| !sim.is_up(&node)) {
-                return Ok(Some(RETRY));
-            }
-            let grace = pod.metadata.deletion_grace_period_seconds.unwrap_or(0);
-            tokio::time::sleep(Duration::from_secs(
-                grace.min(SHUTDOWN_SECONDS).unsigned_abs(),
-            ))
-            .await;
-            at_once = at_once.preconditions(Preconditions {
-                uid: pod.uid(),
-                resource_version: None,
-            });
-        }
-        stop(&sim, &pod);
-        absent_is_fine(pods.delete(&pod.name_any(), &at_once).await)?;
-        return Ok(None);
+        return terminate(&sim, &pod).await;
     }
-    let Some(node) = spec.node_name.clone() else {
-        return schedule(&sim, &pod, &pods).await;
+    let Some(node) = node_of(&pod) else {
+        return schedule(&sim, &pod).await;
     };
-    if let Some(down) = sim.down_for(&node) {
-        if down >= toleration(&pod) && !stays(&pod) {
-            absent_is_fine(pods.delete(&pod.name_any(), &DeleteParams::default()).await)?;
+    if let Some(down) = sim.down_for(node) {
+        if down >= toleration(&pod) {
+            sim.beside(&pod, "Pod").delete(&pod.name_any()).await?;
         } else if is_ready(&pod) {
-            set_ready(&sim, &pod, &pods, false).await?;
+            set_ready(&sim, &pod, "False").await?;
         }
         return Ok(Some(RETRY));
     }
-    match phase.as_str() {
-        "Pending" => match &sim.apps {
-            Some(apps) => {
-                Box::pin(containers::advance(
-                    &sim,
-                    apps,
-                    &json!(*pod),
-                    &sim.addresses.of(&pod),
-                ))
-                .await
-            }
-            None => run(&sim, &pod, &pods, &node).await,
-        },
-        "Running" => continue_running(&sim, &pod, &pods, &node).await,
+    match (
+        pod.data["status"]["phase"].as_str().unwrap_or("Pending"),
+        &sim.apps,
+    ) {
+        ("Pending", Some(apps)) => {
+            let address = sim.addresses.of(&pod);
+            Box::pin(containers::advance(&sim, apps, &json!(*pod), &address)).await
+        }
+        ("Pending", None) => run(&sim, &pod, node).await,
+        ("Running", _) => continue_running(&sim, &pod, node).await,
         _ => Ok(None),
     }
 }
 
-async fn schedule(sim: &Sim, pod: &Pod, pods: &Api<Pod>) -> Result<Option<Duration>, SimError> {
-    let spec = pod.spec.clone().unwrap_or_default();
+async fn terminate(sim: &Sim, pod: &Pod) -> Requeue {
+    let mut at_once = DeleteParams::default().grace_period(0);
+    if sim.apps.is_some() {
+        if node_of(pod).is_some_and(|node| !sim.is_up(node)) {
+            return Ok(Some(RETRY));
+        }
+        let grace = pod.metadata.deletion_grace_period_seconds.unwrap_or(0);
+        tokio::time::sleep(Duration::from_secs(
+            grace.min(SHUTDOWN_SECONDS).unsigned_abs(),
+        ))
+        .await;
+        at_once = at_once.preconditions(Preconditions {
+            uid: pod.uid(),
+            resource_version: None,
+        });
+    }
+    stop(sim, pod);
     let namespace = pod.namespace().unwrap_or_default();
+    let pods: Api<Pod> = Api::namespaced_with(sim.client.clone(), &namespace, &resource("Pod").0);
+    absent_is_fine(pods.delete(&pod.name_any(), &at_once).await)?;
+    Ok(None)
+}
+
+async fn schedule(sim: &Sim, pod: &Pod) -> Requeue {
+    let (name, namespace) = (pod.name_any(), pod.namespace().unwrap_or_default());
     let constraints = Constraints {
         namespace: &namespace,
-        selector: spec
-            .node_selector
-            .clone()
-            .unwrap_or_default()
-            .into_iter()
-            .collect(),
-        affinity: json!(spec.affinity),
-        tolerations: spec.tolerations.as_deref().unwrap_or_default(),
+        spec: &pod.data["spec"],
         claims: &claims(pod),
     };
     let (_turn, choice) = match &sim.apps {
@@ -135,71 +114,44 @@ async fn schedule(sim: &Sim, pod: &Pod, pods: &Api<Pod>) -> Result<Option<Durati
     match choice {
         Choice::Node(node) => {
             let binding = json!({
-                "apiVersion": "v1", "kind": "Binding", "metadata": { "name": pod.name_any(), "namespace": namespace },
+                "apiVersion": "v1", "kind": "Binding", "metadata": { "name": name, "namespace": namespace },
                 "target": { "apiVersion": "v1", "kind": "Node", "name": node },
             });
-            absent_is_fine(
-                pods.create_subresource::<_, Value>(
-                    "binding",
-                    &pod.name_any(),
-                    &PostParams::default(),
-                    &binding,
-                )
-                .await,
-            )?;
+            absent_is_fine(sim.beside(pod, "Pod").post(&name, "binding", binding).await)?;
             Ok(None)
         }
         Choice::Wait(why) => {
-            let told = pod
-                .status
-                .as_ref()
-                .and_then(|s| s.conditions.as_ref())
-                .is_some_and(|c| c.iter().any(|c| c.message.as_deref() == Some(&why)));
-            if !told {
-                let status = json!({ "status": { "phase": "Pending", "conditions": [{
+            if !items(&pod.data["status"]["conditions"]).any(|c| c["message"] == why) {
+                let status = json!({ "phase": "Pending", "conditions": [{
                     "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": why,
-                    "lastTransitionTime": sim.clock.now().to_string(),
-                }] } });
-                pods.patch_status(
-                    &pod.name_any(),
-                    &PatchParams::apply(MANAGER),
-                    &Patch::Merge(status),
-                )
-                .await?;
+                    "lastTransitionTime": sim.clock.now(),
+                }] });
+                set_status(sim, pod, status).await?;
             }
             Ok(Some(RETRY))
         }
     }
 }
 
-/// Says whether a pod that runs is ready. One whose node does not report is not, as the node controller says.
-async fn set_ready(sim: &Sim, pod: &Pod, pods: &Api<Pod>, ready: bool) -> Result<(), SimError> {
-    let mut conditions = pod
-        .status
-        .as_ref()
-        .and_then(|s| s.conditions.clone())
-        .unwrap_or_default();
-    for condition in conditions.iter_mut().filter(|c| c.type_ == "Ready") {
-        condition.status = if ready { "True" } else { "False" }.into();
-        condition.last_transition_time = Some(sim.clock.time());
-    }
-    let status = json!({ "status": { "conditions": conditions } });
-    let name = pod.name_any();
-    let patch = Patch::Merge(status);
-    absent_is_fine(
-        pods.patch_status(&name, &PatchParams::apply(MANAGER), &patch)
-            .await,
-    )?;
+async fn set_status(sim: &Sim, pod: &Pod, status: Value) -> Result<(), SimError> {
+    sim.beside(pod, "Pod")
+        .merge_status(&pod.name_any(), status)
+        .await?;
     Ok(())
 }
 
+/// Sets the condition `Ready` of a running pod. The node controller sets it to False while the node does not report.
+async fn set_ready(sim: &Sim, pod: &Pod, ready: &str) -> Result<(), SimError> {
+    let mut conditions = Vec::from_iter(items(&pod.data["status"]["conditions"]).cloned());
+    for condition in conditions.iter_mut().filter(|c| c["type"] == "Ready") {
+        condition["status"] = json!(ready);
+        condition["lastTransitionTime"] = json!(sim.clock.time());
+    }
+    set_status(sim, pod, json!({ "conditions": conditions })).await
+}
+
 /// Attaches the volumes and starts the containers.
-async fn run(
-    sim: &Arc<Sim>,
-    pod: &Pod,
-    pods: &Api<Pod>,
-    node: &str,
-) -> Result<Option<Duration>, SimError> {
+async fn run(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
     if !attach(sim, pod, node).await? {
         return Ok(Some(RETRY));
     }
@@ -207,130 +159,87 @@ async fn run(
     if !sim.is_up(node) {
         return Ok(Some(RETRY));
     }
-    let address = match pod.spec.as_ref().and_then(|s| s.host_network) {
-        Some(true) => node_address(sim, node),
-        _ => sim.addresses.of(pod),
+    let number = node.rsplit('-').next().and_then(|n| n.parse().ok());
+    let host = crate::topology::node_address(sim.index, number.unwrap_or(1));
+    let address = match pod.data["spec"]["hostNetwork"] == true {
+        true => host.clone(),
+        false => sim.addresses.of(pod),
     };
     sim.processes.start(sim.host(node), pod, &address).await?;
-    let now = sim.clock.now().to_string();
-    let status = json!({ "status": {
-        "phase": "Running", "startTime": now, "hostIP": node_address(sim, node), "podIP": address,
-        "podIPs": [{ "ip": address }],
+    let now = sim.clock.now();
+    let status = json!({
+        "phase": "Running", "startTime": now, "hostIP": host, "podIP": address, "podIPs": [{ "ip": address }],
         "conditions": (["PodScheduled", "Initialized", "ContainersReady", "Ready"].map(|kind| json!({
             "type": kind, "status": "True", "lastTransitionTime": now,
         }))),
         "containerStatuses": container_statuses(pod, json!({ "running": { "startedAt": now } }), true, 0),
-    } });
-    absent_is_fine(
-        pods.patch_status(
-            &pod.name_any(),
-            &PatchParams::apply(MANAGER),
-            &Patch::Merge(status),
-        )
-        .await,
-    )?;
+    });
+    set_status(sim, pod, status).await?;
     Ok(None)
 }
 
 /// Attaches a pod's volumes to its node; false while one is not bound.
 async fn attach(sim: &Sim, pod: &Pod, node: &str) -> Result<bool, SimError> {
-    let uid = pod.uid().unwrap_or_default();
+    let (uid, namespace) = (
+        pod.uid().unwrap_or_default(),
+        pod.namespace().unwrap_or_default(),
+    );
     for claim in claims(pod) {
-        let Some(volume) = bound_volume(sim, &pod.namespace().unwrap_or_default(), &claim).await?
-        else {
+        let Some(volume) = bound_volume(sim, &namespace, &claim).await? else {
             return Ok(false);
         };
         sim.storage
-            .attach(&sim.cluster, node, &uid, &volume.name_any());
+            .attach(&sim.cluster, node, &uid, name_of(&volume));
     }
     Ok(true)
 }
 
 /// Ends a Job's pod when its time is over; starts a process again after its node was away.
-async fn continue_running(
-    sim: &Arc<Sim>,
-    pod: &Pod,
-    pods: &Api<Pod>,
-    node: &str,
-) -> Result<Option<Duration>, SimError> {
-    let restarts = sim.processes.restarts(&pod.uid().unwrap_or_default());
-    let told = pod
-        .status
-        .as_ref()
-        .and_then(|s| s.container_statuses.as_ref())
-        .and_then(|c| c.first())
-        .map_or(0, |c| c.restart_count);
-    if restarts > told {
-        let started = json!({ "running": { "startedAt": sim.clock.now().to_string() } });
-        let status = json!({ "status": { "containerStatuses": container_statuses(pod, started, true, restarts) } });
-        absent_is_fine(
-            pods.patch_status(
-                &pod.name_any(),
-                &PatchParams::apply(MANAGER),
-                &Patch::Merge(status),
-            )
-            .await,
-        )?;
+async fn continue_running(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
+    let (uid, status) = (pod.uid().unwrap_or_default(), &pod.data["status"]);
+    let (restarts, containers) = (sim.processes.restarts(&uid), &status["containerStatuses"]);
+    if i64::from(restarts) > containers[0]["restartCount"].as_i64().unwrap_or(0) {
+        let started = json!({ "running": { "startedAt": sim.clock.now() } });
+        let status =
+            json!({ "containerStatuses": container_statuses(pod, started, true, restarts) });
+        set_status(sim, pod, status).await?;
     }
-    let is_job = pod.owner_references().iter().any(|o| o.kind == "Job");
-    if !is_job {
-        let uid = pod.uid().unwrap_or_default();
+    if !is_owned_by(pod, "Job") {
         if sim.storage.attachments(&sim.cluster, node, &uid) < claims(pod).len() {
             attach(sim, pod, node).await?;
         }
-        let address = pod.status.as_ref().and_then(|s| s.pod_ip.as_deref());
-        let address = address.unwrap_or_default();
-        sim.processes.start(sim.host(node), pod, address).await?;
-        let containers = pod
-            .status
-            .as_ref()
-            .and_then(|s| s.container_statuses.as_ref());
-        if !is_ready(pod) && containers.is_none_or(|all| all.iter().all(|c| c.ready)) {
-            set_ready(sim, pod, pods, true).await?;
+        sim.processes
+            .start(sim.host(node), pod, text(&status["podIP"]))
+            .await?;
+        if !is_ready(pod) && items(containers).all(|c| c["ready"] == true) {
+            set_ready(sim, pod, "True").await?;
         }
         return Ok(Some(Duration::from_secs(5)));
     }
-    let seconds = pod
-        .annotations()
-        .get(JOB_DURATION)
-        .and_then(|v| v.parse::<f64>().ok())
-        .unwrap_or(0.2);
-    let code = pod
-        .annotations()
-        .get(JOB_EXIT_CODE)
-        .and_then(|v| v.parse::<i32>().ok())
-        .unwrap_or(0);
+    let annotation = |key| pod.annotations().get(key).map_or("", String::as_str);
+    let seconds: f64 = annotation(JOB_DURATION).parse().unwrap_or(0.2);
+    let code: i32 = annotation(JOB_EXIT_CODE).parse().unwrap_or(0);
     tokio::time::sleep(Duration::from_secs_f64(seconds.max(0.0))).await;
     if let Some(apps) = &sim.apps {
-        apps.stop(&pod.uid().unwrap_or_default());
+        apps.stop(&uid);
     }
-    let now = sim.clock.now().to_string();
-    let (phase, reason) = if code == 0 {
-        ("Succeeded", "Completed")
-    } else {
-        ("Failed", "Error")
+    let (phase, reason) = match code {
+        0 => ("Succeeded", "Completed"),
+        _ => ("Failed", "Error"),
     };
+    let now = sim.clock.now();
     let ended = json!({ "terminated": { "exitCode": code, "reason": reason, "finishedAt": now } });
-    let status = json!({ "status": { "phase": phase,
+    let status = json!({
+        "phase": phase, "containerStatuses": container_statuses(pod, ended, false, 0),
         "conditions": [{ "type": "Ready", "status": "False", "reason": "PodCompleted", "lastTransitionTime": now }],
-        "containerStatuses": container_statuses(pod, ended, false, 0) } });
-    absent_is_fine(
-        pods.patch_status(
-            &pod.name_any(),
-            &PatchParams::apply(MANAGER),
-            &Patch::Merge(status),
-        )
-        .await,
-    )?;
+    });
+    set_status(sim, pod, status).await?;
     Ok(None)
 }
 
 /// Stops what runs for pods that no longer exist.
 async fn collect(sim: Arc<Sim>) {
-    use futures::StreamExt;
-    use kube::runtime::watcher::{Event, watcher};
-    let pods: Api<Pod> = Api::all(sim.client.clone());
-    let mut events = std::pin::pin!(watcher(pods, watch()));
+    let mut events = std::pin::pin!(watcher(sim.all("Pod"), watch()));
     loop {
         let event = tokio::select! {
             biased;
@@ -353,38 +262,40 @@ fn stop(sim: &Sim, pod: &Pod) {
     if let Some(apps) = &sim.apps {
         apps.stop(&uid);
     }
-    if let Some(node) = pod.spec.as_ref().and_then(|s| s.node_name.as_deref()) {
+    if let Some(node) = node_of(pod) {
         sim.storage.detach(&sim.cluster, node, &uid);
     }
 }
 
-/// Names of the claims that a pod uses.
-fn claims(pod: &Pod) -> Vec<String> {
-    pod.spec
-        .iter()
-        .flat_map(|s| s.volumes.iter().flatten())
-        .filter_map(|v| Some(v.persistent_volume_claim.as_ref()?.claim_name.clone()))
-        .collect()
+fn node_of(pod: &Pod) -> Option<&str> {
+    pod.data["spec"]["nodeName"].as_str()
 }
 
-fn node_address(sim: &Sim, node: &str) -> String {
-    let n = node
-        .rsplit('-')
-        .next()
-        .and_then(|n| n.parse().ok())
-        .unwrap_or(1);
-    crate::topology::node_address(sim.index, n)
+fn is_ready(pod: &Pod) -> bool {
+    condition(&pod.data, "Ready")["status"] == "True"
+}
+
+fn is_owned_by(pod: &Pod, kind: &str) -> bool {
+    pod.owner_references().iter().any(|o| o.kind == kind)
+}
+
+/// Names of the claims that a pod uses.
+fn claims(pod: &Pod) -> Vec<String> {
+    let claim = |volume: &Value| {
+        Some(
+            volume["persistentVolumeClaim"]["claimName"]
+                .as_str()?
+                .into(),
+        )
+    };
+    Vec::from_iter(items(&pod.data["spec"]["volumes"]).filter_map(claim))
 }
 
 fn container_statuses(pod: &Pod, state: Value, ready: bool, restarts: i32) -> Value {
-    pod.spec
-        .iter()
-        .flat_map(|s| &s.containers)
-        .map(|c| {
-            json!({
-                "name": c.name, "image": c.image, "imageID": "", "ready": ready, "started": ready,
-                "restartCount": restarts, "state": state,
-            })
+    Value::from_iter(items(&pod.data["spec"]["containers"]).map(|c| {
+        json!({
+            "name": c["name"], "image": c["image"], "imageID": "", "ready": ready, "started": ready,
+            "restartCount": restarts, "state": state,
         })
-        .collect()
+    }))
 }

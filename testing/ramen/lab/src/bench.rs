@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use farshore_lab::bench::{Marks, operator_program, print_memory, print_writes, real_time};
+use farshore_lab::objects::name_of;
+use farshore_lab::topology::CLUSTERS;
 use farshore_ramen_api::meta::{CLUSTER_IMAGE, HUB_IMAGE};
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -11,9 +14,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{App, NAMESPACE, Options, Transport, User, VGR, VRG};
-use farshore_lab::bench::{Marks, operator_program, print_memory, print_writes, real_time};
-use farshore_lab::objects::name_of;
-use farshore_lab::topology::CLUSTERS;
 
 /// Measures in real time, with each operator as a program of its own. Virtual time would hide what computing takes.
 pub fn run(vrgs: usize, transport: Transport) -> BoxFuture<'static, Result<()>> {

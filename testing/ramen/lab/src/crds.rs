@@ -1,10 +1,10 @@
 //! The kinds of csi-addons, Open Cluster Management and Argo CD. What Ramen writes has the real fields and rules; the
 //! rest is left open.
 
+use farshore_lab::simulators::crds::{self, open};
 use serde_json::{Value, json};
 
 use super::{Transport, VGR, VR};
-use farshore_lab::objects::Objects;
 
 /// Kind, short name, schema without `status`, and printer columns as name and path.
 type Kind = (
@@ -21,7 +21,7 @@ const STATES: &[(&str, &str)] = &[
 const PROVISIONER: &[(&str, &str)] = &[("Provisioner", ".spec.provisioner")];
 
 /// Those of csi-addons.
-pub(super) fn site(client: &kube::Client) -> Vec<Value> {
+pub(super) fn site() -> Vec<Value> {
     let state = json!({ "type": "string", "enum": ["primary", "secondary", "resync"] });
     let off = json!({ "type": "boolean", "default": false });
     let strings = json!({ "type": "object", "additionalProperties": string() });
@@ -110,14 +110,11 @@ pub(super) fn site(client: &kube::Client) -> Vec<Value> {
             PROVISIONER,
         ),
     ];
-    kinds
-        .into_iter()
-        .map(|kind| definition(client, kind))
-        .collect()
+    kinds.into_iter().map(definition).collect()
 }
 
 /// Those by which applications are placed, and those of the transport.
-pub(super) fn hub(client: &kube::Client, transport: Transport) -> Vec<Value> {
+pub(super) fn hub(transport: Transport) -> Vec<Value> {
     let any = || json!({ "spec": open() });
     let decision = object(
         json!({ "clusterName": string(), "reason": string() }),
@@ -139,43 +136,18 @@ pub(super) fn hub(client: &kube::Client, transport: Transport) -> Vec<Value> {
         kinds.push(("ManifestWork", "mw", any(), &[]));
         kinds.push(("ManagedClusterView", "mcv", any(), &[]));
     }
-    kinds
-        .into_iter()
-        .map(|kind| definition(client, kind))
-        .collect()
+    kinds.into_iter().map(definition).collect()
 }
 
-fn definition(client: &kube::Client, (kind, short, mut fields, columns): Kind) -> Value {
-    let objects = Objects::new(client, kind, "");
-    let resource = objects.resource();
+fn definition((kind, short, mut fields, columns): Kind) -> Value {
     if fields["status"].is_null() {
         fields["status"] = open();
     }
-    let columns = columns
-        .iter()
-        .map(|(name, path)| json!({ "name": name, "type": "string", "jsonPath": path }));
-    let age = json!({ "name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp" });
-    json!({
-        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": { "name": format!("{}.{}", resource.plural, resource.group) },
-        "spec": {
-            "group": resource.group, "scope": if Objects::is_namespaced(kind) { "Namespaced" } else { "Cluster" },
-            "names": { "kind": kind, "plural": resource.plural, "shortNames": Vec::from_iter(short.split_whitespace()) },
-            "versions": [{
-                "name": resource.version, "served": true, "storage": true, "subresources": { "status": {} },
-                "additionalPrinterColumns": Vec::from_iter(columns.chain([age])),
-                "schema": { "openAPIV3Schema": object(fields, "") },
-            }],
-        },
-    })
+    crds::definition(kind, short, &fields, &[columns, &[crds::AGE]].concat())
 }
 
 fn string() -> Value {
     json!({ "type": "string" })
-}
-
-fn open() -> Value {
-    json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
 fn list(items: Value) -> Value {

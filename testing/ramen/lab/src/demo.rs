@@ -5,14 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use farshore_lab::demo::{Timeline, print_checks, print_table};
+use farshore_lab::objects::{condition, is_deleting, items, label, name_of, text};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{App, DRPC, GLOBAL_VGR, GROUP, PVC, Removal, SITES, Start, User, VGR, VRG};
-use farshore_lab::demo::{Timeline, print_checks, print_table};
-use farshore_lab::objects::{condition, is_deleting, items, label, name_of, text};
 
 const APPS: &str = include_str!("../../../../examples/ramen/2-apps.yaml");
 const PROTECTION: &str = include_str!("../../../../examples/ramen/3-protection.yaml");

@@ -8,13 +8,12 @@ use farshore_lab::objects::{
     annotation, condition, is_deleting, items, label, name_of, namespace_of, text,
 };
 use farshore_ramen_lab::{DRPC, GLOBAL_VGR, NAMESPACE, PVC, SITES, VGR, VR, VRG, peer_of};
+use farshore_simulation::invariant;
+use farshore_simulation::model::{Model, key};
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::steps::Triggers;
+use farshore_simulation::trace::Trace;
 use serde_json::Value;
-
-use farshore_sim::invariant;
-use farshore_sim::model::{Model, key};
-use farshore_sim::outcome::Broken;
-use farshore_sim::steps::Triggers;
-use farshore_sim::trace::Trace;
 
 /// What it has seen.
 #[derive(Default)]

@@ -2,13 +2,13 @@
 //! power in each state. They are enumerated, not random.
 
 use farshore_ramen_lab::classes::GLOBAL;
+use farshore_simulation::steps::{REACHED, first_step};
+use farshore_simulation::trace::writer;
 
 use super::is_work;
 use super::schedule::Action::{DisableAll, Disaster, Enable, Move};
 use super::schedule::DrAction::{Failover, Relocate};
 use super::schedule::{App, Checkpoint, Fault, FaultKind, Place, Schedule, Step};
-use farshore_sim::steps::{REACHED, first_step};
-use farshore_sim::trace::writer;
 
 /// How long an outage lasts, in milliseconds: until a Lease has run out and a ManagedCluster is Unknown.
 const OUTAGE_MS: u64 = 45_000;

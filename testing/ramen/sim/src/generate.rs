@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use farshore_lab::rng::Rng;
 use farshore_ramen_lab::classes::{GLOBAL, GLOBAL_2, OFFLOADED, REGIONAL};
+use farshore_simulation::faults::random_wire_fault;
 
 use super::app_name;
 use super::schedule::Action::{self, Disable, DisableAll, Disaster, Enable, Move};
 use super::schedule::DrAction::{Failover, Relocate};
 use super::schedule::Place::{self, Primary, Secondary};
 use super::schedule::{App, Checkpoint, Fault, FaultKind, Schedule, Step, VendorFault};
-use farshore_sim::faults::random_wire_fault;
 
 /// So many seeds in a row share a checkpoint.
 const SEEDS_PER_CHECKPOINT: u64 = 10;

@@ -1,7 +1,7 @@
 //! What users of Ramen do and what goes wrong meanwhile, as data. Applications are counted from 0.
 
 use farshore_lab::faults::FaultKind as Wire;
-use farshore_sim::steps::{self, StepSchedule};
+use farshore_simulation::steps::{self, StepSchedule};
 use serde::{Deserialize, Serialize};
 
 /// Everything that a run is a function of.

@@ -6,11 +6,9 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use farshore_lab::demo::{Timeline, print_checks, print_table};
 use farshore_lab::objects::{name_of, text};
-use farshore_site_recovery_api::TestFailover;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use kube::api::DeleteParams;
 use tokio::time::{Instant, sleep};
 
 use crate::lab::SiteRecoveryLab;
@@ -104,9 +102,7 @@ async fn steps(user: &User<'_>, timeline: &Timeline) -> Result<Vec<FailoverResul
         );
     }
     runs_only_on(lab, "east", vms).await?;
-    user.api::<TestFailover>()
-        .delete("friday", &DeleteParams::default())
-        .await?;
+    user.hub("TestFailover").delete("friday").await?;
     user.test_gone("friday").await?;
     user.group_ready("shop").await?;
 

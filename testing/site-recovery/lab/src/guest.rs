@@ -8,12 +8,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use farshore_lab::storage::{BLOCK_BYTES, Volume};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::drbd::Device;
-use farshore_lab::storage::{BLOCK_BYTES, Volume};
 
 /// The writer uses at most this many blocks of a disk, as a ring: number n lies in block
 /// n modulo the ring's size.

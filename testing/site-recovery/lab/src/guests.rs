@@ -2,7 +2,7 @@
 //! invariant, that no VM ever runs in two places.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
@@ -32,23 +32,23 @@ struct Guest {
 }
 
 impl Guests {
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// What the guests wrote.
     pub fn ledger(&self) -> Ledger {
-        self.0.lock().expect("no panic while held").ledger.clone()
+        self.lock().ledger.clone()
     }
 
     /// Breaches of "never on two clusters at once" so far.
     pub fn violations(&self) -> Vec<String> {
-        self.0
-            .lock()
-            .expect("no panic while held")
-            .violations
-            .clone()
+        self.lock().violations.clone()
     }
 
     /// Clusters on which a VM runs now.
     pub fn places(&self, vm: &str) -> Vec<String> {
-        let inner = self.0.lock().expect("no panic while held");
+        let inner = self.lock();
         inner
             .running
             .keys()
@@ -59,7 +59,7 @@ impl Guests {
 
     /// Whether this very instance runs.
     pub fn runs(&self, cluster: &str, vm: &str, uid: &str) -> bool {
-        let inner = self.0.lock().expect("no panic while held");
+        let inner = self.lock();
         inner
             .running
             .get(&(cluster.into(), vm.into()))
@@ -76,7 +76,7 @@ impl Guests {
         disks: Vec<(String, Disk)>,
         every: Duration,
     ) {
-        let mut inner = self.0.lock().expect("no panic while held");
+        let mut inner = self.lock();
         let elsewhere: Vec<_> = inner
             .running
             .keys()
@@ -109,7 +109,7 @@ impl Guests {
     pub async fn stop(&self, cluster: &str, vm: &str) {
         let place = (cluster.to_string(), vm.to_string());
         let taken = {
-            let mut inner = self.0.lock().expect("no panic while held");
+            let mut inner = self.lock();
             inner.running.get_mut(&place).map(|guest| {
                 guest.stop.cancel();
                 std::mem::replace(&mut guest.task, tokio::spawn(async {}))
@@ -121,16 +121,12 @@ impl Guests {
         {
             tracing::error!(%vm, %cluster, "the guest panicked");
         }
-        self.0
-            .lock()
-            .expect("no panic while held")
-            .running
-            .remove(&place);
+        self.lock().running.remove(&place);
     }
 
     /// The node lost power: its guests are gone at once.
     pub fn kill_on(&self, cluster: &str, node: &str) {
-        let mut inner = self.0.lock().expect("no panic while held");
+        let mut inner = self.lock();
         inner.running.retain(|(c, _), guest| {
             let dies = c == cluster && guest.node == node;
             if dies {

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use serde_json::{Value, json};
-
-use crate::drbd::{Drbd, Metadata};
-use crate::guest::Disk;
-use crate::guests::Guests;
 use farshore_lab::objects::{items, name_of, namespace_of, text};
 use farshore_lab::recording::{Recording, parse};
 use farshore_lab::simulators::Timings;
 use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
 use farshore_lab::topology::CLUSTERS;
+use serde_json::{Value, json};
+
+use crate::drbd::{Drbd, Metadata};
+use crate::guest::Disk;
+use crate::guests::Guests;
 
 /// A guest's block is its number and a checksum, and then the number again and again.
 const NUMBER_BYTES: usize = 8;

@@ -1,23 +1,20 @@
 //! What a user of Site Recovery does, as functions for the demo, the benchmarks and the scenarios. Every step goes through the API.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::Context;
 use farshore_lab::lab::{apply, namespace, secret};
+use farshore_lab::objects::{Objects, condition, items, text};
 use farshore_lab::topology::SITES;
-use farshore_lab::wait::eventually;
+use farshore_lab::wait::{TIMEOUT, eventually};
+use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::KUBECONFIG_KEY;
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
-use farshore_site_recovery_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
-    TestFailover,
-};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Api;
-use kube::api::{DeleteParams, DynamicObject};
+use kube::api::DynamicObject;
 use serde_json::{Value, json};
 
 use crate::kubevirt::vm_resource;
@@ -104,8 +101,20 @@ impl<'a> User<'a> {
         farshore_site_recovery_api::names::zone_namespace(&self.zone)
     }
 
-    fn hub(&self) -> kube::Client {
-        self.lab.cluster("hub").admin.clone()
+    /// Objects of a kind in the zone's namespace on the hub, as plain JSON.
+    pub fn hub(&self, kind: &str) -> Objects {
+        self.lab.objects("hub", kind, &self.namespace())
+    }
+
+    async fn until(
+        &self,
+        kind: &str,
+        name: &str,
+        wanted: &(dyn Fn(&Value) -> bool + Sync),
+    ) -> anyhow::Result<Value> {
+        self.hub(kind)
+            .until(name, (Duration::from_millis(100), TIMEOUT), wanted)
+            .await
     }
 
     /// Objects of a kind in the zone's namespace on the hub.
@@ -113,7 +122,7 @@ impl<'a> User<'a> {
     where
         K: kube::Resource<Scope = kube::core::NamespaceResourceScope, DynamicType = ()>,
     {
-        Api::namespaced(self.hub(), &self.namespace())
+        Api::namespaced(self.lab.cluster("hub").admin.clone(), &self.namespace())
     }
 
     /// VirtualMachines of a namespace on a cluster.
@@ -161,20 +170,10 @@ impl<'a> User<'a> {
 
     /// Waits for a condition of the zone.
     pub async fn zone_condition(&self, kind: &str, status: &str) -> anyhow::Result<()> {
-        let zones: Api<ProtectionZone> = self.api();
-        eventually(
-            &format!("condition {kind}={status} of the zone {}", self.zone),
-            || async {
-                let conditions = zones
-                    .get(&self.zone)
-                    .await?
-                    .status
-                    .unwrap_or_default()
-                    .conditions;
-                Ok(has_condition(&conditions, kind, status).then_some(()))
-            },
-        )
-        .await
+        let holds = |zone: &Value| condition(zone, kind)["status"] == status;
+        self.until("ProtectionZone", &self.zone, &holds)
+            .await
+            .map(drop)
     }
 
     /// Creates a VM on a cluster and waits until it runs.
@@ -205,22 +204,18 @@ impl<'a> User<'a> {
 
     /// Deletes the request of a VM, and waits until it is gone.
     pub async fn unprotect(&self, vm: &Vm) -> anyhow::Result<()> {
-        let requests: Api<ProtectionRequest> = self.api();
-        requests.delete(&vm.name, &DeleteParams::default()).await?;
-        eventually(&format!("VM {} unprotected", vm.key()), || async {
-            Ok(requests.get_opt(&vm.name).await?.is_none().then_some(()))
-        })
-        .await
+        self.hub("ProtectionRequest").delete(&vm.name).await?;
+        self.until("ProtectionRequest", &vm.name, &Value::is_null)
+            .await
+            .map(drop)
     }
 
     /// Waits until a VM is protected.
     pub async fn protected(&self, vm: &Vm) -> anyhow::Result<()> {
-        let requests: Api<ProtectionRequest> = self.api();
-        eventually(&format!("protection of {}", vm.key()), || async {
-            let status = requests.get(&vm.name).await?.status.unwrap_or_default();
-            Ok((status.phase == Some(ProtectionPhase::Protected)).then_some(()))
-        })
-        .await
+        let protected = |request: &Value| request["status"]["phase"] == "Protected";
+        self.until("ProtectionRequest", &vm.name, &protected)
+            .await
+            .map(drop)
     }
 
     /// Creates VMs on a cluster and protects them.
@@ -257,25 +252,13 @@ impl<'a> User<'a> {
 
     /// Waits until a group is ready and its replication is compliant.
     pub async fn group_ready(&self, name: &str) -> anyhow::Result<()> {
-        let groups: Api<ProtectionGroup> = self.api();
-        eventually(&format!("group {name} ready"), || async {
-            let status = groups.get(name).await?.status.unwrap_or_default();
-            Ok(has_condition(&status.conditions, "Ready", "True").then_some(()))
-        })
-        .await?;
-        let states: Api<ReplicationGroupStatus> = self.api();
-        eventually(
-            &format!("replication of group {name} compliant"),
-            || async {
-                let status = states
-                    .get(&farshore_site_recovery_api::names::replication_status(name))
-                    .await?
-                    .status
-                    .unwrap_or_default();
-                Ok((status.rpo_status.map(|s| s.as_str()) == Some("Compliant")).then_some(()))
-            },
-        )
-        .await
+        let ready = |group: &Value| condition(group, "Ready")["status"] == "True";
+        self.until("ProtectionGroup", name, &ready).await?;
+        let compliant = |replication: &Value| replication["status"]["rpoStatus"] == "Compliant";
+        let name = farshore_site_recovery_api::names::replication_status(name);
+        self.until("ReplicationGroupStatus", &name, &compliant)
+            .await
+            .map(drop)
     }
 
     /// A request for a planned failover.
@@ -345,13 +328,10 @@ impl<'a> User<'a> {
         name: &str,
         phase: TestPhase,
     ) -> anyhow::Result<TestFailoverStatus> {
-        let tests: Api<TestFailover> = self.api();
-        let status = eventually(&format!("test {name} {phase}"), || async {
-            let status = tests.get(name).await?.status.unwrap_or_default();
-            let now = status.phase;
-            Ok((now == Some(phase) || now == Some(TestPhase::Failed)).then_some(status))
-        })
-        .await?;
+        let reached =
+            |test: &Value| [phase.as_str(), "Failed"].contains(&text(&test["status"]["phase"]));
+        let status = self.until("TestFailover", name, &reached).await?["status"].take();
+        let status: TestFailoverStatus = serde_json::from_value(status)?;
         anyhow::ensure!(
             status.phase == Some(phase),
             "test {name} failed: {:?}",
@@ -362,11 +342,9 @@ impl<'a> User<'a> {
 
     /// Waits until a TestFailover that was deleted is gone, with all that it made.
     pub async fn test_gone(&self, name: &str) -> anyhow::Result<()> {
-        let tests: Api<TestFailover> = self.api();
-        eventually(&format!("test {name} gone"), || async {
-            Ok(tests.get_opt(name).await?.is_none().then_some(()))
-        })
-        .await
+        self.until("TestFailover", name, &Value::is_null)
+            .await
+            .map(drop)
     }
 
     /// What each disk of a VM holds on a cluster, against what its guest was told is safe.
@@ -375,64 +353,45 @@ impl<'a> User<'a> {
         cluster: &str,
         vm: &Vm,
     ) -> anyhow::Result<BTreeMap<String, crate::guest::Verdict>> {
-        let claims: Api<PersistentVolumeClaim> =
-            Api::namespaced(self.lab.cluster(cluster).admin.clone(), &vm.namespace);
-        let ledger = self.lab.guests.ledger();
-        let mut verdicts = BTreeMap::new();
+        let objects = |kind| self.lab.objects(cluster, kind, &vm.namespace);
+        let (machine, mut verdicts) = (
+            objects("VirtualMachine").get(&vm.name).await?,
+            BTreeMap::new(),
+        );
         for (claim, _) in &vm.disks {
-            let bound = claims
-                .get(claim)
-                .await?
-                .spec
-                .and_then(|s| s.volume_name)
-                .with_context(|| {
-                    format!(
-                        "PersistentVolumeClaim {}/{claim} on {cluster} is not bound",
-                        vm.namespace
-                    )
-                })?;
-            let volume =
-                self.lab.storage.volume(cluster, &bound).with_context(|| {
-                    format!("PersistentVolume {bound} on {cluster} has no data")
-                })?;
-            let disk = disk_name(self.lab, cluster, vm, claim).await?;
-            let verdict = ledger.verify(
-                &vm.key(),
-                &disk,
-                |block| volume.read(block),
-                volume.blocks(),
-            );
-            verdicts.insert(disk, verdict);
+            let bound = objects("PersistentVolumeClaim").get(claim).await?;
+            let volume = self
+                .lab
+                .storage
+                .volume(cluster, text(&bound["spec"]["volumeName"]));
+            let volume = volume.with_context(|| {
+                format!(
+                    "PersistentVolumeClaim {}/{claim} on {cluster} has no volume",
+                    vm.namespace
+                )
+            })?;
+            let disk = disk_name(&machine, claim).with_context(|| {
+                format!("VM {} on {cluster} has no disk for claim {claim}", vm.key())
+            })?;
+            let ledger = self.lab.guests.ledger();
+            let verdict =
+                ledger.verify(&vm.key(), disk, |block| volume.read(block), volume.blocks());
+            verdicts.insert(disk.into(), verdict);
         }
         Ok(verdicts)
     }
 }
 
 /// Name under which a VM knows the disk of a claim, replicated or not.
-async fn disk_name(
-    lab: &SiteRecoveryLab,
-    cluster: &str,
-    vm: &Vm,
-    claim: &str,
-) -> anyhow::Result<String> {
-    let machines: Api<DynamicObject> = Api::namespaced_with(
-        lab.cluster(cluster).admin.clone(),
-        &vm.namespace,
-        &vm_resource(),
-    );
-    let machine = machines.get(&vm.name).await?;
+fn disk_name<'a>(machine: &'a Value, claim: &str) -> Option<&'a str> {
     let frontend = farshore_site_recovery_api::names::frontend_pvc(claim);
-    let volumes = machine.data["spec"]["template"]["spec"]["volumes"].clone();
-    volumes
-        .as_array()
-        .into_iter()
-        .flatten()
-        .find(|v| {
-            let used = v["persistentVolumeClaim"]["claimName"]
-                .as_str()
-                .or(v["dataVolume"]["name"].as_str());
-            used == Some(claim) || used == Some(&frontend)
-        })
-        .and_then(|v| v["name"].as_str().map(str::to_owned))
-        .with_context(|| format!("VM {} on {cluster} has no disk for claim {claim}", vm.key()))
+    let disk = items(&machine["spec"]["template"]["spec"]["volumes"]).find(|volume| {
+        let used = [
+            &volume["persistentVolumeClaim"]["claimName"],
+            &volume["dataVolume"]["name"],
+        ];
+        used.into_iter()
+            .any(|name| name == claim || *name == frontend)
+    });
+    disk?["name"].as_str()
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use farshore_lab::fence::CrashPoint;
-use farshore_sim::trace::{split, writer};
+use farshore_simulation::trace::{split, writer};
 
 use crate::schedule::{Checkpoint, Event, EventKind, Group, Phase, Schedule};
 

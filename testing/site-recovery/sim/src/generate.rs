@@ -5,12 +5,12 @@ use std::time::Duration;
 use farshore_lab::faults::{Fault, Selector};
 use farshore_lab::fence::CrashPoint;
 use farshore_lab::rng::Rng;
+use farshore_lab::topology::{CLUSTERS, SITES, peer_of};
+use farshore_simulation::faults::random_wire_fault;
 
 use crate::schedule::{
     AfterUnprotection, Checkpoint, Event, EventKind, Group, Hook, Phase, Schedule, Unprotection,
 };
-use farshore_lab::topology::{CLUSTERS, SITES, peer_of};
-use farshore_sim::faults::random_wire_fault;
 
 const PROCESSES: [&str; 4] = [
     "tsr-manager",

@@ -6,9 +6,9 @@ pub mod generate;
 mod run;
 pub mod schedule;
 
-use farshore_sim::forks::Forks;
-use farshore_sim::outcome::Outcome;
-use farshore_sim::simulation::Simulation;
+use farshore_simulation::forks::Forks;
+use farshore_simulation::outcome::Outcome;
+use farshore_simulation::simulation::Simulation;
 
 use schedule::{Checkpoint, Schedule};
 

@@ -2,10 +2,9 @@
 
 use farshore_lab::faults::{Fault, Route};
 use farshore_lab::fence::CrashPoint;
+use farshore_simulation::schedule::AnySchedule;
 use farshore_site_recovery_lab::user::Vm;
 use serde::{Deserialize, Serialize};
-
-use farshore_sim::schedule::AnySchedule;
 
 /// Everything that a run is a function of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

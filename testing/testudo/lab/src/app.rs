@@ -1,8 +1,7 @@
 //! An application to protect, as manifests.
 
-use serde_json::{Value, json};
-
 use farshore_lab::simulators::apps::WRITER;
+use serde_json::{Value, json};
 
 /// An application in a namespace of its own. Its DisasterInstance has the name of the namespace.
 ///

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use farshore_lab::bench::{Marks, operator_program, peak_memory, print_writes, real_time};
+use farshore_lab::objects::{items, text};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::{App, OPERATOR, Options, User};
-use farshore_lab::bench::{Marks, operator_program, peak_memory, print_writes, real_time};
-use farshore_lab::objects::{items, text};
 
 /// Ticks of the schedule that are measured.
 const TICKS: usize = 3;

@@ -5,6 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use farshore_lab::demo::{Timeline, print_checks, print_table};
+use farshore_lab::objects::{items, name_of, text};
+use farshore_lab::simulators::apps::{Start, last_write};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use jiff::SignedDuration;
@@ -12,9 +15,6 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{NAMESPACE, User, state_of};
-use farshore_lab::demo::{Timeline, print_checks, print_table};
-use farshore_lab::objects::{items, name_of, text};
-use farshore_lab::simulators::apps::{Start, last_write};
 
 const SHOP: &str = include_str!("../../../../examples/testudo/2-shop.yaml");
 const INSTANCE: &str = include_str!("../../../../examples/testudo/3-instance.yaml");

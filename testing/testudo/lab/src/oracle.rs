@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use farshore_velero_sim::{S3, Tree};
-use serde_json::Value;
-
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::{name_of, text};
 use farshore_lab::simulators::apps::{Apps, Contents};
+use farshore_velero_sim::{S3, Tree};
+use serde_json::Value;
 
 /// Checks these invariants:
 ///

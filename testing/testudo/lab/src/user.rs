@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use farshore_chart::merged;
+use farshore_lab::lab::{Lab, LabOptions, namespace};
+use farshore_lab::objects::{Objects, items, name_of, text};
+use farshore_lab::simulators::apps::{Apps, Contents};
 use farshore_velero_sim::Volume;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
@@ -15,9 +18,6 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::{App, NAMESPACE, Options, SITES, Testudo};
-use farshore_lab::lab::{Lab, LabOptions, namespace};
-use farshore_lab::objects::{Objects, items, name_of, text};
-use farshore_lab::simulators::apps::{Apps, Contents};
 
 /// How long a user waits for anything.
 const TIMEOUT: Duration = Duration::from_secs(900);

@@ -4,15 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_lab::objects::{condition, items, name_of, namespace_of, text};
+use farshore_simulation::invariant;
+use farshore_simulation::model::Model;
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::steps::Triggers;
+use farshore_simulation::trace::Trace;
 use farshore_testudo_lab::{NAMESPACE, state_of};
 use serde_json::Value;
 
 use super::{SHOP, SYNC_STATES};
-use farshore_sim::invariant;
-use farshore_sim::model::Model;
-use farshore_sim::outcome::Broken;
-use farshore_sim::steps::Triggers;
-use farshore_sim::trace::Trace;
 
 /// Runs that a sync remembers.
 const HISTORY: usize = 20;

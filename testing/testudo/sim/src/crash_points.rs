@@ -2,13 +2,13 @@
 //! state. They are enumerated, not random.
 
 use farshore_lab::fence::CrashPoint;
+use farshore_simulation::steps::{REACHED, first_step};
+use farshore_simulation::trace::writer;
 use farshore_testudo_api::operation::OperationType::{Failover, Reprotect, SyncOnce, Undo};
 
 use super::SYNC_STATES;
 use super::schedule::Action::{self, Drill, Force, Operate, Protect};
 use super::schedule::{Checkpoint, Fault, FaultKind, Place, Schedule, Step};
-use farshore_sim::steps::{REACHED, first_step};
-use farshore_sim::trace::writer;
 
 /// How long a short outage lasts, in milliseconds.
 const OUTAGE_MS: u64 = 45_000;

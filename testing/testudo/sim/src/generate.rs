@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use farshore_lab::fence::CrashPoint;
 use farshore_lab::rng::Rng;
+use farshore_simulation::faults::random_wire_fault;
 use farshore_testudo_api::operation::OperationType::{
     self, Failover, Reprotect, SyncData, SyncOnce, Undo,
 };
@@ -13,7 +14,6 @@ use super::SYNC_STATES;
 use super::schedule::Action::{self, Drill, Force, Operate, Protect, Recover, StartStandby};
 use super::schedule::Place::{Hub, Primary, Secondary, Store};
 use super::schedule::{Checkpoint, Fault, FaultKind, Schedule, Step, VeleroFault};
-use farshore_sim::faults::random_wire_fault;
 
 /// So many seeds in a row share a checkpoint.
 const SEEDS_PER_CHECKPOINT: u64 = 10;

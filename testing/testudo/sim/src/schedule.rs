@@ -2,7 +2,7 @@
 
 use farshore_lab::faults::FaultKind as Wire;
 use farshore_lab::fence::CrashPoint;
-use farshore_sim::steps::{self, StepSchedule};
+use farshore_simulation::steps::{self, StepSchedule};
 use farshore_testudo_api::operation::OperationType;
 use serde::{Deserialize, Serialize};
 

@@ -7,9 +7,9 @@ mod repeats;
 
 use std::path::Path;
 
-use farshore_sim::schedule::AnySchedule;
-use farshore_sim::simulation::Simulation;
-use farshore_sim::worker::Worker;
+use farshore_simulation::schedule::AnySchedule;
+use farshore_simulation::simulation::Simulation;
+use farshore_simulation::worker::Worker;
 
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_farshore-sim"))

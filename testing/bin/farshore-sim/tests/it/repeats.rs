@@ -1,9 +1,9 @@
 //! One seed gives one log, in any process.
 
 use farshore_ramen_sim::Ramen;
-use farshore_sim::outcome::{self, Outcome};
-use farshore_sim::runner::{Runner, compare};
-use farshore_sim::simulation::Simulation;
+use farshore_simulation::outcome::{self, Outcome};
+use farshore_simulation::runner::{Runner, compare};
+use farshore_simulation::simulation::Simulation;
 use farshore_site_recovery_sim::SiteRecovery;
 
 use super::{program, worker};

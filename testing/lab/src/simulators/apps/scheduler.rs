@@ -1,7 +1,7 @@
 //! What an application's pod asks of a node beyond `placement`: host ports, memory, and claims that serve one pod only.
 
 use farshore_common::quantity;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::objects::{Objects, items, namespace_of, text};
 use crate::simulators::placement::{Choice, Constraints, choose_unless};
@@ -33,10 +33,7 @@ pub(in crate::simulators) async fn choose(
     } else {
         others(sim, pod, "").await?
     };
-    choose_unless(sim, &constraints, &|node| {
-        refusal(pod, &json!(node), &rivals)
-    })
-    .await
+    choose_unless(sim, &constraints, &|node| refusal(pod, node, &rivals)).await
 }
 
 /// The other pods that have a node and have not ended.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
+use farshore_lab::objects::{items, text};
+use farshore_lab::recording::parse;
 use serde_json::{Value, json};
 
 use super::volume::{BOTH, Replica, Volume};
 use super::{Array, Start, Writer};
 use crate::SITES;
-use farshore_lab::objects::{items, text};
-use farshore_lab::recording::parse;
 
 impl Array {
     /// The entries `volumes/<handle>`, `pods/<uid>` and `starts/<number>`. A resync that waits will wait again.

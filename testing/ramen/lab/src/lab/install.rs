@@ -93,16 +93,12 @@ impl Ramen {
 
 async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
     for name in CLUSTERS {
-        let admin = &lab.cluster(name).admin;
         let (peers, own) = match name {
             "hub" => (
-                crds::hub(admin, options.transport),
+                crds::hub(options.transport),
                 json!(farshore_ramen_api::crds::hub()),
             ),
-            _ => (
-                crds::site(admin),
-                json!(farshore_ramen_api::crds::cluster()),
-            ),
+            _ => (crds::site(), json!(farshore_ramen_api::crds::cluster())),
         };
         let peers = peers.into_iter().map(farshore_lab::upstream::or_own);
         let mut all = peers.collect::<Result<Vec<_>>>()?;

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_lab::lab::Lab;
+use farshore_lab::objects::{Objects, text};
+use farshore_lab::topology::CLUSTERS;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use serde_json::Value;
@@ -11,9 +14,6 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Oracle;
 use crate::{DRPC, PV, PVC, VGR, VRG};
-use farshore_lab::lab::Lab;
-use farshore_lab::objects::{Objects, text};
-use farshore_lab::topology::CLUSTERS;
 
 const HUB: &[&str] = &[DRPC, "PlacementDecision", "PlacementRule"];
 const SITE: &[&str] = &[VRG, VGR, PVC, PV, "Pod", "VolumeAttachment"];

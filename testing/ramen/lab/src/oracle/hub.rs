@@ -1,11 +1,11 @@
 //! The promises about DRPCs and placements.
 
+use farshore_lab::objects::{annotation, is_deleting, items, label, name_of, namespace_of, text};
 use serde_json::Value;
 
 use super::{Commit, State, is_freshly_true};
 use crate::simulators::gitops::PLACEMENT;
 use crate::{GLOBAL_VGR, NAMESPACE, VGR, VRG, peer_of};
-use farshore_lab::objects::{annotation, is_deleting, items, label, name_of, namespace_of, text};
 
 /// What is known of a DRPC.
 #[derive(Default)]

@@ -8,14 +8,14 @@ mod site;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use serde_json::{Value, json};
-
-use super::simulators::{Seen, key};
-use super::{Array, DRPC, PV, PVC, VGR, VRG};
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::{name_of, namespace_of};
 use farshore_lab::topology::CLUSTERS;
 use hub::Control;
+use serde_json::{Value, json};
+
+use super::simulators::{Seen, key};
+use super::{Array, DRPC, PV, PVC, VGR, VRG};
 
 /// Checks the invariants of a Ramen lab.
 pub struct Oracle(Mutex<State>);

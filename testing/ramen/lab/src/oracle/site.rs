@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use farshore_lab::objects::selects;
+use farshore_lab::objects::{
+    annotation, condition, has_finalizer, is_deleting, items, label, name_of, namespace_of, text,
+};
 use serde_json::Value;
 
 use super::{Commit, State, is_freshly_true};
 use crate::simulators::claims_of;
 use crate::{GLOBAL_VGR, NAMESPACE, PV, PVC, Role, VRG, peer_of};
-use farshore_lab::objects::selects;
-use farshore_lab::objects::{
-    annotation, condition, has_finalizer, is_deleting, items, label, name_of, namespace_of, text,
-};
 
 const FINALIZER: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-vr-protection";
 const RETAINED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-retained";

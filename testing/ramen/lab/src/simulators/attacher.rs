@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_lab::objects::{name_of, namespace_of, text};
 use futures::future::BoxFuture;
 use serde_json::json;
 use tokio::time::Instant;
@@ -9,7 +10,6 @@ use tokio::time::Instant;
 use super::{Again, Change, Key, Queue, Seen, Simulator, Site, claims_of, ensure};
 use crate::PVC;
 use crate::classes::PROVISIONER;
-use farshore_lab::objects::{name_of, namespace_of, text};
 
 const KIND: &str = "VolumeAttachment";
 

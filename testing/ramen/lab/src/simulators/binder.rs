@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use farshore_lab::objects::{annotation, is_deleting, name_of, namespace_of, text};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
@@ -12,7 +13,6 @@ use super::{
 };
 use crate::classes::STRETCHED;
 use crate::{PV, PVC};
-use farshore_lab::objects::{annotation, is_deleting, name_of, namespace_of, text};
 
 const CLAIM_PROTECTION: &str = "kubernetes.io/pvc-protection";
 const VOLUME_PROTECTION: &str = "kubernetes.io/pv-protection";

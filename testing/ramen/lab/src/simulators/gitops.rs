@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
+use farshore_lab::objects::{annotation, is_deleting, items, label, name_of, namespace_of};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{Again, Change, Key, Queue, Seen, Simulator, Site, ensure, key};
 use crate::PVC;
-use farshore_lab::objects::{annotation, is_deleting, items, label, name_of, namespace_of};
 
 /// The StorageClass of each claim, with commas between. The claims are `<name>-0`, `<name>-1` and so on.
 pub const APP: &str = "lab.farshore.io/app";

@@ -14,6 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use farshore_lab::objects::{
+    Objects, condition, has_finalizer, items, name_of, namespace_of, text,
+};
 use farshore_runtime::Clock;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -25,9 +28,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::Array;
 use super::knobs::Setting;
-use farshore_lab::objects::{
-    Objects, condition, has_finalizer, items, name_of, namespace_of, text,
-};
 
 /// After an error, and between two looks at what no event announces.
 const RETRY: Duration = Duration::from_secs(1);

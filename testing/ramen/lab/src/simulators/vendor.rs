@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use farshore_lab::objects::selects;
+use farshore_lab::objects::{is_deleting, name_of, namespace_of, text};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -16,8 +18,6 @@ use super::{
 use crate::array::Group;
 use crate::classes::PROVISIONER;
 use crate::{NAMESPACE, PV, PVC, VGR, VR, Vendor};
-use farshore_lab::objects::selects;
-use farshore_lab::objects::{is_deleting, name_of, namespace_of, text};
 
 const MODE: &str = "MaintenanceMode";
 const CONTENT: &str = "VolumeGroupReplicationContent";

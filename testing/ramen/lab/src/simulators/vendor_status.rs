@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use farshore_lab::objects::text;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{RETRY, Site};
 use crate::Vendor;
 use crate::array::Standing;
-use farshore_lab::objects::text;
 
 /// A bound claim that is replicated.
 pub(super) struct Member<'a> {

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use farshore_lab::objects::{Objects, text};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use super::{Again, Change, Key, Queue, Seen, Simulator, Site, key, report};
 use crate::VRG;
-use farshore_lab::objects::{Objects, text};
 
 const VIEW: &str = "ManagedClusterView";
 const WATCHED: [&str; 7] = [
@@ -101,7 +101,7 @@ impl Simulator for Agent {
 fn target(view: &Value) -> Option<Key> {
     let scope = &view["spec"]["scope"];
     let kind = Objects::known(text(&scope["kind"]))?;
-    let namespace = if Objects::is_namespaced(kind) {
+    let namespace = if farshore_lab::objects::resource(kind).1 {
         text(&scope["namespace"])
     } else {
         ""

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
+use farshore_lab::objects::{Objects, is_deleting, items, name_of, namespace_of, text};
 use futures::future::BoxFuture;
 use kube::Client;
 use serde_json::{Value, json};
 
 use super::{Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, key, report, set_finalizer};
 use crate::VRG;
-use farshore_lab::objects::{Objects, is_deleting, items, name_of, namespace_of, text};
 
 const WORK: &str = "ManifestWork";
 const FINALIZER: &str = "cluster.open-cluster-management.io/manifest-work-cleanup";

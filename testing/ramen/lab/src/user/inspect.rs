@@ -3,12 +3,12 @@
 use std::fmt::Write;
 
 use anyhow::{Context, Result};
+use farshore_lab::objects::{is_deleting, items, label, name_of, namespace_of, text};
 use serde_json::Value;
 
 use super::User;
 use crate::simulators::gitops::PLACEMENT;
 use crate::{App, BUCKET, DRPC, GROUP, NAMESPACE, PV, PVC, Records, VGR, VR, VRG};
-use farshore_lab::objects::{is_deleting, items, label, name_of, namespace_of, text};
 
 impl User {
     /// An application's DRPC.

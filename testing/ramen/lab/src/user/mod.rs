@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use farshore_lab::lab::{Lab, LabOptions, documents, namespace};
+use farshore_lab::objects::{Objects, condition};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{App, DRPC, Options, Ramen, Removal};
-use farshore_lab::lab::{Lab, LabOptions, documents, namespace};
-use farshore_lab::objects::{Objects, condition};
 
 /// The DRClusters, and the DRPolicies `policy-0m` and `policy-5m`.
 const POLICY: &str = include_str!("../../../../../examples/ramen/1-policy.yaml");

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use farshore_lab::objects::{items, namespace_of, text};
 use farshore_ramen_lab::{DRPC, PVC, SITES, peer_of};
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::steps::retry;
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -11,8 +13,6 @@ use super::RamenRun;
 use super::faults::Part;
 use crate::checker::holds;
 use crate::schedule::{Action, DrAction};
-use farshore_sim::outcome::Broken;
-use farshore_sim::steps::retry;
 
 /// How long users wait for something that a fault may prevent for as long as it lasts.
 const SHORT_WAIT: Duration = Duration::from_secs(60);

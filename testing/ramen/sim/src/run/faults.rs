@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use farshore_lab::topology::STORE;
 use farshore_ramen_lab::{DRPC, Knobs, Removal, Vendor};
-use farshore_sim::faults::{add_wire_fault, set_power};
-use farshore_sim::steps::spawn_faults;
+use farshore_simulation::faults::{add_wire_fault, set_power};
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::steps::retry;
+use farshore_simulation::steps::spawn_faults;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::RamenRun;
 use crate::schedule::{Fault, FaultKind, Step, VendorFault};
-use farshore_sim::outcome::Broken;
-use farshore_sim::steps::retry;
 
 /// What of a cluster can be down.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,20 +11,22 @@ use std::time::Duration;
 use farshore_lab::faults::Traffic;
 use farshore_ramen_lab::{App, DRPC, Options, SITES, Transport, User};
 use farshore_runtime::CancellationToken;
+use farshore_simulation::forks::Forks;
+use farshore_simulation::invariant;
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::outcome::Outcome;
+use farshore_simulation::schedule::AnySchedule;
+use farshore_simulation::simulation::lab_options;
+use farshore_simulation::steps::{
+    self, ACTION_ENDED, CHECKPOINT_REACHED, FirstViolation, POLL_INTERVAL,
+};
+use farshore_simulation::trace::{Fields, Trace};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::checker::Checker;
 use super::schedule::{Action, Checkpoint, DrAction, Schedule, Step};
 use super::{app_name, is_work, operator};
-use farshore_sim::forks::Forks;
-use farshore_sim::invariant;
-use farshore_sim::outcome::Broken;
-use farshore_sim::outcome::Outcome;
-use farshore_sim::schedule::AnySchedule;
-use farshore_sim::simulation::lab_options;
-use farshore_sim::steps::{self, ACTION_ENDED, CHECKPOINT_REACHED, FirstViolation, POLL_INTERVAL};
-use farshore_sim::trace::{Fields, Trace};
 
 /// A run under way.
 struct RamenRun {

@@ -7,14 +7,14 @@ use std::time::Duration;
 use farshore_lab::objects::{condition, name_of, namespace_of, text};
 use farshore_lab::topology::CLUSTERS;
 use farshore_ramen_lab::{DRPC, PVC, SITES, VGR, VR, VRG, peer_of};
+use farshore_simulation::invariant;
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::steps::retry;
 use serde_json::{Value, json};
 
 use super::RamenRun;
 use crate::checker::{holds, message, requested};
 use crate::schedule::DrAction;
-use farshore_sim::invariant;
-use farshore_sim::outcome::Broken;
-use farshore_sim::steps::retry;
 
 /// How long a user waits before they help, or help again.
 const WAIT: Duration = Duration::from_secs(40);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use farshore_agent::kernel::{Kernel, KernelError};
+use farshore_lab::storage::Volume;
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::future::BoxFuture;
 use serde_json::json;
@@ -13,7 +14,6 @@ use tokio::sync::watch;
 use super::Shared;
 use super::metadata::Metadata;
 use super::state::{Key, Place, State};
-use farshore_lab::storage::Volume;
 
 /// Where the kubelet of the lab shows a volume's device.
 pub(super) const DEVICES: &str = "/dev/lab/";

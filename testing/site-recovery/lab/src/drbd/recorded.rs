@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
+use farshore_lab::objects::text;
+use farshore_lab::recording::parse;
 use farshore_site_recovery_core::drbd::model::ResourceConfig;
 use serde_json::{Value, json};
 
@@ -10,8 +12,6 @@ use super::bitmap::Bitmap;
 use super::kernel::DEVICES;
 use super::state::Place;
 use super::{Drbd, Metadata};
-use farshore_lab::objects::text;
-use farshore_lab::recording::parse;
 
 impl Drbd {
     /// The resources that are up, under `resources/`. Connections are left out: loaded peers find each other at once.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_agent::kernel::KernelError;
+use farshore_lab::storage::{BLOCK_BYTES, Volume};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState};
 use tokio::sync::watch;
@@ -11,7 +12,6 @@ use tokio::time::Instant;
 
 use super::Options;
 use super::metadata::{Generation, Metadata, served_blocks};
-use farshore_lab::storage::{BLOCK_BYTES, Volume};
 
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use farshore_lab::storage::BLOCK_BYTES;
 use farshore_site_recovery_api::drbd::DiskState;
 use tokio::time::Instant;
 
 use super::bitmap::Bitmap;
 use super::metadata::{Handshake, handshake};
 use super::state::{Key, Resync, State, percent};
-use farshore_lab::storage::BLOCK_BYTES;
 
 const TICK: Duration = Duration::from_millis(100);
 

@@ -12,7 +12,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use farshore_apiserver::Commit;
 use farshore_lab::storage::Storage;
+use farshore_lab::topology::peer_of;
 use farshore_runtime::Clock;
+use farshore_simulation::model::{key, number, text};
+use farshore_simulation::outcome::Violation;
+use farshore_simulation::trace::Trace;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, taints};
 use farshore_site_recovery_lab::guest::Verdict;
 use farshore_site_recovery_lab::guests::Guests;
@@ -23,10 +27,6 @@ use tokio::sync::Notify;
 
 use self::model::ZoneModel;
 use crate::schedule::{Checkpoint, Group};
-use farshore_lab::topology::peer_of;
-use farshore_sim::model::{key, number, text};
-use farshore_sim::outcome::Violation;
-use farshore_sim::trace::Trace;
 
 /// Time for a rollback, after the timeout.
 const ROLLBACK_SECONDS: i64 = 60;

@@ -1,6 +1,6 @@
 //! The objects of a zone, as last committed.
 
-use farshore_sim::model::{Model, text};
+use farshore_simulation::model::{Model, text};
 use serde_json::Value;
 
 /// Kinds that are kept.

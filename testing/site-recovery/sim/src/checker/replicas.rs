@@ -1,5 +1,7 @@
 //! Checks the reported state of replicas against the bytes on their disks.
 
+use farshore_lab::topology::peer_of;
+use farshore_simulation::model::{key, text};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_lab::guest::Verdict;
 use farshore_site_recovery_lab::user::Vm;
@@ -7,8 +9,6 @@ use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::Inner;
-use farshore_lab::topology::peer_of;
-use farshore_sim::model::{key, text};
 
 /// Within how long a copy that falls behind is told of: a look at the replication, and a write.
 const REPORT_DELAY_SECONDS: i64 = 30;

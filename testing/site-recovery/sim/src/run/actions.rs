@@ -2,32 +2,42 @@
 
 use std::time::Duration;
 
-use farshore_lab::topology::node_names;
-use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
-};
-use farshore_site_recovery_lab::kubevirt::vmi_resource;
+use farshore_lab::lab::secret;
+use farshore_lab::objects::{items, name_of};
+use farshore_lab::topology::{SITES, node_names};
+use farshore_simulation::model::text;
+use farshore_site_recovery_api::meta::{annotations, taints};
 use farshore_site_recovery_lab::user::{User, Vm};
-use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim};
-use kube::Api;
-use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::SiteRecoveryRun;
 use crate::schedule::{EventKind, Hook};
-use farshore_sim::model::text;
 
 /// The Secret that a VM refers to, and what it holds.
 pub(super) const KEYS: &str = "keys";
 pub(super) const KEY: &str = "of the door";
 
+/// How often a user tries to begin something. They never stop trying to end what they began.
+fn attempts(begins: bool) -> u32 {
+    if begins { 60 } else { u32::MAX }
+}
+
+/// Calls `attempt` once a second until it returns true, at most so many times.
+async fn repeat(attempts: u32, attempt: impl AsyncFn() -> bool) {
+    for _ in 0..attempts {
+        if attempt().await {
+            return;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
 impl SiteRecoveryRun<'_> {
-    /// A user asks once, and again for a minute while the hub does not answer.
+    /// A user asks once, and again for a minute while the hub is unreachable.
     pub(super) async fn ask(&self, what: &EventKind) {
-        let requests: Api<FailoverRequest> = self.user.api();
-        for _ in 0..60 {
-            let said = match what {
+        let requests = self.user.hub("FailoverRequest");
+        repeat(60, async || {
+            let result = match what {
                 EventKind::FailOver {
                     name,
                     group,
@@ -53,63 +63,60 @@ impl SiteRecoveryRun<'_> {
                     self.user.apply("hub", &manifest).await.map(|_| ())
                 }
                 EventKind::Abort { name } => {
-                    let abort = Patch::Merge(json!({ "spec": { "abort": true } }));
-                    let done = requests.patch(name, &PatchParams::default(), &abort).await;
-                    done.map(|_| ()).map_err(Into::into)
+                    let abort = requests.patch(name, json!({ "spec": { "abort": true } }));
+                    abort.await.map(drop).map_err(Into::into)
                 }
-                EventKind::Delete { name } => {
-                    let done = requests.delete(name, &DeleteParams::default()).await;
-                    done.map(|_| ()).map_err(Into::into)
-                }
-                _ => return,
+                EventKind::Delete { name } => requests.delete(name).await.map_err(Into::into),
+                _ => Ok(()),
             };
-            match said {
-                Ok(()) => return,
-                Err(error) => match error.downcast_ref::<kube::Error>() {
-                    Some(kube::Error::Api(status)) if status.code < 500 => {
-                        return self.trace.event(&format!("refused: {}", status.message));
-                    }
-                    _ => tokio::time::sleep(Duration::from_secs(1)).await,
-                },
+            match result.as_ref().map_err(|error| error.downcast_ref()) {
+                Err(Some(kube::Error::Api(status))) if status.code < 500 => {
+                    self.trace.event(&format!("refused: {}", status.message));
+                    true
+                }
+                other => other.is_ok(),
             }
-        }
+        })
+        .await;
     }
 
-    /// Makes a TestFailover of a group, or deletes it. Who began one ends it, however long nobody answers.
+    /// Creates a TestFailover of a group, or deletes it.
     pub(super) async fn test_failover(&self, name: &str, group: Option<&str>) {
-        let tests: Api<TestFailover> = self.user.api();
-        for attempt in 1.. {
-            let done = match group {
-                Some(group) => {
-                    let manifest = json!({
-                        "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "TestFailover",
-                        "metadata": { "name": name, "namespace": self.user.namespace() },
-                        "spec": { "protectionGroupRef": { "name": group } },
-                    });
-                    self.user.apply("hub", &manifest).await.is_ok()
-                }
-                None => match tests.delete(name, &DeleteParams::default()).await {
-                    Err(kube::Error::Api(status)) => status.code == 404,
-                    result => result.is_ok(),
-                },
-            };
-            if done || (group.is_some() && attempt == 60) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
+        let manifest = json!({
+            "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "TestFailover",
+            "metadata": { "name": name, "namespace": self.user.namespace() },
+            "spec": { "protectionGroupRef": { "name": group } },
+        });
+        repeat(attempts(group.is_some()), async || match group {
+            Some(_) => self.user.apply("hub", &manifest).await.is_ok(),
+            None => self.user.hub("TestFailover").delete(name).await.is_ok(),
+        })
+        .await;
     }
 
     pub(super) async fn desire(&self, group: &str, state: &str) {
-        let groups: Api<ProtectionGroup> = self.user.api();
-        let patch = Patch::Merge(json!({ "spec": { "desiredState": state } }));
-        for _ in 0..60 {
-            let done = groups.patch(group, &PatchParams::default(), &patch).await;
-            if done.is_ok() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
+        let (groups, patch) = (
+            self.user.hub("ProtectionGroup"),
+            json!({ "spec": { "desiredState": state } }),
+        );
+        repeat(60, async || {
+            groups.patch(group, patch.clone()).await.is_ok()
+        })
+        .await;
+    }
+
+    /// Sets an annotation on a ProtectionRequest.
+    pub(super) async fn annotate(
+        &self,
+        request: &str,
+        key: &str,
+        value: &str,
+    ) -> kube::Result<Value> {
+        let patch = json!({ "metadata": { "annotations": { key: value } } });
+        self.user
+            .hub("ProtectionRequest")
+            .patch(request, patch)
+            .await
     }
 
     /// The first VM of a group, and the cluster that has its role.
@@ -132,19 +139,19 @@ impl SiteRecoveryRun<'_> {
             disks: vec![(format!("{}-extra", vm.name), 8)],
             ..vm
         };
-        for cluster in ["east", "west"].into_iter().filter(|c| !on || *c == home) {
-            // Who has plugged one in takes it out, however long nobody answers.
-            for attempt in 1.. {
+        let stays = |e: &anyhow::Error| format!("{e:#}").contains("unprotect it first");
+        for cluster in SITES.into_iter().filter(|c| !on || *c == home) {
+            repeat(attempts(on), async || {
                 let done = self.edit_volumes(cluster, &extra, on).await;
-                let stays = |e: &anyhow::Error| format!("{e:#}").contains("unprotect it first");
-                let settled = done.as_ref().map_or_else(stays, |()| true);
-                if settled || (on && attempt == 60) {
-                    if !on {
-                        let _ = self.restart(cluster, &extra).await;
-                    }
-                    break;
-                }
-                tokio::time::sleep(Duration::from_secs(1)).await;
+                done.as_ref().map_or_else(stays, |()| true)
+            })
+            .await;
+            if !on {
+                // A running VM has the disks that it was started with.
+                let instances =
+                    self.lab
+                        .objects(cluster, "VirtualMachineInstance", &extra.namespace);
+                let _ = instances.delete(&extra.name).await;
             }
         }
     }
@@ -175,32 +182,16 @@ impl SiteRecoveryRun<'_> {
         vm: &Vm,
         change: impl FnOnce(&mut Vec<Value>),
     ) -> anyhow::Result<()> {
-        let machines = self.user.machines(cluster, &vm.namespace);
+        let machines = self.lab.objects(cluster, "VirtualMachine", &vm.namespace);
         let machine = machines.get(&vm.name).await?;
-        let volumes = machine.data.pointer("/spec/template/spec/volumes");
-        let mut volumes: Vec<Value> = volumes
-            .and_then(Value::as_array)
-            .cloned()
-            .unwrap_or_default();
+        let mut volumes =
+            Vec::from_iter(items(&machine["spec"]["template"]["spec"]["volumes"]).cloned());
         change(&mut volumes);
         let edit = json!({
-            "metadata": { "resourceVersion": machine.metadata.resource_version },
+            "metadata": { "resourceVersion": machine["metadata"]["resourceVersion"] },
             "spec": { "template": { "spec": { "volumes": volumes } } },
         });
-        let params = PatchParams::default();
-        machines
-            .patch(&vm.name, &params, &Patch::Merge(edit))
-            .await?;
-        Ok(())
-    }
-
-    /// A running VM has the disks that it was started with.
-    async fn restart(&self, cluster: &str, vm: &Vm) -> anyhow::Result<()> {
-        let client = self.lab.cluster(cluster).admin.clone();
-        let instances: Api<DynamicObject> =
-            Api::namespaced_with(client, &vm.namespace, &vmi_resource());
-        instances.delete(&vm.name, &DeleteParams::default()).await?;
-        Ok(())
+        Ok(machines.patch(&vm.name, edit).await.map(drop)?)
     }
 
     /// The first disk of a group's first VM becomes twice as large where it runs.
@@ -208,36 +199,31 @@ impl SiteRecoveryRun<'_> {
         let Some((vm, home)) = self.first_vm(group) else {
             return;
         };
-        let claims: Api<PersistentVolumeClaim> =
-            Api::namespaced(self.lab.cluster(&home).admin.clone(), &vm.namespace);
+        let claims = self
+            .lab
+            .objects(&home, "PersistentVolumeClaim", &vm.namespace);
         let size = json!({ "spec": { "resources": { "requests": { "storage": "16Mi" } } } });
-        let (params, size) = (PatchParams::default(), Patch::Merge(size));
-        for (claim, _) in vm.disks.iter().take(1) {
-            let _ = claims.patch(claim, &params, &size).await;
+        if let Some((claim, _)) = vm.disks.first() {
+            let _ = claims.patch(claim, size).await;
         }
     }
 
-    /// Suspends the replication of a group's VMs, or lets it go on. Who has suspended it ends that, however long nobody
-    /// answers.
+    /// Suspends or resumes the replication of a group's VMs.
     pub(super) async fn suspend(&self, group: &str, on: bool) {
-        let requests: Api<ProtectionRequest> = self.user.api();
-        let (params, paused) = (PatchParams::default(), json!({ "spec": { "paused": on } }));
-        let paused = Patch::Merge(paused);
-        for request in self.checker.objects("hub", "ProtectionRequest") {
-            let name = text(&request, "/metadata/name");
-            for attempt in 1.. {
-                let concerns = text(&request, "/spec/vmNamespace") == group;
-                if !concerns || (on && attempt == 60) {
-                    break;
-                }
-                match requests.patch(name, &params, &paused).await {
-                    Ok(_) => break,
+        let (requests, paused) = (
+            self.user.hub("ProtectionRequest"),
+            json!({ "spec": { "paused": on } }),
+        );
+        let all = self.checker.objects("hub", "ProtectionRequest");
+        for request in all.iter().filter(|r| r["spec"]["vmNamespace"] == group) {
+            repeat(attempts(on), async || {
+                match requests.patch(name_of(request), paused.clone()).await {
                     // It is gone, or refused.
-                    Err(kube::Error::Api(s)) if [403, 404, 422].contains(&s.code) => break,
-                    Err(_) => {}
+                    Err(kube::Error::Api(status)) => [403, 404, 422].contains(&status.code),
+                    other => other.is_ok(),
                 }
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
+            })
+            .await;
         }
     }
 
@@ -246,43 +232,36 @@ impl SiteRecoveryRun<'_> {
         let Some((vm, home)) = self.first_vm(group) else {
             return;
         };
-        let requests: Api<ProtectionRequest> = self.user.api();
-        let params = PatchParams::default();
-        for _ in 0..60 {
-            let done = async {
-                let keys = json!({
-                    "apiVersion": "v1", "kind": "Secret", "stringData": { "key": KEY },
-                    "metadata": { "name": KEYS, "namespace": vm.namespace },
-                });
-                self.user.apply(&home, &keys).await?;
-                let volume = json!({ "name": KEYS, "secret": { "secretName": KEYS } });
-                self.edit_vm(&home, &vm, |all| {
-                    all.retain(|v| v["name"] != KEYS);
-                    all.push(volume);
-                })
+        let refer = async || {
+            self.user
+                .apply(&home, &secret(&vm.namespace, KEYS, json!({ "key": KEY })))
                 .await?;
-                let copied = Patch::Merge(json!({ "spec": { "copyDependencies": true } }));
-                requests.patch(&vm.name, &params, &copied).await?;
-                anyhow::Ok(())
-            };
-            if done.await.is_ok() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
+            let volume = json!({ "name": KEYS, "secret": { "secretName": KEYS } });
+            self.edit_vm(&home, &vm, |all| {
+                all.retain(|v| v["name"] != KEYS);
+                all.push(volume);
+            })
+            .await?;
+            let copied = json!({ "spec": { "copyDependencies": true } });
+            anyhow::Ok(
+                self.user
+                    .hub("ProtectionRequest")
+                    .patch(&vm.name, copied)
+                    .await?,
+            )
+        };
+        repeat(60, async || refer().await.is_ok()).await;
     }
 
-    /// Users have the standbys made anew that a node holds, as the condition `NodeLost` advises.
+    /// Has the standbys on a node recreated elsewhere, as the condition `NodeLost` advises.
     pub(super) async fn give_up(&self, cluster: &str, node: &str) {
-        let requests: Api<ProtectionRequest> = self.user.api();
         for request in self.checker.objects("hub", "ProtectionRequest") {
-            let lost = text(&request, "/status/targetNode") == node
-                && text(&request, "/spec/sourceCluster") != cluster;
-            if lost {
-                let notes = json!({ annotations::REPLACE_NODE: node });
-                let choice = Patch::Merge(json!({ "metadata": { "annotations": notes } }));
-                let name = text(&request, "/metadata/name");
-                let _ = requests.patch(name, &PatchParams::default(), &choice).await;
+            if request["status"]["targetNode"] == node
+                && request["spec"]["sourceCluster"] != cluster
+            {
+                let _ = self
+                    .annotate(name_of(&request), annotations::REPLACE_NODE, node)
+                    .await;
             }
         }
     }
@@ -290,57 +269,38 @@ impl SiteRecoveryRun<'_> {
     /// A second zone of the same clusters.
     pub(super) async fn rival(&self) {
         let rival = User::new(self.lab, "rival");
-        for _ in 0..60 {
-            let made = async {
-                rival.create_credentials().await?;
-                rival.apply("hub", &rival.zone_manifest()).await
-            };
-            if made.await.is_ok() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
+        repeat(60, async || {
+            rival.create_credentials().await.is_ok()
+                && rival.apply("hub", &rival.zone_manifest()).await.is_ok()
+        })
+        .await;
     }
 
     /// Its owner sees that it cannot have them.
     pub(super) async fn rival_gives_up(&self) {
-        let zones: Api<ProtectionZone> = User::new(self.lab, "rival").api();
-        let _ = zones.delete("rival", &DeleteParams::default()).await;
+        let zones = User::new(self.lab, "rival").hub("ProtectionZone");
+        let _ = zones.delete("rival").await;
     }
 
     /// Puts a quorum taint on all nodes of a cluster, or takes it off.
     pub(super) async fn taint(&self, cluster: &str, on: bool) {
-        let nodes: Api<Node> = Api::all(self.lab.cluster(cluster).admin.clone());
-        let quorum = farshore_site_recovery_api::meta::taints::QUORUM[0];
+        let (nodes, quorum) = (self.lab.objects(cluster, "Node", ""), taints::QUORUM[0]);
+        let edit = async |name: &str| {
+            let node = nodes.get(name).await?;
+            let mut taints = Vec::from_iter(items(&node["spec"]["taints"]).cloned());
+            taints.retain(|taint| taint["key"] != quorum);
+            taints.extend(on.then(|| json!({ "key": quorum, "effect": "NoSchedule" })));
+            let version = &node["metadata"]["resourceVersion"];
+            nodes.patch(name, json!({ "metadata": { "resourceVersion": version }, "spec": { "taints": taints } })).await
+        };
         for name in node_names(cluster, self.checkpoint.nodes) {
-            for _ in 0..60 {
-                let done = async {
-                    let node = nodes.get(&name).await?;
-                    let mut taints: Vec<Value> = node
-                        .spec
-                        .iter()
-                        .flat_map(|s| s.taints.iter().flatten())
-                        .filter(|t| t.key != quorum)
-                        .filter_map(|t| serde_json::to_value(t).ok())
-                        .collect();
-                    if on {
-                        taints.push(json!({ "key": quorum, "effect": "NoSchedule" }));
-                    }
-                    let patch = json!({
-                        "metadata": { "resourceVersion": node.metadata.resource_version },
-                        "spec": { "taints": taints },
-                    });
-                    let params = PatchParams::default();
-                    nodes.patch(&name, &params, &Patch::Merge(patch)).await
-                };
+            repeat(60, async || {
                 self.checker.by_hand(!on);
-                let done = done.await;
+                let done = edit(&name).await;
                 self.checker.by_hand(false);
-                if done.is_ok() {
-                    break;
-                }
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
+                done.is_ok()
+            })
+            .await;
         }
     }
 }

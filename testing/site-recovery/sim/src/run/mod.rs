@@ -9,21 +9,21 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use farshore_lab::lab::LabOptions;
+use farshore_lab::objects::condition;
 use farshore_runtime::CancellationToken;
-use farshore_site_recovery_api::{ProtectionZone, names};
+use farshore_simulation::forks::Forks;
+use farshore_simulation::model::text;
+use farshore_simulation::outcome::{Broken, Outcome};
+use farshore_simulation::simulation::lab_options;
+use farshore_simulation::trace::{Fields, Trace};
+use farshore_site_recovery_api::names;
 use farshore_site_recovery_lab::SiteRecoveryLab;
-use farshore_site_recovery_lab::user::{User, Vm, has_condition};
-use kube::Api;
+use farshore_site_recovery_lab::user::{User, Vm};
 use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::checker::Checker;
 use crate::schedule::{Checkpoint, Group, Schedule};
-use farshore_sim::forks::Forks;
-use farshore_sim::model::text;
-use farshore_sim::outcome::{Broken, Outcome};
-use farshore_sim::simulation::lab_options;
-use farshore_sim::trace::{Fields, Trace};
 
 /// Name of the zone.
 const ZONE: &str = "metro";
@@ -201,10 +201,9 @@ impl SiteRecoveryRun<'_> {
         })
         .await?;
         self.retry("hub", &self.user.zone_manifest()).await?;
-        let zones: Api<ProtectionZone> = self.user.api();
         self.until("the zone to be Ready", || async {
-            let status = zones.get(ZONE).await?.status.unwrap_or_default();
-            Ok(has_condition(&status.conditions, "Ready", "True"))
+            let zone = self.user.hub("ProtectionZone").get(ZONE).await?;
+            Ok(condition(&zone, "Ready")["status"] == "True")
         })
         .await?;
         for group in &self.checkpoint.groups {

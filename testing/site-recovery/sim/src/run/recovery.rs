@@ -1,20 +1,18 @@
 //! The end of a run. Without faults the zone becomes healthy, if necessary with the fixes that its messages name. Then it
 //! writes nothing, and can fail over once more.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_lab::bench::Marks;
 use farshore_lab::topology::{CLUSTERS, peer_of};
-use farshore_site_recovery_api::ProtectionRequest;
+use farshore_simulation::invariant;
+use farshore_simulation::model::{key, text};
 use farshore_site_recovery_api::meta::annotations;
-use k8s_openapi::api::core::v1::Secret;
-use kube::Api;
-use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::actions::{KEY, KEYS};
 use super::{Broken, LISTEN, MAX_INTERVENTIONS, SETTLE, SiteRecoveryRun, broken};
 use crate::schedule::Group;
-use farshore_sim::model::{key, text};
 
 impl SiteRecoveryRun<'_> {
     /// Nothing is broken any more: all requests end, and all groups are well, if need be with the
@@ -53,23 +51,28 @@ impl SiteRecoveryRun<'_> {
             return Ok(());
         };
         let source = text(request, "/spec/sourceCluster");
-        let secrets = |cluster: &str| -> Api<Secret> {
-            Api::namespaced(self.lab.cluster(cluster).admin.clone(), &group.name)
-        };
-        let machines = self.user.machines(source, &group.name);
-        let machine = machines.get(text(request, "/spec/vmName")).await;
-        let volumes = machine.map_err(|e| broken("converges", e))?.data;
-        let volumes = volumes.pointer("/spec/template/spec/volumes").cloned();
-        let named = volumes.is_some_and(|v| v.to_string().contains(KEYS));
-        let there = secrets(source).get_opt(KEYS).await;
-        if !named || there.map_err(|e| broken("converges", e))?.is_none() {
+        let secrets = |cluster: &str| self.lab.objects(cluster, "Secret", &group.name);
+        let failed = |error| broken("converges", error);
+        let machines = self.lab.objects(source, "VirtualMachine", &group.name);
+        let machine = machines
+            .get(text(request, "/spec/vmName"))
+            .await
+            .map_err(failed)?;
+        invariant!(
+            machine.is_object(),
+            "converges",
+            "the VM of {} is missing on {source}",
+            key(request)
+        );
+        let named = machine["spec"]["template"]["spec"]["volumes"]
+            .to_string()
+            .contains(KEYS);
+        if !named || secrets(source).get(KEYS).await.map_err(failed)?.is_null() {
             return Ok(());
         }
-        let other = peer_of(source);
+        let (other, wanted) = (peer_of(source), BASE64_STANDARD.encode(KEY));
         self.until(&format!("Secret {KEYS} on {other}"), || async {
-            let copy = secrets(other).get_opt(KEYS).await?;
-            let data = copy.and_then(|s| s.data).unwrap_or_default();
-            Ok(data.get("key").is_some_and(|k| k.0 == KEY.as_bytes()))
+            Ok(secrets(other).get(KEYS).await?["data"]["key"] == wanted)
         })
         .await
     }
@@ -185,7 +188,6 @@ impl SiteRecoveryRun<'_> {
     /// Both sides of a VM have written: a user keeps the one that has it now. Tells whether there was one.
     pub(super) async fn settle_splits(&self) -> bool {
         let mut settled = false;
-        let requests: Api<ProtectionRequest> = self.user.api();
         for request in self.checker.objects("hub", "ProtectionRequest") {
             let conditions = request["status"]["conditions"].as_array();
             let split = |c: &Value| c["type"] == "SplitBrain" && c["status"] == "True";
@@ -198,9 +200,9 @@ impl SiteRecoveryRun<'_> {
             );
             self.trace
                 .event(&format!("the user keeps {name} of {keep}"));
-            let choice = json!({ "metadata": { "annotations": { annotations::RESOLVE_SPLIT_BRAIN: keep } } });
-            let choice = Patch::Merge(choice);
-            let _ = requests.patch(name, &PatchParams::default(), &choice).await;
+            let _ = self
+                .annotate(name, annotations::RESOLVE_SPLIT_BRAIN, keep)
+                .await;
             settled = true;
         }
         settled

@@ -1,21 +1,13 @@
 //! The end of a protection: every VM is unprotected, keeps its data, and is protected again or left without a zone.
 
-use std::fmt::Debug;
-
-use farshore_lab::topology::CLUSTERS;
+use farshore_lab::objects::{Objects, annotation, is_deleting};
+use farshore_lab::topology::{CLUSTERS, SITES, peer_of};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_lab::user::Vm;
-use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
-use kube::api::{DeleteParams, Patch, PatchParams};
-use kube::{Api, ResourceExt};
-use serde::de::DeserializeOwned;
-use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Broken, SiteRecoveryRun, ZONE, broken};
 use crate::schedule::{AfterUnprotection, Group, Unprotection};
-use farshore_lab::topology::peer_of;
 
 impl SiteRecoveryRun<'_> {
     /// Nothing is protected any more, whatever goes wrong meanwhile, and then comes what users do.
@@ -53,30 +45,28 @@ impl SiteRecoveryRun<'_> {
 
     async fn unprotect(&self) -> Result<(), Broken> {
         for group in &self.checkpoint.groups {
-            let groups: Api<ProtectionGroup> = self.user.api();
-            self.remove(&groups, &group.name).await?;
+            self.remove(&self.user.hub("ProtectionGroup"), &group.name)
+                .await?;
             for vm in group.machines() {
-                let requests: Api<ProtectionRequest> = self.user.api();
-                self.remove(&requests, &vm.name).await?;
+                self.remove(&self.user.hub("ProtectionRequest"), &vm.name)
+                    .await?;
             }
         }
         Ok(())
     }
 
     /// Deletes an object, and waits until it is gone.
-    async fn remove<K>(&self, api: &Api<K>, name: &str) -> Result<(), Broken>
-    where
-        K: kube::Resource + Clone + Debug + DeserializeOwned,
-    {
-        let what = format!("the end of {} {name}", api.resource_url());
-        self.until(&what, || async {
-            let there = api.get_opt(name).await?;
-            let stays = |o: &K| o.meta().deletion_timestamp.is_none();
-            if there.as_ref().is_some_and(stays) {
-                api.delete(name, &DeleteParams::default()).await?;
-            }
-            Ok(there.is_none())
-        })
+    async fn remove(&self, objects: &Objects, name: &str) -> Result<(), Broken> {
+        self.until(
+            &format!("the deletion of {} {name}", objects.kind()),
+            || async {
+                let object = objects.get(name).await?;
+                if object.is_object() && !is_deleting(&object) {
+                    objects.delete(name).await?;
+                }
+                Ok(object.is_null())
+            },
+        )
         .await
     }
 
@@ -93,7 +83,7 @@ impl SiteRecoveryRun<'_> {
             if let Some(left) = left.first() {
                 let text = format!(
                     "DRBDResource {} stays on {cluster}",
-                    farshore_sim::model::key(left)
+                    farshore_simulation::model::key(left)
                 );
                 return Err(broken("unprotects", text));
             }
@@ -111,11 +101,8 @@ impl SiteRecoveryRun<'_> {
 
     /// Puts an annotation on the request of a VM that says yes.
     async fn note(&self, vm: &Vm, annotation: &str) -> Result<(), Broken> {
-        let requests: Api<ProtectionRequest> = self.user.api();
-        let yes = Patch::Merge(json!({ "metadata": { "annotations": { annotation: "true" } } }));
         self.until(&format!("annotation {annotation}"), || async {
-            let params = PatchParams::default();
-            requests.patch(&vm.name, &params, &yes).await?;
+            self.annotate(&vm.name, annotation, "true").await?;
             Ok(true)
         })
         .await
@@ -155,11 +142,10 @@ impl SiteRecoveryRun<'_> {
     /// A VM that its owner made on this cluster, before it was moved away, is no standby that protection may
     /// delete or write over: its owner does.
     async fn clear(&self, group: &Group, cluster: &str) -> Result<(), Broken> {
-        let client = &self.lab.cluster(cluster).admin;
-        let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &group.name);
+        let objects = |kind| self.lab.objects(cluster, kind, &group.name);
+        let claims = objects("PersistentVolumeClaim");
         for vm in group.machines() {
-            self.remove(&self.user.machines(cluster, &group.name), &vm.name)
-                .await?;
+            self.remove(&objects("VirtualMachine"), &vm.name).await?;
             // With the disk that somebody may have plugged in there.
             let extra = format!("{}-extra", vm.name);
             for claim in vm.disks.iter().map(|(claim, _)| claim).chain([&extra]) {
@@ -171,13 +157,15 @@ impl SiteRecoveryRun<'_> {
 
     async fn remove_zone(&self) -> Result<(), Broken> {
         self.trace.event("the zone is deleted");
-        self.remove(&self.user.api::<ProtectionZone>(), ZONE)
-            .await?;
-        for cluster in ["east", "west"] {
-            let all: Api<Namespace> = Api::all(self.lab.cluster(cluster).admin.clone());
-            let claimed = all.get_opt(WORKLOAD_NAMESPACE).await;
-            let claimed = claimed.map_err(|e| broken("unprotects", e))?;
-            if claimed.is_some_and(|n| n.annotations().contains_key(annotations::OWNER_ZONE)) {
+        self.remove(&self.user.hub("ProtectionZone"), ZONE).await?;
+        for cluster in SITES {
+            let namespace = self
+                .lab
+                .objects(cluster, "Namespace", "")
+                .get(WORKLOAD_NAMESPACE)
+                .await;
+            let namespace = namespace.map_err(|e| broken("unprotects", e))?;
+            if !annotation(&namespace, annotations::OWNER_ZONE).is_empty() {
                 let text = format!("cluster {cluster} is still claimed by a zone that is gone");
                 return Err(broken("unprotects", text));
             }

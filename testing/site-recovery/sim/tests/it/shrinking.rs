@@ -1,7 +1,7 @@
 //! A schedule shrinks to the events that cause a violation.
 
-use farshore_sim::schedule::AnySchedule;
-use farshore_sim::shrink::shrink;
+use farshore_simulation::schedule::AnySchedule;
+use farshore_simulation::shrink::shrink;
 use farshore_site_recovery_sim::generate;
 use farshore_site_recovery_sim::schedule::{Event, Schedule};
 

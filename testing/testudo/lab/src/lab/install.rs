@@ -37,13 +37,8 @@ impl Testudo {
             let sim = &lab.cluster(name).sim;
             let apps = sim.apps.clone().context("the lab runs no applications")?;
             // Velero's installation leaves these as they are.
-            let definitions = Objects::new(&sim.client, "CustomResourceDefinition", "");
             for own in velero::crds() {
-                if definitions.get(name_of(&own)).await?.is_null() {
-                    definitions
-                        .create(farshore_lab::upstream::or_own(own)?)
-                        .await?;
-                }
+                sim.install_crd(own).await?;
             }
             velero::install(&sim.client, options.velero.version).await?;
             let (own, client) = (endpoint.clone(), store.client());

@@ -4,6 +4,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use farshore_lab::objects::{items, text};
+use farshore_lab::topology::peer_of;
+use farshore_simulation::invariant;
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::steps::retry;
 use farshore_testudo_api::operation::OperationType;
 use farshore_testudo_lab::state_of;
 use serde_json::{Value, json};
@@ -12,10 +16,6 @@ use tokio::time::Instant;
 use super::TestudoRun;
 use crate::schedule::Action;
 use crate::{DRILL_NAMESPACE, SHOP, SYNCS};
-use farshore_lab::topology::peer_of;
-use farshore_sim::invariant;
-use farshore_sim::outcome::Broken;
-use farshore_sim::steps::retry;
 
 /// For each step of an operation, and each Backup and Restore.
 const TIMEOUT_MINUTES: u64 = 2;

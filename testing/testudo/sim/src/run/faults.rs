@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_lab::topology::STORE;
-use farshore_sim::faults::{add_wire_fault, set_power};
-use farshore_sim::steps::spawn_faults;
+use farshore_lab::topology::peer_of;
+use farshore_simulation::faults::{add_wire_fault, set_power};
+use farshore_simulation::steps::spawn_faults;
 use farshore_testudo_api::operation::OperationType;
 use farshore_testudo_lab::{OPERATOR, SITES};
 use farshore_velero_sim::Switches;
@@ -13,7 +14,6 @@ use tokio::time::sleep;
 
 use super::TestudoRun;
 use crate::schedule::{Fault, FaultKind, Place, VeleroFault};
-use farshore_lab::topology::peer_of;
 
 impl TestudoRun {
     /// Lets each fault wait for its trigger. The future ends when all are over, with the places that stay lost.

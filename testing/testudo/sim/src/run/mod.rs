@@ -10,6 +10,16 @@ use std::time::Duration;
 
 use farshore_lab::objects::{items, text};
 use farshore_runtime::CancellationToken;
+use farshore_simulation::forks::Forks;
+use farshore_simulation::invariant;
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::outcome::Outcome;
+use farshore_simulation::schedule::AnySchedule;
+use farshore_simulation::simulation::lab_options;
+use farshore_simulation::steps::{
+    self, ACTION_ENDED, CHECKPOINT_REACHED, FirstViolation, POLL_INTERVAL, TIMEOUT,
+};
+use farshore_simulation::trace::{Fields, Trace};
 use farshore_testudo_lab::{App, Options, User};
 use farshore_velero_sim::Version;
 use serde_json::{Value, json};
@@ -18,16 +28,6 @@ use tokio::time::{Instant, sleep};
 use super::checker::Checker;
 use super::schedule::{Checkpoint, FaultKind, Schedule, Step};
 use super::{SHOP, SYNCS};
-use farshore_sim::forks::Forks;
-use farshore_sim::invariant;
-use farshore_sim::outcome::Broken;
-use farshore_sim::outcome::Outcome;
-use farshore_sim::schedule::AnySchedule;
-use farshore_sim::simulation::lab_options;
-use farshore_sim::steps::{
-    self, ACTION_ENDED, CHECKPOINT_REACHED, FirstViolation, POLL_INTERVAL, TIMEOUT,
-};
-use farshore_sim::trace::{Fields, Trace};
 
 /// A run under way.
 struct TestudoRun {

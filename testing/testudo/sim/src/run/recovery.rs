@@ -3,6 +3,9 @@
 
 use farshore_lab::objects::{name_of, namespace_of, text};
 use farshore_lab::topology::STORE;
+use farshore_lab::topology::peer_of;
+use farshore_simulation::outcome::Broken;
+use farshore_simulation::steps::retry;
 use farshore_testudo_api::operation::OperationType::{
     self, Cancel, DrillCleanup, Failover, Reprotect, Resume, SyncOnce, Undo,
 };
@@ -11,9 +14,6 @@ use farshore_testudo_lab::{SITES, state_of};
 use super::{TestudoRun, completed};
 use crate::schedule::Action;
 use crate::{DRILL_NAMESPACE, SHOP, SYNCS};
-use farshore_lab::topology::peer_of;
-use farshore_sim::outcome::Broken;
-use farshore_sim::steps::retry;
 
 /// Operations that a user tries before giving up.
 const MAX_INTERVENTIONS: usize = 5;

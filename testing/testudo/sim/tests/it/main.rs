@@ -2,8 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use farshore_sim::schedule::AnySchedule;
-use farshore_sim::shrink::shrink;
+use farshore_simulation::schedule::AnySchedule;
+use farshore_simulation::shrink::shrink;
 use farshore_testudo_lab::NAMESPACE;
 use farshore_testudo_sim::checker::Checker;
 use farshore_testudo_sim::generate;

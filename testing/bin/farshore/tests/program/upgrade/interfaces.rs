@@ -7,12 +7,11 @@ use anyhow::Result;
 use bytes::Bytes;
 use farshore_chart::Chart;
 use farshore_lab::objects::{items, text};
+use farshore_lab::upgrade::{metrics, recorded};
 use farshore_runtime::{Clock, Connector};
 use http_body_util::{BodyExt, Empty};
 use serde_json::{Value, json};
 use tower::ServiceExt;
-
-use farshore_lab::upgrade::{metrics, recorded};
 
 type Lines = BTreeSet<String>;
 

@@ -221,6 +221,8 @@ fn code(syntax: &impl ToTokens) -> String {
         (" >", ">"),
         (" ,", ","),
         ("& ", "&"),
+        // `farshore-api` re-exports what its types use of this crate.
+        ("farshore_common::", "crate::"),
     ];
     tight
         .iter()
