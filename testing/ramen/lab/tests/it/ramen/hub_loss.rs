@@ -138,7 +138,7 @@ async fn a_hub_from_a_current_backup_goes_on_and_asks_only_if_the_primary_is_sil
         &apps,
         &[
             "Primary is assumed to be on the failed cluster east",
-            "Run it on west",
+            "fails over to west. Run: kubectl",
         ],
     )
     .await?;
@@ -166,7 +166,12 @@ async fn a_hub_from_an_old_backup_moves_nothing_until_it_is_told(
         user.check_invariants()?;
         user.lab.set_site("east", east_answers).await?;
         restore(&user, &old, holds).await?;
-        are_paused(&user, &apps, &["west was promoted last", "Run it on west"]).await?;
+        are_paused(
+            &user,
+            &apps,
+            &["west was promoted last", "fails over to west. Run: kubectl"],
+        )
+        .await?;
         pass(20).await;
         // Old works ask east for that; it is the backup's doing, and east must not follow.
         let broken = user.ramen.oracle.take_violations();
