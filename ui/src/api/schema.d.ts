@@ -2623,7 +2623,7 @@ export interface components {
             verdict: components["schemas"]["Verdict"];
         };
         /**
-         * @description How the VM comes under replication.
+         * @description How the initial sync is done.
          * @enum {string}
          */
         SyncMode: "Offline" | "Online";
