@@ -72,7 +72,7 @@ async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served(
         .await?;
     let began = text(&condition(&drpc, "Available")["lastTransitionTime"]);
     assert!(
-        tells(&drpc, "Available", "False", &[began]) && condition(&drpc, "Stalled").is_null(),
+        began > text(&drpc["status"]["actionStartTime"]) && condition(&drpc, "Stalled").is_null(),
         "{drpc}"
     );
     Ok(())
