@@ -31,7 +31,7 @@ reportKey: ""
 hub:
   server: ""
   authority: ""
-# More variables, by name. docs/console.md lists them.
+# More variables, by name. docs/reference/helm-values.md lists them.
 env: {}
 # Filter of the log, as in RUST_LOG. The audit trail has the target `audit`.
 logLevel: warn,audit=info

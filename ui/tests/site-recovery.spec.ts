@@ -220,13 +220,13 @@ test("an open page tells that a site has died, and moves the group away", async 
 
   await page.getByRole("button", { name: "Fail over: shop" }).click();
   await expect(page.getByRole("radio", { name: "Unplanned" })).toBeChecked();
-  await expect(page.getByRole("dialog")).toContainText("later writes are unknown");
+  await expect(page.getByRole("dialog")).toContainText("Later writes are unknown");
   await look(page, "plan-unplanned");
   await page.getByLabel("Type shop to confirm").fill("shop");
   await page.getByLabel("Force").check();
   await expect(page.getByLabel("Type shop to confirm")).toHaveValue("");
   await page.getByLabel("Force").uncheck();
-  await expect(page.getByRole("dialog")).toContainText("later writes are unknown");
+  await expect(page.getByRole("dialog")).toContainText("Later writes are unknown");
   await confirm(page, "Fail over", "shop");
   await expect(state(page)).toHaveText("Completed");
   await expect(row(page, "workloads", "not measured")).toHaveCount(2);

@@ -35,6 +35,7 @@ pub(crate) struct Connection {
 struct Health {
     responded: Option<Instant>,
     failing: bool,
+    newly_open: bool,
     /// Until when the breaker is open, and why.
     open: Option<(Instant, Cause)>,
 }
@@ -51,6 +52,11 @@ impl Connection {
     /// Whether the last request found the server unreachable, or was not authenticated.
     pub fn is_failing(&self) -> bool {
         lock(&self.health).failing
+    }
+
+    /// True once each time that the breaker opens.
+    pub fn take_newly_open(&self) -> bool {
+        std::mem::take(&mut lock(&self.health).newly_open)
     }
 
     /// Awaits a request. While the breaker is open, one request at a time finds out whether the server is back.
@@ -81,6 +87,7 @@ impl Connection {
         } else if began.elapsed() < SLOW_FAILURE {
             health.open = None;
         } else if health.responded <= Some(began) {
+            health.newly_open |= health.open.is_none();
             health.open = cause.map(|cause| (Instant::now() + OPEN_FOR, cause));
         }
         result

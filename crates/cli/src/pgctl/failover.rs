@@ -8,7 +8,7 @@ use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, Failove
 use farshore_api::meta::annotations::FAILBACK;
 use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup, ProtectionZone};
 use farshore_common::{CauseKind, conditions};
-use farshore_site_recovery_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
+use farshore_site_recovery_core::failover::plan::{ENDS, UNDECIDED, WAITS, WHOLE, for_display};
 use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
 use kube::ResourceExt;
 use serde_json::json;
@@ -145,7 +145,8 @@ async fn planned(
         .await
         .map_err(|e| cluster.failed(e))?;
     lines.retain(|line| line != WHOLE);
-    let text = format!("Plan:\n- {}", lines.join("\n- "));
+    let shown = Vec::from_iter(lines.iter().map(|line| for_display(line)));
+    let text = format!("Plan:\n- {}", shown.join("\n- "));
     Ok((lines, text))
 }
 
@@ -174,7 +175,7 @@ impl Plan {
         let (obstacle, why) = obstacle(&lines).unzip();
         session.hub.print(
             &json!({ "plan": lines, "obstacle": obstacle }),
-            &format!("{text}\n{WHOLE}"),
+            &format!("{text}\nNothing was changed."),
         )?;
         why.map_or(Ok(()), |why| Err(Exit::Refused.because(why)))
     }

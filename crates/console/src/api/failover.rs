@@ -6,7 +6,7 @@ use farshore_api::test_failover::NetworkIsolation;
 use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover, names};
 use farshore_runtime::dry_run;
 use farshore_site_recovery_core::failover::plan::{
-    DOWNTIME, ENDS, NO_RISK, RISKS, UNDECIDED, WAITS, WHOLE,
+    DOWNTIME, ENDS, NO_RISK, RISKS, UNDECIDED, WAITS, WHOLE, for_display,
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -124,7 +124,7 @@ fn sorted(lines: Vec<String>) -> Plan {
         plan.destructive |= begins(&RISKS);
         match line.strip_prefix(DOWNTIME) {
             Some(downtime) => plan.downtime = Some(downtime.into()),
-            None if begins(&[ENDS, WAITS]) => plan.blockers.push(line),
+            None if begins(&[ENDS, WAITS]) => plan.blockers.push(for_display(&line)),
             None if begins(&[UNDECIDED]) => plan.cautions.push(line),
             None if begins(&RISKS) || begins(&[NO_RISK]) => plan.data_at_risk.push(line),
             None => plan.steps.push(line),

@@ -465,10 +465,7 @@ async fn each_attempt_is_in_the_audit_log_and_each_operation_has_an_event() {
             break event.clone();
         }
     };
-    assert_eq!(
-        event["message"],
-        "Fail a group over: requested by audited."
-    );
+    assert_eq!(event["message"], "Fail a group over: requested by audited.");
     let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
     for (user, outcome) in [("audited", "done"), ("audited-viewer", "refused")] {
         assert!(

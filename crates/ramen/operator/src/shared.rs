@@ -33,7 +33,7 @@ pub(crate) fn frame(
 /// One watch for each kind, over all namespaces: applications are in hundreds. Secrets are read again when they are used.
 fn watch(read: &Collection) -> Option<Watch> {
     match &*read.kind {
-        "Secret" | "Namespace" => None,
+        "Secret" | "Namespace" | "ApplicationSet" => None,
         "ConfigMap" => Some(Watch::cache(read.clone())),
         // Most of these belong to no protected application.
         "Pod" | "PersistentVolume" | "VolumeAttachment" => Some(Watch::metadata(read.everywhere())),

@@ -58,9 +58,9 @@ impl Caches {
         source
     }
 
-    /// Drops the cache of another cluster if it has no readers and has not been used for `idle`. Returns whether it did.
+    /// Drops a cache if it has no readers and has not been used for `idle`. Returns whether it did.
     pub fn close_unused(&mut self, source: &Source, idle: Duration) -> bool {
-        source.cluster.is_some()
+        !self.reconciled.contains(source)
             && !self.readers.any_of(source)
             && self
                 .all
@@ -106,6 +106,17 @@ impl Caches {
             .cache(source)
             .map(|cache| cache.keys().cloned().collect());
         self.wake(source, None, keys.unwrap_or_default());
+    }
+
+    /// Wakes everything that has read from a cluster.
+    pub fn wake_cluster(&mut self, cluster: &ClusterRef) {
+        let sources = self
+            .all
+            .keys()
+            .filter(|source| source.cluster.as_deref() == Some(cluster));
+        for source in Vec::from_iter(sources.cloned()) {
+            self.wake_all(&source);
+        }
     }
 
     pub fn changed(&mut self, source: &Source, change: Option<Change>) {

@@ -68,6 +68,8 @@ pub struct Controller {
     manager: Option<&'static str>,
     concurrency: usize,
     interval: Duration,
+    /// Errors in a row, by object.
+    failures: Mutex<BTreeMap<Reader, u32>>,
     /// Until when an object is not reconciled again.
     rests: Mutex<BTreeMap<Arc<Reader>, Instant>>,
 }
@@ -108,6 +110,7 @@ impl Controller {
             manager: None,
             concurrency: 16,
             interval: Duration::ZERO,
+            failures: Mutex::default(),
             rests: Mutex::default(),
         }
     }
@@ -198,6 +201,7 @@ impl Controller {
             }
             frame.forget(reader);
             lock(&self.rests).remove(reader);
+            lock(&self.failures).remove(reader);
             return Ok(Requeue::Change);
         };
         let (pace, reconcile) = (self.prepare)(frame, object)?;
@@ -205,17 +209,15 @@ impl Controller {
             pace.interval.max(self.interval).max(pace.per_members()),
             Instant::now(),
         );
-        if interval.is_zero() {
-            return reconcile.await;
-        }
         if let Some(until) = lock(&self.rests)
             .get(reader)
-            .filter(|until| may_rest && **until > began)
+            .filter(|until| may_rest && !interval.is_zero() && **until > began)
         {
             return Ok(Requeue::After(*until - began));
         }
         lock(&self.rests).insert(reader.clone(), began + interval);
         let requeue = reconcile.await?;
+        lock(&self.failures).remove(reader);
         let until = (began + interval).max(Instant::now() + pace.rest_after(began.elapsed()));
         lock(&self.rests).insert(reader.clone(), until);
         Ok(requeue)
@@ -248,7 +250,6 @@ impl Controller {
             watch,
         });
         let (mut queue, mut running) = (Queue::default(), FuturesUnordered::new());
-        let mut failures = BTreeMap::<Reader, u32>::new();
         loop {
             while running.len() < self.concurrency
                 && let Some(reader) = queue.take()
@@ -269,7 +270,7 @@ impl Controller {
                     }
                 }
                 Some((reader, result)) = running.next() => {
-                    let again = pause_after(result, &reader, &mut failures);
+                    let again = pause_after(result, &reader, &mut lock(&self.failures));
                     queue.done(reader, again);
                 }
                 () = sleep_until(timer.unwrap_or_else(Instant::now)), if timer.is_some() => {}
@@ -289,7 +290,7 @@ fn pause_after(
     reader: &Reader,
     failures: &mut BTreeMap<Reader, u32>,
 ) -> Option<Duration> {
-    let in_a_row = failures.remove(reader).unwrap_or(0);
+    let in_a_row = failures.get(reader).copied().unwrap_or(0);
     let error = match result {
         Ok(Requeue::Change) => return None,
         Ok(Requeue::After(pause)) => return Some(pause),

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::Result;
 use super::scope::Scope;
 use super::source::{ClusterRef, Collection};
-use crate::connection::Connection;
+use crate::connection::{Connection, lock};
 use crate::failure;
 use crate::reconcile::ReconcileError;
 
@@ -93,7 +93,17 @@ impl Requests {
                     {
                         Ok(None)
                     }
-                    Err(error) => Err(failure::cause_of(&error)),
+                    Err(error) => {
+                        // Its watches only hang, so its other readers would learn of the loss much later.
+                        if let Some(cluster) = self
+                            .cluster
+                            .as_ref()
+                            .filter(|_| connection.take_newly_open())
+                        {
+                            lock(&self.scope.shared.caches).wake_cluster(cluster);
+                        }
+                        Err(failure::cause_of(&error))
+                    }
                 }
             };
             let result: Result<_, Cause> = sent.await;

@@ -29,10 +29,12 @@ const REMOTE_SECONDS: u32 = 15;
 const GRACE: Duration = Duration::from_secs(8);
 /// Pause after a failure.
 const PAUSE: Duration = Duration::from_secs(5);
-/// Longest pause after a watch that is forbidden: a credential of an earlier release lacks some.
+/// Longest pause after a watch that is forbidden.
 const FORBIDDEN_PAUSE: Duration = Duration::from_secs(600);
-/// The watch of another cluster ends when it has not been used for so long.
-const IDLE: Duration = Duration::from_secs(300);
+/// Longest pause after other refusals, such as of a kind that is not served. Each attempt is a full list.
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// A watch ends when it has not been used for so long, which is longer than any resync interval.
+const IDLE: Duration = Duration::from_secs(1800);
 
 /// Does the work of a process, and runs the watches that its reads ask for meanwhile.
 pub async fn with_watches<Done>(frame: &Frame, work: impl Future<Output = Done>) -> Done {
@@ -60,6 +62,8 @@ struct Watcher<'a> {
     fields: String,
     /// A watch has not ended in time. Lists may work while watches hang, so only a watch can confirm the cache again.
     overdue: bool,
+    /// After the next failure.
+    pause: Duration,
 }
 
 impl<'a> Watcher<'a> {
@@ -69,6 +73,7 @@ impl<'a> Watcher<'a> {
             fields: source.watch.fields.clone(),
             source,
             overdue: false,
+            pause: PAUSE,
         }
     }
 
@@ -98,7 +103,6 @@ impl<'a> Watcher<'a> {
     }
 
     async fn run(mut self) {
-        let mut forbidden = PAUSE;
         while let Err(cause) = self.session().await {
             tracing::debug!(%cause, source = ?self.source, "watch failed");
             self.caches(|caches, source| {
@@ -110,13 +114,14 @@ impl<'a> Watcher<'a> {
                     caches.wake_all(source);
                 }
             });
-            let is_forbidden = cause.kind == CauseKind::Forbidden;
-            sleep(if is_forbidden { forbidden } else { PAUSE }).await;
-            forbidden = if is_forbidden {
-                FORBIDDEN_PAUSE.min(forbidden * 2)
-            } else {
-                PAUSE
+            let longest = match cause.kind {
+                CauseKind::Forbidden => FORBIDDEN_PAUSE,
+                CauseKind::Other => LONGEST_PAUSE,
+                // It costs the server nothing, and a cluster that is back must show soon.
+                _ => PAUSE,
             };
+            sleep(self.pause.min(longest)).await;
+            self.pause = longest.min(self.pause * 2);
             if self.caches(|caches, source| caches.close_unused(source, PAUSE)) {
                 return;
             }
@@ -137,11 +142,12 @@ impl<'a> Watcher<'a> {
                 let began = Instant::now();
                 let watched =
                     timeout_at(self.deadline(), self.watch(&requests, &mut version)).await;
-                self.overdue = watched.is_err();
+                self.overdue |= watched.is_err();
                 watched.map_err(|_| "the watch did not end in time")??;
                 if began.elapsed() < Duration::from_secs(1) {
                     return Err("the watch ended at once".into());
                 }
+                (self.overdue, self.pause) = (false, PAUSE);
                 self.confirm();
             }
             Ok(())

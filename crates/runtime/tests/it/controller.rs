@@ -41,7 +41,11 @@ impl Probe {
             calls: Arc::default(),
         };
         let pace = |map: &ConfigMap| Pace {
-            interval: Duration::from_secs(if map.name_any() == "paced" { 2 } else { 0 }),
+            interval: Duration::from_secs(if map.name_any().starts_with("paced") {
+                2
+            } else {
+                0
+            }),
             members: map.name_any().parse().unwrap_or(0),
         };
         let controller =
@@ -56,7 +60,7 @@ impl Probe {
             .unwrap()
             .push((map.name_any(), self.began.elapsed()));
         match map.name_any().as_str() {
-            "bad" => Err(ReconcileError::new("it is bad")),
+            "bad" | "paced-bad" => Err(ReconcileError::new("it is bad")),
             "bug" => panic!("a bug that this object triggers"),
             "again" => Ok(Requeue::After(Duration::from_secs(100))),
             "reader" => self
@@ -90,7 +94,7 @@ impl Probe {
 #[tokio::test(start_paused = true)]
 async fn errors_and_panics_are_retried_with_growing_pauses_and_hold_up_no_other_object() {
     let server = support::server();
-    let (probe, _) = Probe::start(&server, &["bad", "bug", "good", "again"]).await;
+    let (probe, _) = Probe::start(&server, &["bad", "bug", "paced-bad", "good", "again"]).await;
     sleep(Duration::from_secs(250)).await;
     for failing in ["bad", "bug"] {
         assert_eq!(
@@ -98,6 +102,7 @@ async fn errors_and_panics_are_retried_with_growing_pauses_and_hold_up_no_other_
             [0, 1, 3, 7, 15, 31, 63, 123, 183, 243]
         );
     }
+    assert_eq!(probe.seconds("paced-bad")[..6], [0, 2, 4, 8, 16, 32]);
     assert_eq!(probe.seconds("good"), [0]);
     assert_eq!(probe.seconds("again"), [0, 100, 200]);
 }

@@ -71,6 +71,10 @@ impl Memory {
         }
     }
 
+    pub(crate) fn has(&self, key: &Key) -> bool {
+        self.lock().claims.contains_key(key)
+    }
+
     /// A resource is gone.
     pub(crate) fn forgets(&self, key: &Key) {
         let mut inner = self.lock();

@@ -30,9 +30,9 @@ pub(crate) fn controller(agent: &Agent) -> Controller {
 }
 
 async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, ReconcileError> {
-    // The binding never changes.
+    // The binding never changes, but one that was this node's may have been recreated on another.
     let is_ours = |r: &DRBDResource| r.spec.node_name.as_ref() == Some(&agent.node);
-    if !is_ours(&resource) {
+    if !is_ours(&resource) && !agent.memory.has(&key(&resource)) {
         return Ok(Requeue::Change);
     }
     // Its steps change the kernel, where no resourceVersion guards them.

@@ -54,9 +54,14 @@ struct Connected {
     client: Option<ClusterClient>,
 }
 
+pub fn reference(zone: &ProtectionZone, cluster: &ZoneCluster) -> ClusterRef {
+    let at = &cluster.kubeconfig_secret_ref;
+    ClusterRef::stored(&cluster.name, &zone.metadata, &at.name, &at.key)
+}
+
 async fn connect(zones: &Zones, zone: &ProtectionZone, spec: &ZoneCluster) -> Result<Connected> {
     let at = &spec.kubeconfig_secret_ref;
-    let cluster = ClusterRef::stored(&spec.name, &zone.metadata, &at.name, &at.key);
+    let cluster = reference(zone, spec);
     let known = zone
         .status
         .iter()
@@ -192,8 +197,14 @@ async fn ask(
                 .any(|c| c["type"] == "Ready" && c["status"] == "True"),
         )
     };
-    let nodes = client
-        .cached()
+    // A credential of release 0.1.0 may not watch them.
+    let may_watch = allowed(client, &Permission::new("", "nodes", "watch"), None).await;
+    let nodes = if may_watch.unwrap_or(false) {
+        client.cached()
+    } else {
+        client.unwatched()
+    };
+    let nodes = nodes
         .json(NODE, "")
         .wake_on(&["/metadata/uid"])
         .filter_map("", is_ready)

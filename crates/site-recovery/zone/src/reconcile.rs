@@ -119,7 +119,7 @@ impl Zones {
         let requests = self
             .cached()
             .own(&namespace)
-            .wake_on(&["/status/phase", "/status/volumes/0/port"]);
+            .wake_on(&["/status/phase", "/status/volumes"]);
         let counts = requests.filter_map("", count).await?;
         observed.protected_vms = counts.iter().map(|(vms, _)| vms).sum();
         observed.ports = counts.iter().map(|(_, ports)| ports).sum();

@@ -66,7 +66,10 @@ impl Zones {
                 Step::Release(cluster) => claim::give_back(client(cluster)?, &owner).await?,
                 Step::DropFinalizer => {
                     self.remove_finalizer(&mut zone, finalizers::ZONE_CLEANUP)
-                        .await?
+                        .await?;
+                    for cluster in &zone.spec.clusters {
+                        self.disconnect(probe::reference(&zone, cluster));
+                    }
                 }
             }
         }

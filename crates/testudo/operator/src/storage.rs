@@ -41,6 +41,7 @@ pub(crate) async fn reconcile(cx: &Context, mut repository: StorageRepository) -
 async fn observe(cx: &Context, repository: &StorageRepository) -> Result<Observed, Cause> {
     let store = cx.store(repository).await?;
     if !store.bucket.exists().await? {
+        cx.confirm().await;
         if !may_create(repository) {
             return Err("it no longer exists, and its backups are lost. Recreate it".into());
         }
@@ -57,6 +58,8 @@ async fn observe(cx: &Context, repository: &StorageRepository) -> Result<Observe
     {
         return Ok(Observed::Readable);
     }
+    // A run that is repeated would find the count made, and drop it.
+    cx.confirm().await;
     cx.stores().counted.insert(name, Instant::now());
     let usage = timeout(COUNT_LIMIT, store.usage())
         .await

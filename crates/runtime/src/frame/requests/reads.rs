@@ -81,6 +81,14 @@ impl Requests {
 
     pub(super) fn learn(&self, object: Value) -> Value {
         let object = self.normalized(object);
+        // A replaced kubeconfig may have led to another server, with versions of its own.
+        if self
+            .connection
+            .as_ref()
+            .is_ok_and(|c| c.replaced.is_cancelled())
+        {
+            return object;
+        }
         lock(&self.scope.shared.caches).learn(self.cluster.as_deref(), &self.collection, &object);
         object
     }

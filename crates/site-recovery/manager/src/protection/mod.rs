@@ -13,6 +13,7 @@ use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
 use farshore_site_recovery_core::protection::{self, Observed, Step, roles};
+use serde_json::Value;
 
 use crate::hub::Hub;
 
@@ -96,6 +97,10 @@ fn may_be_stale(seen: &Observed, status: &ProtectionRequestStatus, steps: &[Step
     let same_disks = |old: &ProtectionRequestStatus| {
         (old.bypassed, &old.joining) == (status.bypassed, &status.joining)
     };
+    let only = |part: &Value, fields: &[&str]| {
+        part.as_object()
+            .is_some_and(|part| part.keys().all(|key| fields.contains(&key.as_str())))
+    };
     let forced = roles::declared(
         request,
         roles::epoch_with(request, &request.spec.source_cluster),
@@ -108,7 +113,11 @@ fn may_be_stale(seen: &Observed, status: &ProtectionRequestStatus, steps: &[Step
         && seen.sides.values().all(|side| !side.resource.is_absent())
         && steps.iter().all(|step| match step {
             Step::ReportDrbdVolume { .. } => true,
-            Step::PatchResource { .. } => protection::is_moving(request) && !forced,
+            Step::PatchResource { patch, .. } => {
+                !forced
+                    && only(&patch["spec"], &["role", "roleEpoch"])
+                    && only(&patch["metadata"], &["resourceVersion"])
+            }
             _ => false,
         })
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::support::{World, condition, phase, status};
 
 #[tokio::test(start_paused = true)]
-async fn a_ready_zone_sends_no_write_in_ten_minutes_but_for_its_lease() {
+async fn a_ready_zone_sends_no_list_and_no_write_in_ten_minutes_but_for_its_lease() {
     let world = World::running().await;
     world.zone("dr-metro1", "metro1", &["east", "west"]).await;
     world.ready().await;
@@ -23,14 +23,9 @@ async fn a_ready_zone_sends_no_write_in_ten_minutes_but_for_its_lease() {
     world.pass(Duration::from_secs(600)).await;
     for (name, log, mark) in marks {
         let entries = log.since(mark);
-        assert!(
-            entries
-                .iter()
-                .filter(|e| e.resource == "customresourcedefinitions" && e.verb == "list")
-                .count()
-                >= 9,
-            "{name} is looked at"
-        );
+        let count = |verb: &str| entries.iter().filter(|e| e.verb == verb).count();
+        assert!(count("get") >= 9, "{name} is checked");
+        assert_eq!(count("list"), 0, "{name}");
         let writes: Vec<String> = entries
             .iter()
             .filter(|e| {

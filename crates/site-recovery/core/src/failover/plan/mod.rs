@@ -19,24 +19,22 @@ use crate::message;
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
 const ROUNDS: usize = 100;
 
-/// The last line of a plan that is told whole: who reads it as warnings of an API server may get less.
-pub const WHOLE: &str = "End of plan. Nothing was changed.";
+// pgctl and the console of every release classify a plan's lines by these labels, so they must not change.
+
+/// The last line of a complete plan: an API server may truncate the warnings that carry it.
+pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
 /// How a plan begins that holds only if a silent source turns out to be lost.
-pub const UNDECIDED: &str = "Site loss not confirmed: ";
+pub const UNDECIDED: &str = "Whether cluster";
 /// How the line begins that says that the failover would end badly.
-pub const ENDS: &str = "The failover would end as ";
+pub const ENDS: &str = "It ends ";
 /// How the line begins that says that it would wait.
-pub const WAITS: &str = "The failover would wait in ";
+pub const WAITS: &str = "It waits in ";
 /// How the line about the downtime begins.
 pub const DOWNTIME: &str = "Expected downtime: ";
 /// How the line begins that says that no data would be lost.
 pub const NO_RISK: &str = "Data at risk: none";
 /// How the lines begin that tell of data that would be lost, or may.
-pub const RISKS: [&str; 3] = [
-    "Data at risk: at least ",
-    "Data at risk: disks without a replica",
-    "Data at risk: unknown",
-];
+pub const RISKS: [&str; 2] = ["Not on cluster ", "Cluster "];
 /// Characters that are told whole. An API server cuts every warning when they have more than 4096 together, and others
 /// warn too.
 const ROOM: usize = 3800;
@@ -142,7 +140,7 @@ impl Plan {
         let mut lines = Vec::new();
         if self.if_lost.is_some() {
             lines.push(format!(
-                "{UNDECIDED}{} is unreachable, but DRBD on {} is still connected to it. That is normal for a few seconds after a loss. If the connection lasts {} s more, the failover ends as {} and changes nothing. Otherwise this plan applies.",
+                "{UNDECIDED} {} is lost is not confirmed. It is unreachable, but DRBD on {} is still connected to it. That is normal for a few seconds after a loss. If the connection lasts {} s more, the failover ends as {} and changes nothing. Otherwise this plan applies.",
                 seen.source.cluster,
                 seen.target.cluster,
                 unplanned::STOP_LIMIT.as_secs(),
@@ -176,10 +174,10 @@ impl Plan {
                 None => format!("{DOWNTIME}unknown, because the group has not failed over yet; at most the failover timeout."),
             });
         }
-        let [at_least, unreplicated, unknown] = RISKS;
+        let [not_on, cluster] = RISKS;
         if !self.missing.is_empty() {
             lines.push(format!(
-                "{at_least}{}, not yet replicated to {target}.",
+                "{not_on}{target} yet, and therefore at risk: at least {}.",
                 unplanned::missing_bytes(&self.missing)
             ));
         }
@@ -192,13 +190,13 @@ impl Plan {
         }
         if !self.unreplicated.is_empty() {
             lines.push(format!(
-                "{unreplicated} on {target}. {}.",
+                "{cluster}{target} has no replica of some disks, so their data is at risk. {}.",
                 words::list(&self.unreplicated)
             ));
         }
         if !self.unknown.is_empty() {
             lines.push(format!(
-                "{unknown} for VM {}. Cluster {target} has every write up to its disconnect from {source}; later writes are unknown. Run: kubectl --context {target} get drbdresource -A",
+                "{cluster}{target} has every write of VM {} up to its disconnect from {source}. Later writes are unknown and at risk. Run: kubectl --context {target} get drbdresource -A",
                 words::list_by(&self.unknown, VmRef::to_string),
             ));
         }
@@ -215,6 +213,15 @@ impl Plan {
         let steps = self.steps.chunk_by(is_alike);
         lines.extend(steps.filter_map(|alike| sentence(alike, seen)));
         lines
+    }
+}
+
+/// A line of a plan as a user shall read it: with a subject, and as what would happen.
+pub fn for_display(line: &str) -> String {
+    match (line.strip_prefix(ENDS), line.strip_prefix(WAITS)) {
+        (Some(rest), _) => format!("The failover would end as {rest}"),
+        (_, Some(rest)) => format!("The failover would wait in {rest}"),
+        _ => line.into(),
     }
 }
 

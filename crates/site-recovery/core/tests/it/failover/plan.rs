@@ -4,7 +4,7 @@ use farshore_common::Seen;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_group::CurrentState;
-use farshore_site_recovery_core::failover::plan::{Plan, WHOLE, plan};
+use farshore_site_recovery_core::failover::plan::{Plan, WHOLE, for_display, plan};
 use farshore_site_recovery_core::failover::{LockPurpose, Side, Step};
 use serde_json::json;
 
@@ -173,7 +173,11 @@ fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_wh
         unknown: vms.collect(),
     };
     let lines = long.lines(&world.seen);
-    assert_eq!(lines[0], "The failover would end as Failed. a hook failed");
+    assert_eq!(lines[0], "It ends Failed. a hook failed");
+    assert_eq!(
+        for_display(&lines[0]),
+        "The failover would end as Failed. a hook failed"
+    );
     assert_eq!(lines.last().unwrap(), WHOLE);
     assert!(lines.concat().len() < 1000, "{lines:#?}");
     long.obstacle = Some("x".repeat(4096));

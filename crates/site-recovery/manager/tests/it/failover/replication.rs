@@ -85,17 +85,13 @@ async fn a_healthy_group_is_polled_every_15_seconds_and_written_once() {
         writes,
         ["hub patch replicationgroupstatuses/shop-replication by replication-monitor"]
     );
-    let lists = world.workload["west"]
-        .request_log()
-        .entries()
-        .iter()
-        .filter(|e| {
-            e.verb == "list" && e.resource == "drbdresources" && e.user.ends_with("tsr-manager")
-        })
-        .count();
-    assert!(
-        (20..=24).contains(&lists),
-        "{lists} lists in 300 s, the watch's among them"
+    let requests = world.workload["west"].request_log().entries();
+    let of_manager = || requests.iter().filter(|e| e.user.ends_with("tsr-manager"));
+    assert!((20..=21).contains(&of_manager().filter(|e| e.verb == "get").count()));
+    assert_eq!(
+        of_manager().filter(|e| e.verb == "list").count(),
+        2,
+        "the first poll's and the watch's"
     );
 }
 

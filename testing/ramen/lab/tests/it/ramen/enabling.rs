@@ -1,4 +1,4 @@
-//! What the source says of enabling and disabling a global group. `S1` and so on are the rows of docs/ramen/coverage.md.
+//! What the source says of enabling and disabling a global group. `S1` and so on are the rows of coverage.md.
 
 use anyhow::Result;
 use farshore_lab::objects::{has_finalizer, is_deleting, items, label, name_of, namespace_of};

@@ -1,4 +1,4 @@
-//! What the source says of moving a global group. `S1` and so on are the rows of docs/ramen/coverage.md.
+//! What the source says of moving a global group. `S1` and so on are the rows of coverage.md.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The VRGs of one group on one cluster. `S1` and so on are the rows of docs/ramen/coverage.md.
+//! The VRGs of one group on one cluster. `S1` and so on are the rows of coverage.md.
 
 use anyhow::Result;
 use farshore_ramen_lab::{App, GLOBAL_VGR, GROUP, NAMESPACE, SITES, Transport, VGR};

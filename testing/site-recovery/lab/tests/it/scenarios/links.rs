@@ -114,7 +114,7 @@ async fn the_loss_of_one_site_does_not_stop_the_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_settled_zone_writes_nothing() {
+async fn a_settled_zone_sends_no_write_and_no_list() {
     let (lab, vms) = lab_with_group().await;
     // With that, all is said.
     let zones: Api<ProtectionZone> = Api::all(lab.cluster("hub").admin.clone());
@@ -128,8 +128,19 @@ async fn a_settled_zone_writes_nothing() {
     .unwrap();
     pass(180).await;
     let marks = farshore_lab::bench::Marks::now(&lab);
+    let servers = ["hub", "east", "west"].map(|cluster| &lab.cluster(cluster).server);
+    let positions = servers.map(|server| server.mark());
     pass(600).await;
     assert_eq!(marks.writes(&lab), Default::default());
+    for (server, position) in servers.into_iter().zip(positions) {
+        let mut lists = server.requests_since(position);
+        lists.retain(|r| {
+            r.verb == "list"
+                && r.user.starts_with("system:serviceaccount:")
+                && !r.user.contains(":kube-system:")
+        });
+        assert_eq!(lists, []);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,5 @@
 //! What (S3) says, a test for each claim, in its order. Those that need a world of their own stand elsewhere;
-//! docs/testudo/coverage.md names them.
+//! coverage.md names them.
 
 use farshore_lab::objects::{items, name_of, namespace_of, text};
 use farshore_lab::simulators::apps::Contents;
