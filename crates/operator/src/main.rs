@@ -64,7 +64,7 @@ async fn serve(image: &str, args: Vec<String>) -> Result<(), ProcessError> {
     let env: std::collections::BTreeMap<String, String> = std::env::vars().collect();
     let unable = |e| {
         ProcessError::new(format!(
-            "{image} does not start: no signal can be heard: {e}"
+            "{image} cannot start: cannot listen for signals: {e}"
         ))
     };
     let mut terminate = signal(SignalKind::terminate()).map_err(unable)?;

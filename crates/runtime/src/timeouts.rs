@@ -112,7 +112,7 @@ where
     let heard = stream::unfold((frames, target), |(mut frames, target)| async move {
         let Ok(frame) = tokio::time::timeout(SILENCE_LIMIT, frames.next()).await else {
             let seconds = SILENCE_LIMIT.as_secs();
-            tracing::info!("the watch {target} said nothing for {seconds} s and is opened anew");
+            tracing::info!("the watch {target} received nothing for {seconds} s; restarting it");
             return None;
         };
         frame.map(|frame| (frame.map_err(Into::into), (frames, target)))

@@ -114,7 +114,7 @@ pub enum KernelError {
     },
     /// A command did not end within its deadline. What it was to do may happen all the same.
     #[error(
-        "`{command}` did not end in time. Look at the node's kernel log and its storage; a command that is stuck in the kernel may need a restart of the node"
+        "`{command}` timed out. Check the node's kernel log and its storage; a command that is stuck in the kernel may need a restart of the node"
     )]
     TimedOut {
         /// The command line.

@@ -57,7 +57,7 @@ pub(super) async fn listen(drbd: Arc<Drbd>) {
     loop {
         let error = follow(&drbd).await.err();
         if let Some(error) = error.as_ref().filter(|e| Some(*e) != told.as_ref()) {
-            tracing::warn!(%error, "DRBD's events are not heard; it is tried again every {} s", PAUSE.as_secs());
+            tracing::warn!(%error, "cannot read DRBD's event stream; retrying every {} s", PAUSE.as_secs());
         }
         told = error;
         tokio::time::sleep(PAUSE).await;

@@ -50,7 +50,7 @@ impl Module {
         if self.version().is_none() {
             *prepared = None;
             if !self.loads {
-                return Err(KernelError::Other("the kernel module drbd is not loaded, and agent.loadModule leaves that to others. Look at what loads it on this node".into()));
+                return Err(KernelError::Other("the kernel module drbd is not loaded, and agent.loadModule is false. Load it on this node, or set agent.loadModule".into()));
             }
             load(runner, "drbd").await?;
         }

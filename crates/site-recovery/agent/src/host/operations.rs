@@ -81,7 +81,7 @@ impl Drbd {
             };
             if let Some(taken) = taken {
                 return refuse(format!(
-                    "{taken} is taken by another DRBD resource of this node. Look there with: drbdsetup status {name}"
+                    "{taken} is taken by another DRBD resource of this node. Run on that node: drbdsetup status {name}"
                 ));
             }
         }
@@ -185,7 +185,7 @@ impl Drbd {
 
     pub(super) fn record(&self, name: &str) -> Result<Record, KernelError> {
         self.store.record(name).ok_or_else(|| {
-            KernelError::Other(format!("the agent has lost its files of {name}. Delete its pod while replication is not paused: the next one writes them anew"))
+            KernelError::Other(format!("the agent has lost its files of {name}. Delete its pod while replication is not paused: the next pod recreates them"))
         })
     }
 

@@ -60,7 +60,7 @@ impl Store {
             match serde_json::from_slice(&fs::read(&path).map_err(unable(&path))?) {
                 Ok(record) => drop(records.insert(name.to_owned(), record)),
                 Err(error) => {
-                    tracing::warn!(resource = name, %error, "its record cannot be read; it is written anew")
+                    tracing::warn!(resource = name, %error, "cannot read the resource's record; recreating it")
                 }
             }
         }
@@ -213,7 +213,7 @@ async fn lock(path: &Path) -> Result<File, KernelError> {
 fn unable(path: &Path) -> impl Fn(io::Error) -> KernelError {
     move |e| {
         KernelError::Other(format!(
-            "{}: {e}. The agent needs room and the right to write there",
+            "{}: {e}. The agent needs free space and write permission there",
             path.display()
         ))
     }

@@ -159,7 +159,7 @@ async fn the_module_and_its_transport_are_loaded_before_anything_is_asked() {
         ..node.options()
     })
     .await;
-    assert_says(patient.unwrap().status().await, "leaves that to others");
+    assert_says(patient.unwrap().status().await, "agent.loadModule is false");
     assert_eq!(node.calls(), [""; 0]);
     let host = node.host().await;
     assert_says(host.status().await, "Module drbd not found. Install DRBD 9");

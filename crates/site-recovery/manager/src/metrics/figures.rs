@@ -115,7 +115,7 @@ fn failovers(figures: &mut Figures, seen: &Seen, now: Timestamp) {
     });
     figures.gauge(
         "siterecovery_failover_budget_left_seconds",
-        "Seconds that a running failover has left of its budget; below zero when it is over",
+        "Seconds until a running failover times out; negative after its deadline",
         running,
     );
     let active = |group: &str| {
@@ -130,7 +130,7 @@ fn failovers(figures: &mut Figures, seen: &Seen, now: Timestamp) {
     };
     figures.gauge(
         "siterecovery_test_failover_active",
-        "Test failovers of the group whose copies may exist",
+        "Test failovers of the group whose test VMs may exist",
         groups().map(|group| (of_group(&group), active(&group) as i64)),
     );
 }
