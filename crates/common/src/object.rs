@@ -1,6 +1,8 @@
 //! Reading Kubernetes objects that are JSON.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use kube::core::{Selector, SelectorExt};
+use serde::Deserialize;
 use serde_json::Value;
 
 /// A string; empty for anything else.
@@ -77,25 +79,8 @@ pub fn volumes_of<'a>(pod: &'a Value, claim: &'a str) -> impl Iterator<Item = &'
         .map(|volume| text(&volume["name"]))
 }
 
-/// Whether a selector selects it.
+/// Whether a selector selects it. An invalid one selects nothing.
 pub fn matches(selector: &LabelSelector, object: &Value) -> bool {
-    let value = |key: &str| object["metadata"]["labels"][key].as_str();
-    selector
-        .match_labels
-        .iter()
-        .flatten()
-        .all(|(key, wanted)| value(key) == Some(wanted))
-        && selector.match_expressions.iter().flatten().all(|rule| {
-            let listed = rule
-                .values
-                .iter()
-                .flatten()
-                .any(|v| value(&rule.key) == Some(v));
-            match rule.operator.as_str() {
-                "In" => listed,
-                "NotIn" => !listed,
-                "Exists" => value(&rule.key).is_some(),
-                _ => value(&rule.key).is_none(),
-            }
-        })
+    let labels = Deserialize::deserialize(&object["metadata"]["labels"]).unwrap_or_default();
+    Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(&labels))
 }

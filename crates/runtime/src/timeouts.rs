@@ -130,11 +130,7 @@ fn too_large(error: BoxError, target: &str) -> BoxError {
 }
 
 fn late(target: &str) -> BoxError {
-    format!(
-        "the API server did not answer {target} within {} s",
-        ANSWER_LIMIT.as_secs()
-    )
-    .into()
+    format!("{target} timed out after {} s", ANSWER_LIMIT.as_secs()).into()
 }
 
 #[cfg(test)]

@@ -49,10 +49,9 @@ pub fn unreachable(seen: &Observed) -> Option<Cause> {
     }
     let source = &seen.source;
     if let Some(why) = source.mirror.unknown().or(source.resources.unknown()) {
-        return Some(Cause::new(
-            why.kind,
-            words::unavailable(&source.cluster, why),
-        ));
+        let mut cause = Cause::new(why.kind, words::unavailable(&source.cluster, why));
+        cause.object.clone_from(&why.object);
+        return Some(cause);
     }
     let mut lost = BTreeSet::new();
     for vm in seen.members.iter().map(|m| m.vm()) {

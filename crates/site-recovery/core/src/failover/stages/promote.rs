@@ -268,8 +268,9 @@ fn without_peer(stage: &Stage, stranded: &[&Member]) -> Next {
 
 /// It ends where it stands, and no further request takes it up.
 fn fail_finally(problem: Problem) -> Next {
-    let message = problem
-        .advise("A new FailoverRequest cannot repair this. The other members are not affected");
+    let message = problem.advise(
+        "A new FailoverRequest cannot repair this. The other members continue to the target",
+    );
     Next::Fail {
         cause: Failure::new(reason::RESOURCE_MISSING, message),
         rolled_back: Some(false),

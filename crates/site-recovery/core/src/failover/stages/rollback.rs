@@ -85,8 +85,13 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
                 seen.target.cluster
             ));
         }
+        // A message ends in one command, and that must be the rollback's.
+        let original = why.split(" Run: ").next().unwrap_or_default();
         return Next::Fail {
-            cause: Failure::new(cause, problem),
+            cause: Failure::new(
+                cause,
+                problem.advise(format!("The failover had failed with: {original}")),
+            ),
             rolled_back: Some(false),
             resumable: None,
         };

@@ -84,7 +84,7 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &Cause) -> Next
         why,
     );
     let warning = format!(
-        "They may still be running. When {source} is back, they are stopped and their disks are demoted first"
+        "They may still be running. If the failover continues without {source}, they are stopped and their disks are demoted when it is back"
     );
     journal.fact(
         reason::SOURCE_STOPPED,
