@@ -186,7 +186,10 @@ mod tests {
         let (after, said) = get(20, 10, "/api/v1/pods").await;
         let said = said.unwrap_err();
         assert_eq!(after, 30);
-        assert!(said.contains("GET /api/v1/pods within 30 s"), "{said}");
+        assert!(
+            said.contains("GET /api/v1/pods timed out after 30 s"),
+            "{said}"
+        );
     }
 
     #[tokio::test]

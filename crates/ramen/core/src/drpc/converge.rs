@@ -138,7 +138,10 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
             (None, Some(Action::Failover)) => Progression::FailingOverToCluster,
             _ => Progression::WaitingForResourceRestore,
         };
-        let wait = Problem::new(format!("Promoting the volumes on {name}"), home.unready());
+        let mut wait = Problem::new(format!("Promoting the volumes on {name}"), home.unready());
+        if !o.placement.active().contains(name) {
+            wait = wait.advise("The application starts when they are primary");
+        }
         return routine(home.is_healthy(), at(phase, progression, wait));
     };
     let known = pass

@@ -159,7 +159,14 @@ pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Optio
             volume.pvc,
             scheduler.unwrap_or_default()
         );
-        return about(reason::TARGET_PVC_NOT_READY, what);
+        // The provisioner's error is in the PVC's events.
+        let pod = ObjectRef::new("Pod", &volume.namespace, name(pod)).on(cluster);
+        let pvc =
+            ObjectRef::new("PersistentVolumeClaim", &volume.namespace, &volume.pvc).on(cluster);
+        return Some(Fault::new(
+            reason::TARGET_PVC_NOT_READY,
+            Cause::of(pod, what).about(pvc),
+        ));
     }
     if let Some(why) = scheduler {
         return about(

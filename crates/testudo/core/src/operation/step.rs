@@ -52,9 +52,10 @@ pub(super) fn fail<T>(reason: &'static str, why: impl Into<String>) -> Outcome<T
 /// What was read from a cluster; a wait while it is unreachable.
 pub(super) fn readable<'a, T>(cluster: &str, seen: &'a Seen<T>) -> Outcome<&'a T> {
     seen.present().ok_or_else(|| {
-        let why = seen.unknown().cloned().unwrap_or("not found".into());
+        let absent = || format!("cluster {cluster} cannot be read (not found)").into();
         Halt::Blocked(
-            unavailable(cluster, &why),
+            seen.unknown()
+                .map_or_else(absent, |why| unavailable(cluster, why)),
             cluster_ref(cluster).describe_command(),
         )
     })

@@ -170,6 +170,7 @@ impl RamenRun {
             delete(site, name).await
         } else if let Some((before, _)) = said.split_once(NOT_DELETED)
             && let Some((_, name)) = before.rsplit_once('/')
+            && let Some(name) = name.split([' ', ',']).next()
             && let Some(site) = SITES
                 .iter()
                 .find(|site| before.contains(&format!("(cluster {site}) reports")))
