@@ -117,7 +117,7 @@ async fn gather_only_reads_and_covers_the_hub_and_the_clusters_of_all_zones() {
         "workload/metro/east: timed out",
         "[Node west-1](workload/metro/west/nodes.yaml) is not ready",
         "[ProtectionRequest db01](manager/zones/dr-metro/crs/protectionrequests/db01.yaml) is Degraded",
-        "logs/agent/west-1/agent.current.log: node west-1 does not answer",
+        "logs/agent/west-1/agent.current.log: node west-1 is unreachable",
     ] {
         assert!(summary.contains(told), "{told}\n{summary}");
     }
