@@ -151,7 +151,7 @@ impl Ledger {
         let account = inner.accounts.get(&(vm.to_string(), disk.to_string()));
         let acknowledged = account.map_or(0, |a| a.acknowledged);
         let found = |block| read(block).and_then(|data| parse(&data, vm, disk));
-        let (present, gone, highest) = check(acknowledged, notify(blocks), found);
+        let (present, gone, highest) = check(acknowledged, ring_size(blocks), found);
         let mut missing = account.map_or_else(Vec::new, |a| a.lost.clone());
         missing.extend(gone);
         missing.truncate(10);
@@ -172,7 +172,7 @@ impl Ledger {
         read: impl Fn(u64) -> Option<Bytes>,
         blocks: u64,
     ) -> bool {
-        let found = read(number % notify(blocks)).and_then(|data| parse(&data, vm, disk));
+        let found = read(number % ring_size(blocks)).and_then(|data| parse(&data, vm, disk));
         found.is_some_and(|there| there >= number)
     }
 
@@ -233,7 +233,7 @@ impl Ledger {
     }
 }
 
-fn notify(blocks: u64) -> u64 {
+fn ring_size(blocks: u64) -> u64 {
     blocks.clamp(1, RING_BLOCKS)
 }
 
@@ -295,13 +295,13 @@ async fn work(vm: &str, disks: &[(String, Disk)], every: Duration, ledger: &Ledg
     let mut next = Vec::new();
     for (name, disk) in disks {
         let numbers = scan(vm, name, disk, every).await;
-        ledger.booted(vm, name, &numbers, notify(disk.blocks()));
+        ledger.booted(vm, name, &numbers, ring_size(disk.blocks()));
         next.push(numbers.values().max().copied().unwrap_or(0) + 1);
     }
     let mut turn = 0;
     loop {
         if let (Some((name, disk)), Some(number)) = (disks.get(turn), next.get_mut(turn)) {
-            let block = *number % notify(disk.blocks());
+            let block = *number % ring_size(disk.blocks());
             if disk.write(block, print(*number, vm, name)).await.is_ok() {
                 ledger.acknowledge(vm, name, *number);
                 *number += 1;
@@ -315,7 +315,7 @@ async fn work(vm: &str, disks: &[(String, Disk)], every: Duration, ledger: &Ledg
 /// The numbers on a disk, by block.
 async fn scan(vm: &str, name: &str, disk: &Disk, every: Duration) -> BTreeMap<u64, u64> {
     let mut numbers = BTreeMap::new();
-    for block in 0..notify(disk.blocks()) {
+    for block in 0..ring_size(disk.blocks()) {
         let data = loop {
             match disk.read(block).await {
                 Ok(data) => break data,
