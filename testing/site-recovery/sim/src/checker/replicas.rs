@@ -72,7 +72,7 @@ impl Inner {
         }
         let said = self.model.all("hub", "ReplicationGroupStatus");
         let said = said.filter_map(|s| s["status"]["vms"].as_array()).flatten();
-        let whole = said.filter(|vm| vm["currentRpoSeconds"] == 0);
+        let whole = said.filter(|vm| vm["currentRPOSeconds"] == 0);
         let late = whole.into_iter().find_map(|said| {
             let vm = format!("{}/{}", text(said, "/vmNamespace"), text(said, "/vmName"));
             let (group, machine) = self.vms.get(&vm)?;

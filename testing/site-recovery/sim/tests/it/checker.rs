@@ -8,6 +8,7 @@ use farshore_lab::storage::Storage;
 use farshore_runtime::Clock;
 use farshore_simulation::trace::Trace;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, taints};
+use farshore_site_recovery_api::replication_group_status::VmReplication;
 use farshore_site_recovery_lab::guest::Disk;
 use farshore_site_recovery_lab::guests::Guests;
 use farshore_site_recovery_sim::checker::Checker;
@@ -609,8 +610,11 @@ async fn a_copy_that_is_called_current_and_falls_behind_is_told() {
         for block in source.written(0, if copies { u64::MAX } else { 5 }) {
             copy.write(block, source.read(block).unwrap());
         }
-        let vms = json!([{ "vmNamespace": "shop", "vmName": "shop0", "currentRpoSeconds": rpo }]);
-        let status = json!({ "vms": vms });
+        // Through the type, so that the checker must read the field by the name that the manager writes.
+        let vm = json!({ "vmNamespace": "shop", "vmName": "shop0" });
+        let mut vm: VmReplication = serde_json::from_value(vm).unwrap();
+        vm.current_rpo_seconds = Some(rpo);
+        let status = json!({ "vms": [vm] });
         let said = object(
             "ReplicationGroupStatus",
             "shop-replication",
