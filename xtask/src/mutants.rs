@@ -1,5 +1,6 @@
 //! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
-//! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation.
+//! A patch whose name begins with `testudo-` or `ramen-` runs in that engine's simulation. One with a schedule beside
+//! it (`NAME.json`) is tried on that instead of seeds.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -76,13 +77,18 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
             Some((story @ ("testudo" | "ramen"), _)) => story,
             _ => "site-recovery",
         };
-        let output = Command::new(target.join(PROFILE).join("farshore-sim"))
-            .args(["--story", story])
-            .args(["--seeds", SEEDS, "--once", "--first", "--no-shrink"])
-            .output()
-            .context("running farshore-sim")?;
+        let mut simulation = Command::new(target.join(PROFILE).join("farshore-sim"));
+        simulation.args(["--story", story, "--once", "--no-shrink"]);
+        let schedule = patch.with_extension("json");
+        if schedule.exists() {
+            simulation.arg("--schedule").arg(schedule);
+        } else {
+            simulation.args(["--seeds", SEEDS, "--first"]);
+        }
+        let output = simulation.output().context("running farshore-sim")?;
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        match said.lines().find(|l| l.starts_with("seed ")) {
+        let is_violation = |line: &&str| line.starts_with("seed ") && !line.contains(" s, log ");
+        match said.lines().find(is_violation) {
             Some(line) if !output.status.success() => println!("{name}: detected by {line}"),
             _ => survivors.push(name),
         }
