@@ -34,7 +34,7 @@ async fn the_default_counts_its_requests_and_a_second_default_is_refused() {
         .await;
     world.until("the second is told", || async {
         told(&world, "second").await
-            == (Some(0), "False namespace dr-metro1 already has a default DRBDReplicationPolicy metro1-default".into())
+            == (Some(0), "False Namespace dr-metro1 already has a default DRBDReplicationPolicy metro1-default.".into())
     })
     .await;
     world
