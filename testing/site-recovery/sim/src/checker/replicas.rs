@@ -71,7 +71,13 @@ impl Inner {
             return;
         }
         let said = self.model.all("hub", "ReplicationGroupStatus");
-        let said = said.filter_map(|s| s["status"]["vms"].as_array()).flatten();
+        // With `Reachable` False, the status itself says that its values may be stale.
+        let is_partial = |status: &Value| {
+            let mut conditions = status["conditions"].as_array().into_iter().flatten();
+            conditions.any(|c| c["type"] == "Reachable" && c["status"] == "False")
+        };
+        let said = said.map(|s| &s["status"]).filter(|s| !is_partial(s));
+        let said = said.filter_map(|s| s["vms"].as_array()).flatten();
         let whole = said.filter(|vm| vm["currentRPOSeconds"] == 0);
         let late = whole.into_iter().find_map(|said| {
             let vm = format!("{}/{}", text(said, "/vmNamespace"), text(said, "/vmName"));
