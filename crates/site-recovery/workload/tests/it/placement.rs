@@ -141,7 +141,7 @@ async fn a_volume_that_is_too_small_is_told_and_nothing_is_attached() {
         ("False", "VolumeTooSmall")
     );
     assert!(
-        backing.message.contains("has 5 GiB, 10 GiB are needed"),
+        backing.message.contains("has 5 GiB and needs 10 GiB"),
         "{}",
         backing.message
     );

@@ -179,7 +179,7 @@ async fn c8_every_stack_has_a_certificate_for_all_names_of_its_service() {
     // Three stacks, three authorities.
     assert_ne!(data(&world, EAST).await, data(&world, WEST).await);
     let told = world.event("dr-metro1", "WebhookCertificateIssued").await;
-    assert!(told.ends_with(": there was none"), "{told}");
+    assert!(told.ends_with(": there was none."), "{told}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -159,7 +159,7 @@ impl Hub<'_> {
                 self,
                 Truth::True,
                 "Ready",
-                format!("The group can fail over."),
+                "The group can fail over.".to_owned(),
             ),
         }
     }

@@ -331,7 +331,7 @@ impl<'a> Writer<'a> {
         NewCondition::new(
             Truth::True,
             "Held",
-            format!("This zone has claimed both clusters."),
+            "This zone has claimed both clusters.".to_owned(),
         )
     }
 

@@ -257,7 +257,7 @@ async fn swapped_kubeconfigs_are_refused_and_nothing_moves() {
             .find(|c| c.type_ == "ClustersValidated")
             .unwrap();
         assert!(
-            told.message.contains("opens another cluster"),
+            told.message.contains("leads to another cluster"),
             "{}",
             told.message
         );
