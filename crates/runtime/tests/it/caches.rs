@@ -148,7 +148,11 @@ async fn a_cache_whose_watch_hangs_is_not_used_until_a_watch_works_again() {
     }
     setting.hang.store(false, Ordering::Relaxed);
     // The watch that hangs, the longest pause, and one watch that works.
-    sleep(Duration::from_secs(38 + 30 + 30 + 1)).await;
+    for _ in 0..=38 + 30 + 30 {
+        // A failed watch that nobody reads from is closed.
+        assert_eq!(setting.state().await, "99");
+        sleep(Duration::from_secs(1)).await;
+    }
     let mark = setting.server.request_log().mark();
     assert_eq!(setting.state().await, "99");
     assert!(verbs(&setting.server, mark).is_empty());
