@@ -176,7 +176,10 @@ async fn follows_the_state_of_the_vgr_alone(user: &CheckedUser, apps: &[App]) ->
         ("Degraded", "True"),
         ("Resyncing", "True"),
     ]
-    .map(|(kind, status)| json!({ "type": kind, "status": status, "observedGeneration": 1 }));
+    .map(|(kind, status)| {
+        json!({ "type": kind, "status": status, "observedGeneration": 1,
+            "reason": "Broken", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" })
+    });
     for (state, conditions) in [("Unknown", json!(null)), ("Primary", json!(bad))] {
         groups
             .patch_status(&vgr, json!({ "state": state, "conditions": conditions }))
