@@ -123,7 +123,7 @@ async fn site(
         && text(&system["metadata"]["uid"]) != known
     {
         return Err(unusable(format!(
-            "the kubeconfig opens another cluster than {}",
+            "the kubeconfig leads to another cluster than {}",
             cluster.name
         )));
     }
