@@ -59,7 +59,7 @@ async fn the_same_note_again_counts_up_one_event() {
         .publish(
             "controller",
             kube::Resource::object_ref(&about, &()),
-            &Note::normal("Mended", "it works"),
+            &Note::normal("Recovered", "it works"),
         )
         .await;
     assert_eq!(events().await.len(), 2);
