@@ -1,0 +1,60 @@
+//! Condition types and reasons of a FailoverRequest.
+
+pub const LOCKED: &str = "Locked";
+pub const SAFETY_CHECK_PASSED: &str = "SafetyCheckPassed";
+pub const SOURCE_STOPPED: &str = "SourceStopped";
+pub const ROLES_FLIPPED: &str = "RolesFlipped";
+pub const TARGET_RUNNING: &str = "TargetRunning";
+pub const HOOKS_SUCCEEDED: &str = "HooksSucceeded";
+pub const COMPLETE: &str = "Complete";
+/// True when the request ended in `Failed`; absent otherwise.
+pub const FAILED: &str = "Failed";
+/// True while, or since, another group is in the way; False when one that queued goes on.
+pub const BLOCKED: &str = "Blocked";
+
+/// Reason while another request holds the lock.
+pub const LOCK_HELD: &str = "LockHeld";
+/// The request waited for its turn for as long as it may.
+pub const PENDING_TOO_LONG: &str = "PendingTooLong";
+pub const GROUP_NOT_FOUND: &str = "GroupNotFound";
+pub const UNKNOWN_CLUSTER: &str = "UnknownCluster";
+pub const ALREADY_ACTIVE: &str = "AlreadyActive";
+/// Reason of `TargetRunning=False` when the group was moved and shall be stopped.
+pub const GROUP_STOPPED: &str = "GroupStopped";
+pub const NOT_IN_SYNC: &str = "NotInSync";
+/// An unplanned failover: the disks on the target do not hold a whole state of the VM.
+pub const TARGET_INCONSISTENT: &str = "TargetInconsistent";
+/// Set by an unplanned failover: False when the target held everything that the VMs had written, True
+/// when it did not, Unknown when nobody can say.
+pub const DATA_AT_RISK: &str = "DataAtRisk";
+/// Reason of `DataAtRisk=Unknown`: the source answers, and has not counted what its peer misses.
+pub const NOT_COUNTED: &str = "NotCounted";
+pub const CLUSTER_UNREACHABLE: &str = "ClusterUnreachable";
+pub const CONFLICTING_GROUPS: &str = "ConflictingGroups";
+pub const BUDGET_EXCEEDED: &str = "BudgetExceeded";
+pub const HOOK_FAILED: &str = "HookFailed";
+/// Type and reason: True when `spec.abort` was followed, False when it came too late; absent
+/// without it.
+pub const ABORTED: &str = "Aborted";
+/// Reason of `Aborted=False`: the roles had begun to change.
+pub const ABORT_IGNORED: &str = "AbortIgnored";
+/// True when spec was changed after the request was first seen; absent when it never was.
+pub const SPEC_CHANGED: &str = "SpecChanged";
+/// Reason of `SpecChanged=True`: the failover holds to what it was asked first.
+pub const CHANGE_IGNORED: &str = "ChangeIgnored";
+/// The source did not report its VMs stopped in time.
+pub const VM_STOP_TIMEOUT: &str = "VMStopTimeout";
+/// A member has no ProtectionRequest that is Protected.
+pub const MEMBERS_NOT_PROTECTED: &str = "MembersNotProtected";
+/// A workload cluster has no mirror of the group, or an old one.
+pub const MIRROR_NOT_READY: &str = "MirrorNotReady";
+/// A member has no VirtualMachine, or no bound DRBDResource, on the target.
+pub const STANDBY_NOT_READY: &str = "StandbyNotReady";
+/// A member's DRBDResource on the target is gone after the roles changed: it cannot start there.
+pub const RESOURCE_MISSING: &str = "ResourceMissing";
+/// Another request took the lock after it had expired.
+pub const LOCK_LOST: &str = "LockLost";
+/// The request was deleted while it ran.
+pub const DELETED: &str = "Deleted";
+/// It goes on.
+pub const IN_PROGRESS: &str = "InProgress";

@@ -1,0 +1,3 @@
+//! Condition types and reasons of a DRBDReplicationPolicy.
+
+pub const ACCEPTED: &str = "Accepted";

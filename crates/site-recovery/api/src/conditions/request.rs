@@ -1,0 +1,58 @@
+//! Condition types and reasons of a ProtectionRequest.
+
+pub const VALIDATED: &str = "Validated";
+pub const DRBD_CREATED: &str = "DRBDCreated";
+pub const SYNCED: &str = "Synced";
+pub const PROTECTED: &str = "Protected";
+pub const CONNECTED: &str = "Connected";
+pub const SPLIT_BRAIN: &str = "SplitBrain";
+pub const POLICY_IGNORED: &str = "PolicyIgnored";
+pub const NODE_LOST: &str = "NodeLost";
+/// The standby VM no longer matches its source, or could not be written.
+pub const STANDBY_IN_STEP: &str = "StandbyInStep";
+/// Reason of `StandbyInStep`: the VM runs there or still stops, as after an outage.
+pub const STANDBY_NOT_HALTED: &str = "StandbyNotHalted";
+/// There while the VM runs on the cluster that its role has left, beside the one that has it.
+pub const RUNS_ON_BOTH_CLUSTERS: &str = "RunsOnBothClusters";
+/// There while a disk that was grown has its old size on the replicated device.
+pub const RESIZE_PENDING: &str = "ResizePending";
+/// There while the standby side lacks what the VM refers to beside its disks.
+pub const DEPENDENCIES_MISSING: &str = "DependenciesMissing";
+/// There while the request is being deleted: False, with what its removal waits for.
+pub const UNPROTECTED: &str = "Unprotected";
+
+pub const VM_NOT_FOUND: &str = "VMNotFound";
+pub const VM_ALREADY_PROTECTED: &str = "VMAlreadyProtected";
+pub const TOO_MANY_DISKS: &str = "TooManyDisks";
+pub const NO_REPLICATED_DISKS: &str = "NoReplicatedDisks";
+/// Also a condition of its own, there while it is so: a disk that was added after protection began, or took the place
+/// of a replicated one. Nothing copies it.
+pub const UNREPLICATED_VOLUME: &str = "UnreplicatedVolume";
+/// A name is put where it does not fit: into a label, or into a longer name.
+pub const NAME_TOO_LONG: &str = "NameTooLong";
+pub const UNSUPPORTED_VOLUME_TYPE: &str = "UnsupportedVolumeType";
+pub const STORAGE_CLASS_NOT_MAPPED: &str = "StorageClassNotMapped";
+pub const PORTS_EXHAUSTED: &str = "PortsExhausted";
+pub const NODE_NOT_READY: &str = "NodeNotReady";
+/// No node of a cluster satisfies the constraints of the VM and its volumes.
+pub const NO_ELIGIBLE_NODE: &str = "NoEligibleNode";
+pub const PEER_DISCONNECTED: &str = "PeerDisconnected";
+/// Replication stands still for a moment, so that a test gets snapshots that fit together.
+pub const HELD_FOR_SNAPSHOTS: &str = "HeldForSnapshots";
+/// The DRBDResource of a cluster is gone although it should be there.
+pub const RESOURCE_MISSING: &str = "ResourceMissing";
+pub const INITIAL_SYNC: &str = "InitialSync";
+pub const RESYNCING: &str = "Resyncing";
+pub const SPLIT_BRAIN_DETECTED: &str = "SplitBrainDetected";
+pub const UNKNOWN_CLUSTER: &str = "UnknownCluster";
+pub const ZONE_NOT_VALIDATED: &str = "ZoneNotValidated";
+pub const CLUSTER_UNREACHABLE: &str = "ClusterUnreachable";
+pub const PROTOCOL_NOT_SUPPORTED: &str = "ReplicationProtocolNotSupported";
+/// The namespace has no policy for a request that names none.
+pub const NO_DEFAULT_POLICY: &str = "NoDefaultPolicy";
+/// The side that shall run the VM is not Primary.
+pub const NOT_PRIMARY: &str = "NotPrimary";
+/// The side that shall give way is not seen Secondary, for longer than that takes.
+pub const NOT_SECONDARY: &str = "NotSecondary";
+/// The clusters have later roles than this hub knows of.
+pub const HUB_BEHIND: &str = "HubBehind";

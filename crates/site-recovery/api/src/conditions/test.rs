@@ -1,0 +1,34 @@
+//! Condition types and reasons of a TestFailover.
+
+/// True once every copy was seen to run.
+pub const STARTED: &str = "Started";
+/// True while the copies' network is shown to be cut off; False when it is not.
+pub const ISOLATION_ENFORCED: &str = "IsolationEnforced";
+/// How the Jobs in `hooks.verify` ended.
+pub const VERIFIED: &str = "Verified";
+/// True when the test did all that was asked and nothing of it is left.
+pub const COMPLETE: &str = "Complete";
+/// True when the test did not do what was asked.
+pub const FAILED: &str = "Failed";
+
+/// The nodes' network is not one that is known to enforce NetworkPolicies.
+pub const CNI_NOT_SUPPORTED: &str = "CNINotSupported";
+/// Isolation was not asked for.
+pub const NOT_ASKED: &str = "NotAsked";
+pub const GROUP_NOT_FOUND: &str = "GroupNotFound";
+pub const UNKNOWN_CLUSTER: &str = "UnknownCluster";
+pub const ALREADY_ACTIVE: &str = "AlreadyActive";
+/// `spec.vmNames` names a VM that the group does not have.
+pub const VM_NOT_FOUND: &str = "VMNotFound";
+/// No VolumeSnapshotClass is there for the driver of a disk.
+pub const SNAPSHOTS_NOT_SUPPORTED: &str = "SnapshotsNotSupported";
+/// The snapshots were not made in time.
+pub const SNAPSHOT_TIMEOUT: &str = "SnapshotTimeout";
+/// A failover of the group began: the test gives way.
+pub const FAILOVER_STARTED: &str = "FailoverStarted";
+/// It was ended before every copy had run.
+pub const ENDED_EARLY: &str = "EndedEarly";
+pub const HOOK_FAILED: &str = "HookFailed";
+/// It goes on.
+pub const IN_PROGRESS: &str = "InProgress";
+pub const CLUSTER_UNREACHABLE: &str = "ClusterUnreachable";
