@@ -17,6 +17,7 @@ pub mod drbd_volume;
 pub mod failover_request;
 pub mod meta;
 pub mod names;
+pub mod policy_settings;
 pub mod protection_group;
 pub mod protection_request;
 pub mod replication_group_status;
@@ -25,6 +26,7 @@ mod reviewed;
 pub mod rpo_event;
 pub mod test_failover;
 pub mod zone;
+pub mod zone_settings;
 
 pub use drbd_resource::DRBDResource;
 pub use drbd_volume::DRBDVolume;

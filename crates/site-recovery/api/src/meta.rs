@@ -78,6 +78,16 @@ pub mod annotations {
     pub const FAILBACK: &str = "siterecovery.trilio.io/failback";
     /// On a ProtectionRequest: name of the standby's node that will not come back. Its disks are made anew on another.
     pub const REPLACE_NODE: &str = "siterecovery.trilio.io/replace-node";
+    /// On a DRBDResource: JSON of what its spec has no field for, such as strict mode.
+    pub const OPTIONS: &str = "siterecovery.trilio.io/options";
+    /// "true" on a ProtectionRequest in strict mode: writes are acknowledged without the peer, until it is in sync again.
+    pub const ALLOW_SINGLE_SITE: &str = "siterecovery.trilio.io/allow-single-site";
+    /// On a node agent's Lease: JSON of what the agent reports of its node.
+    pub const NODE_REPORT: &str = "siterecovery.trilio.io/node-report";
+    /// On a node agent's Lease: the `address:port` on the other cluster to which the agent measures the link.
+    pub const PROBE_TARGET: &str = "siterecovery.trilio.io/probe-target";
+    /// On a zone's namespace, after a hand-over: the UID of the earlier namespace, which is part of the replicas' names.
+    pub const ZONE_IDENTITY: &str = "siterecovery.trilio.io/zone-identity";
     /// On a DRBDResource in split brain: name of the cluster whose data is kept. The other side's
     /// changes since the split are given up.
     pub const RESOLVE_SPLIT_BRAIN: &str = "siterecovery.trilio.io/resolve-split-brain";

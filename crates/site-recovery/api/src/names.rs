@@ -109,6 +109,17 @@ pub fn failover_lock(group: &str) -> String {
     format!("failover-lock-{group}")
 }
 
+/// Lease that a node's agent renews, in the product's namespace on its cluster.
+pub fn agent_lease(node: &str) -> String {
+    const PREFIX: &str = "drbd-node-agent-";
+    if PREFIX.len() + node.len() <= NAME_LIMIT {
+        return format!("{PREFIX}{node}");
+    }
+    let digest = Sha256::digest(node);
+    let hash: String = digest.iter().take(16).map(|b| format!("{b:02x}")).collect();
+    format!("{PREFIX}{hash}")
+}
+
 /// Default policy of a zone.
 pub fn default_policy(zone: &str) -> String {
     format!("{zone}-default")

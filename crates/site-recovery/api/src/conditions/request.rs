@@ -56,3 +56,6 @@ pub const NOT_PRIMARY: &str = "NotPrimary";
 pub const NOT_SECONDARY: &str = "NotSecondary";
 /// The clusters have later roles than this hub knows of.
 pub const HUB_BEHIND: &str = "HubBehind";
+
+/// Whether a failover now would bring up the same machine with all that it needs. False names what would be missing.
+pub const RECOVERABLE: &str = "Recoverable";

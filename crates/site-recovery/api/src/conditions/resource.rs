@@ -15,3 +15,18 @@ pub const LEGACY_MODULE: &str = "LegacyModule";
 
 /// The devices are up, and nobody has asked for them to be apart.
 pub const PEER_NOT_CONNECTED: &str = "PeerNotConnected";
+
+/// While the resource is staged: whether everything that can be checked and built without the VM's disks is ready (agent).
+pub const PREPARED: &str = "Prepared";
+/// Only while it is False: the node's agent has stopped renewing its Lease, so the rest of the status may be stale (placement).
+pub const AGENT_READY: &str = "AgentReady";
+/// With a volume of persistent state: True once it was copied in the direction that the reason names (agent).
+pub const STATE_COPIED: &str = "StateCopied";
+/// Reason of `StateCopied`: the replicated file system exists.
+pub const IMPORTED: &str = "Imported";
+/// Reason of `StateCopied`: the plain claim has the files of the replicated file system.
+pub const EXPORTED: &str = "Exported";
+/// Reason of `BackingReady=False`: all is attached but for ReadWriteOncePod claims that the VM still holds.
+pub const EXCLUSIVE_CLAIM_IN_USE: &str = "ExclusiveClaimInUse";
+/// Reason of `BackingReady=False`: the standby's node is cordoned and its anchor was evicted.
+pub const NODE_DRAINED: &str = "NodeDrained";

@@ -3,6 +3,8 @@
 pub mod history;
 pub mod model;
 pub mod node;
+pub mod node_report;
+pub mod options;
 pub mod res_file;
 
 use farshore_site_recovery_api::DRBDResource;

@@ -5,24 +5,35 @@
 //! are the observable contracts of Site Recovery.
 
 mod admission;
+mod agents;
 mod bad_input;
+mod blocked;
+mod check_first;
 mod conflicts;
 mod contracts;
+mod deletions;
 mod dependencies;
 mod disks;
+mod drains;
 mod explain;
 mod failover;
 mod gather;
 mod interruption;
 mod links;
 mod metrics;
+mod module;
 mod nodes;
 mod placement;
 mod protection;
+mod restored_hub;
 mod rights;
+mod run_state;
+mod shapes;
+mod strict;
 mod test_failover;
 mod unplanned;
 mod unprotecting;
+mod whole_vm;
 mod wire;
 mod zone;
 

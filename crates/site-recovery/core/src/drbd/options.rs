@@ -1,0 +1,79 @@
+//! What the manager asks of a DRBDResource beyond its spec: the annotation `options`.
+
+use std::collections::BTreeMap;
+
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::annotations;
+use serde::{Deserialize, Serialize};
+
+/// The options of one side. A resource of release 0.1.0 has none, which is the default.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Options {
+    /// The VM may still run on its own disks. Everything is checked and built, but DRBD attaches nothing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub staged: bool,
+    /// Writes wait while the peer is away.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
+    /// The VM has stopped for unprotection: its persistent state is copied to the plain claim.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub export_state: bool,
+    /// By `pvcName` of the volume.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub volumes: BTreeMap<String, VolumeOptions>,
+}
+
+/// The options of one volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct VolumeOptions {
+    /// Access modes of a backing claim that placement creates; ReadWriteOnce if empty.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub access_modes: Vec<String>,
+    /// Size of a Filesystem backing claim. `sizeBytes` is that of the `disk.img` in it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim_bytes: Option<i64>,
+    /// Where the content comes from, if the backing claim is ours on both sides.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+}
+
+/// A claim that is not replicated itself: the volume holds a copy of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Origin {
+    /// A read-only disk, which other VMs may use too. The initial source copies it while it is staged.
+    ReadOnly {
+        /// The claim, which exists on the initial source alone.
+        claim: String,
+    },
+    /// KubeVirt's persistent TPM and EFI state. The device holds a file system, and its frontend is a Filesystem claim.
+    State {
+        /// The plain Filesystem claim that holds the state without protection. Placement creates it where it is missing.
+        claim: String,
+        /// Its storage class on this side.
+        storage_class: String,
+    },
+}
+
+impl Options {
+    /// The options of a resource.
+    pub fn of(resource: &DRBDResource) -> Self {
+        let all = resource.metadata.annotations.as_ref();
+        let text = all.and_then(|all| all.get(annotations::OPTIONS));
+        text.and_then(|text| serde_json::from_str(text).ok())
+            .unwrap_or_default()
+    }
+
+    /// The annotation's value; none for the default.
+    pub fn annotation(&self) -> Option<String> {
+        let text = serde_json::to_string(self).ok();
+        text.filter(|_| *self != Self::default())
+    }
+
+    /// The origin of the volume on this backing claim.
+    pub fn origin(&self, pvc: &str) -> Option<&Origin> {
+        self.volumes.get(pvc)?.origin.as_ref()
+    }
+}

@@ -1,0 +1,1 @@
+//! Agents without a module, a link or an API server.

@@ -1,0 +1,1 @@
+//! A failover that cannot go on names its cause, and leaves the VMs running.

@@ -1,0 +1,1 @@
+//! Deletions on the hub and on the sites that must not disturb production.

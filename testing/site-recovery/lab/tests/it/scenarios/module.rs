@@ -1,0 +1,1 @@
+//! The zone's module loader, link and replication network.

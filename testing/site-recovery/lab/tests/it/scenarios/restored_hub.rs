@@ -1,0 +1,1 @@
+//! A hub that is restored from manifests adopts its replicas.

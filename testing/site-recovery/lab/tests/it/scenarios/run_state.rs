@@ -1,0 +1,1 @@
+//! The owner's run state survives groups and failovers.

@@ -1,0 +1,1 @@
+//! Published VM shapes through protection, failover, failback and unprotection.

@@ -1,0 +1,1 @@
+//! Strict mode: no write is acknowledged on one site alone.

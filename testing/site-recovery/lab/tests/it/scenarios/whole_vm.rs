@@ -1,0 +1,1 @@
+//! The standby is the same machine, and what differs is named.
