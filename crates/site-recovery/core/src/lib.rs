@@ -17,6 +17,7 @@ pub mod protection;
 mod refs;
 pub mod remedy;
 pub mod replication;
+pub mod run_state;
 pub mod test_failover;
 pub mod vm;
 pub mod zone;

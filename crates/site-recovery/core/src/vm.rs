@@ -53,9 +53,6 @@ fn source(volume: &Value) -> Source {
         let Some(source) = volume.get(kind) else {
             continue;
         };
-        if source.get("hotpluggable").and_then(Value::as_bool) == Some(true) {
-            return Source::Hotplugged;
-        }
         let claim = source.get(key).and_then(Value::as_str).unwrap_or_default();
         return Source::Claim(claim.into());
     }
