@@ -3,8 +3,8 @@ kind: Namespace
 metadata:
   name: shop
 ---
-# The shape of the RHEL 9 template of kubevirt/common-templates, with a small disk. Its owner keeps it on the database
-# nodes: east-2 and west-1.
+# The shape of the RHEL 9 template of kubevirt/common-templates, with a small disk and a persistent TPM. Its owner keeps
+# it on the database nodes: east-2 and west-1.
 apiVersion: kubevirt.io/v1
 kind: VirtualMachine
 metadata:
@@ -50,6 +50,7 @@ spec:
             efi: {}
         devices:
           rng: {}
+          tpm: {persistent: true}
           disks:
             - {name: rootdisk, disk: {bus: virtio}}
             - {name: cloudinitdisk, disk: {bus: virtio}}
@@ -76,7 +77,8 @@ spec:
   volumeMode: Block
   resources:
     requests:
-      storage: 64Mi
+      # The provisioner rounds this up, as LVM does.
+      storage: 50M
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -85,13 +87,24 @@ metadata:
   namespace: shop
 spec:
   accessModes: [ReadWriteOnce]
+  volumeMode: Filesystem
+  resources:
+    requests:
+      storage: 64Mi
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: installer
+  namespace: shop
+spec:
+  accessModes: [ReadWriteOnce]
   volumeMode: Block
   resources:
     requests:
-      # The provisioner rounds this up, as LVM does.
-      storage: 50M
+      storage: 16Mi
 ---
-# Two disks, and no constraint but their node.
+# A Block disk, a Filesystem disk and a CD-ROM. It may run anywhere, but prefers east-1 to the database node.
 apiVersion: kubevirt.io/v1
 kind: VirtualMachine
 metadata:
@@ -101,14 +114,24 @@ spec:
   runStrategy: Always
   template:
     spec:
+      affinity:
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions:
+                  - {key: tier, operator: DoesNotExist}
       domain:
         memory: {guest: 512Mi}
         devices:
           disks:
             - {name: root, disk: {bus: virtio}}
             - {name: data, disk: {bus: virtio}}
+            - {name: cdrom, cdrom: {bus: sata}}
       volumes:
         - name: root
           persistentVolumeClaim: {claimName: web01-root}
         - name: data
           persistentVolumeClaim: {claimName: web01-data}
+        - name: cdrom
+          persistentVolumeClaim: {claimName: installer, readOnly: true}

@@ -1,7 +1,11 @@
 //! Saves what is needed to understand a failure, before the bed is removed.
 
 use std::fs;
+use std::time::Duration;
 
+use serde_json::Value;
+
+use crate::api::{Api, CORE, is_ready, items, name, text};
 use crate::layout::{self, Cluster, Node};
 use crate::nodes;
 use crate::shell::{progress, quote, user};
@@ -10,6 +14,12 @@ use crate::shell::{progress, quote, user};
 pub async fn on_failure(result: anyhow::Result<()>) -> anyhow::Result<()> {
     if result.is_ok() {
         return result;
+    }
+    for cluster in Cluster::ALL {
+        let listed = tokio::time::timeout(Duration::from_secs(20), print_problems(cluster)).await;
+        if let Err(error) = listed.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            println!("{}: {error}", cluster.name());
+        }
     }
     progress("Failed; saving logs and objects");
     let folder = layout::evidence();
@@ -34,17 +44,69 @@ pub async fn on_failure(result: anyhow::Result<()>) -> anyhow::Result<()> {
             "k() {{ kubectl --context {name} --request-timeout 20s \"$@\"; }}
             k get events -A --sort-by .metadata.creationTimestamp
             kinds=$(k api-resources -o name | grep -E 'siterecovery|^virtualmachine(instance)?s[.]' | paste -sd, || true)
-            k get -A -o yaml nodes,pods,pv,pvc${{kinds:+,$kinds}}"
+            k get -A -o yaml nodes,pods,pv,pvc,leases${{kinds:+,$kinds}}"
         );
         save(format!("{name}.objects"), user(&objects).await)?;
     }
     for node in Node::all() {
         let logs = nodes::run(
             node,
-            "dmesg; tail -n 2000 /var/log/*.log /var/log/pods/*/*/*.log",
+            "dmesg; losetup; grep /kubelet/ /proc/mounts; tail -n 2000 /var/log/*.log /var/log/pods/*/*/*.log",
         )
         .await;
         save(format!("{}.log", node.hostname()), logs)?;
     }
     result
+}
+
+/// Prints the likely causes: conditions that are not True, pods that are not ready, and the latest warnings.
+async fn print_problems(cluster: Cluster) -> anyhow::Result<()> {
+    let api = Api::new(cluster, "admin").await?;
+    let print = |object: &str, fact: &Value| {
+        let [reason, message] = ["/reason", "/message"].map(|field| text(fact, field));
+        println!("{}: {object} {reason}: {message}", cluster.name());
+    };
+    let mut warnings = api
+        .list(&format!("{CORE}/events?fieldSelector=type%3DWarning"))
+        .await?;
+    warnings.sort_by_key(|event| text(event, "/metadata/resourceVersion").parse::<u64>().ok());
+    for event in &warnings[warnings.len().saturating_sub(8)..] {
+        print(
+            &format!("event of {}", text(event, "/involvedObject/name")),
+            event,
+        );
+    }
+    for pod in api.list(&format!("{CORE}/pods")).await? {
+        let mut containers = items(&pod, "/status/containerStatuses").iter();
+        if !is_ready(&pod) {
+            let state = containers.next().map(|first| first["state"].to_string());
+            println!(
+                "{}: pod {} is not ready {}",
+                cluster.name(),
+                name(&pod),
+                state.unwrap_or_default()
+            );
+        }
+    }
+    let kinds: &[&str] = match cluster {
+        Cluster::Hub => &["protectionzones", "protectionrequests"],
+        _ => &["drbdresources"],
+    };
+    for kind in kinds {
+        for object in api
+            .list(&format!("/apis/siterecovery.trilio.io/v1alpha1/{kind}"))
+            .await?
+        {
+            for condition in items(&object, "/status/conditions") {
+                let [of, status] = ["/type", "/status"].map(|field| text(condition, field));
+                if status != "True" {
+                    print(
+                        &format!("{kind}/{} {of}={status}", name(&object)),
+                        condition,
+                    );
+                }
+            }
+        }
+    }
+    Ok(())
 }

@@ -1,21 +1,38 @@
-//! The guest of the bed's VMs: appends numbered blocks to each disk, and reports each acknowledged one to the ledger.
+//! The guest of the bed's VMs: appends numbered blocks to each disk and to its TPM's state, and reports each acknowledged
+//! one to the ledger.
 //!
 //! It uses only the standard library, so that the bed can compile it alone into a small program.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::{FileExt, FileTypeExt, OpenOptionsExt};
-use std::path::Path;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::time::Duration;
 
 const SIZE: usize = 4096;
-/// Linux's values on x86_64. QEMU opens a VM's block devices in the same way, bypassing the page cache.
+/// The size of a block of the TPM's state: KubeVirt gives that only 10 MiB.
+const RECORD: usize = 64;
+/// How many blocks a CD-ROM holds.
+const CD_ROM: u64 = 256;
+/// Linux's values on x86_64. QEMU opens a VM's disks in the same way, bypassing the page cache.
 const O_DIRECT: i32 = 0o40000;
 const O_DSYNC: i32 = 0o10000;
 
 #[repr(align(4096))]
 struct Aligned<const N: usize>([u8; N]);
+
+/// A disk is called `<vm>/<volume>`. Two names of volumes are special.
+fn is_tpm(disk: &str) -> bool {
+    disk.ends_with("/tpm")
+}
+
+fn is_cd_rom(disk: &str) -> bool {
+    disk.ends_with("/cdrom")
+}
+
+fn block_size(disk: &str) -> usize {
+    if is_tpm(disk) { RECORD } else { SIZE }
+}
 
 fn block(disk: &str, number: u64) -> Aligned<SIZE> {
     let line = format!("{disk} {number}\n");
@@ -26,17 +43,24 @@ fn block(disk: &str, number: u64) -> Aligned<SIZE> {
     block
 }
 
+fn put(device: &File, disk: &str, number: u64) -> io::Result<()> {
+    let size = block_size(disk);
+    let written = device.write_all_at(&block(disk, number).0[..size], number * size as u64);
+    written.map_err(|error| io::Error::other(format!("block {number} of {disk}: {error}")))
+}
+
 /// How many blocks of this disk the device holds, from the first to the first that is missing or damaged.
 fn count(device: &impl FileExt, disk: &str) -> io::Result<u64> {
+    let size = block_size(disk);
     let mut buffer = Aligned([0; 64 * SIZE]);
     let mut found = 0;
     loop {
-        let length = device.read_at(&mut buffer.0, found * SIZE as u64)?;
-        if length < SIZE {
+        let length = device.read_at(&mut buffer.0, found * size as u64)?;
+        if length < size {
             return Ok(found);
         }
-        for read in buffer.0[..length].chunks_exact(SIZE) {
-            if read != block(disk, found).0 {
+        for read in buffer.0[..length].chunks_exact(size) {
+            if *read != block(disk, found).0[..size] {
                 return Ok(found);
             }
             found += 1;
@@ -44,33 +68,33 @@ fn count(device: &impl FileExt, disk: &str) -> io::Result<u64> {
     }
 }
 
-fn open(path: &Path, write: bool) -> io::Result<File> {
+fn open(path: &str, disk: &str, write: bool) -> io::Result<File> {
+    let direct = if is_tpm(disk) { 0 } else { O_DIRECT };
     let file = File::options()
         .read(true)
         .write(write)
-        .custom_flags(O_DIRECT | O_DSYNC)
+        .custom_flags(direct | O_DSYNC)
         .open(path);
-    file.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
+    file.map_err(|error| io::Error::other(format!("{path}: {error}")))
 }
 
+/// Each of `volumes` is `<volume>=<path>`.
 #[expect(clippy::disallowed_methods, reason = "a guest runs in real time")]
-fn write(ledger: &str, vm: &str, instance: &str) -> io::Result<()> {
+fn write(ledger: &str, vm: &str, instance: &str, volumes: &[&str]) -> io::Result<()> {
     let mut ledger = TcpStream::connect(ledger)?;
     ledger.set_nodelay(true)?;
     let mut disks = Vec::new();
-    for entry in fs::read_dir("/dev")? {
-        let entry = entry?;
-        if entry.file_type()?.is_block_device() {
-            let disk = format!("{vm}/{}", entry.file_name().display());
-            let device = open(&entry.path(), true)?;
-            let found = count(&device, &disk)?;
-            ledger.write_all(format!("found {instance} {disk} {found}\n").as_bytes())?;
-            disks.push((disk, device, found));
-        }
+    for volume in volumes {
+        let (volume, path) = volume.split_once('=').ok_or_else(usage)?;
+        let disk = format!("{vm}/{volume}");
+        let device = open(path, &disk, !is_cd_rom(&disk))?;
+        let found = count(&device, &disk)?;
+        ledger.write_all(format!("found {instance} {disk} {found}\n").as_bytes())?;
+        disks.push((disk, device, found));
     }
     loop {
-        for (disk, device, written) in &mut disks {
-            device.write_all_at(&block(disk, *written).0, *written * SIZE as u64)?;
+        for (disk, device, written) in disks.iter_mut().filter(|(disk, ..)| !is_cd_rom(disk)) {
+            put(device, disk, *written)?;
             *written += 1;
             ledger.write_all(format!("wrote {instance} {disk} {written}\n").as_bytes())?;
         }
@@ -78,18 +102,28 @@ fn write(ledger: &str, vm: &str, instance: &str) -> io::Result<()> {
     }
 }
 
+/// Fills a CD-ROM in the name of the instance that has it open, so that the ledger requires its blocks of all later ones.
+fn burn(ledger: &str, path: &str, disk: &str, instance: &str) -> io::Result<()> {
+    let device = open(path, disk, true)?;
+    (0..CD_ROM).try_for_each(|number| put(&device, disk, number))?;
+    TcpStream::connect(ledger)?.write_all(format!("wrote {instance} {disk} {CD_ROM}\n").as_bytes())
+}
+
+fn usage() -> io::Error {
+    io::Error::other(
+        "usage: guest write LEDGER VM INSTANCE VOLUME=PATH... | guest burn LEDGER PATH DISK INSTANCE | guest count PATH DISK",
+    )
+}
+
 fn main() -> io::Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["write", ledger, vm, instance] => write(ledger, vm, instance),
-        ["count", device, disk] => writeln!(
-            io::stdout(),
-            "{}",
-            count(&open(device.as_ref(), false)?, disk)?
-        ),
-        _ => Err(io::Error::other(
-            "usage: guest write LEDGER VM INSTANCE | guest count DEVICE DISK",
-        )),
+        ["write", ledger, vm, instance, ref volumes @ ..] => write(ledger, vm, instance, volumes),
+        ["burn", ledger, path, disk, instance] => burn(ledger, path, disk, instance),
+        ["count", path, disk] => {
+            writeln!(io::stdout(), "{}", count(&open(path, disk, false)?, disk)?)
+        }
+        _ => Err(usage()),
     }
 }
 
@@ -116,5 +150,14 @@ mod tests {
         assert_eq!(count(&device, "db01/data").unwrap(), 0);
         device.0[71 * SIZE - 1] ^= 1;
         assert_eq!(count(&device, "db01/root").unwrap(), 70);
+    }
+
+    #[test]
+    fn a_torn_record_of_the_tpm_does_not_count() {
+        let records = (0..5000).flat_map(|n| block("db01/tpm", n).0.into_iter().take(RECORD));
+        let mut file = Memory(records.collect());
+        assert_eq!(count(&file, "db01/tpm").unwrap(), 5000);
+        file.0.pop();
+        assert_eq!(count(&file, "db01/tpm").unwrap(), 4999);
     }
 }

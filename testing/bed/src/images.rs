@@ -16,6 +16,7 @@ use crate::shell::{progress, quote, run};
 /// The registry that `docs/install/site-recovery.md` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
 pub const LAUNCHER: &str = "localhost/launcher:latest";
+pub const LOADER: &str = "localhost/loader:latest";
 const PRODUCT: &str = "protectionzone tsr-manager workload-manager drbd-node-agent anchor";
 
 /// Builds the programs in release mode and returns their folder.
@@ -98,13 +99,13 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         (cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest.rs)
         mkdir programs archives && cp ../bin/{{farshore-operator,gather}} programs
         build --target base --tag localhost/base own
-        for image in pause launcher; do
-            build --target $image --tag localhost/$image own
-            buildah push --quiet localhost/$image docker-archive:archives/$image:localhost/$image:latest
-        done
         for image in {PRODUCT}; do
             build --target $image --tag $image --build-arg BASE=localhost/base --build-context programs=programs {repository}
             buildah push --quiet $image docker-archive:archives/$image:{REGISTRY}/$image:{version}
+        done
+        for image in pause launcher loader; do
+            build --target $image --tag localhost/$image own
+            buildah push --quiet localhost/$image docker-archive:archives/$image:localhost/$image:latest
         done"#
     );
     fs::write(work.join("images.sh"), images)?;

@@ -75,6 +75,15 @@ const VALIDATING: [(&str, &str, &[&str]); 4] = [
     ),
 ];
 
+/// The label by which virt-controller finds the claim with a VM's TPM state. Its value is the VM's name.
+pub const STATE_LABEL: &str = "persistent-state-for";
+
+/// The claim of an entry in a VM's `volumes`, if it has one.
+pub fn claim_name(volume: &Value) -> Option<&str> {
+    let claim = volume["persistentVolumeClaim"]["claimName"].as_str();
+    claim.or(volume["dataVolume"]["name"].as_str())
+}
+
 /// Whether this bed runs the real virt-api and virt-controller.
 pub fn is_real() -> bool {
     layout::state().join("bin/virt-controller").exists()

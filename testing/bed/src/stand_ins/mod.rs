@@ -1,6 +1,7 @@
 //! Controllers that play the parts of a site which the bed does not have.
 
 mod cdi;
+mod launcher_pod;
 mod provisioner;
 mod virt_controller;
 mod virt_handler;

@@ -1,4 +1,5 @@
-//! Provisions `local` PVs: a logical volume on the node that the scheduler selected.
+//! Provisions `local` PVs: a logical volume on the node that the scheduler selected. The kubelet formats and mounts
+//! that of a Filesystem claim.
 
 use anyhow::Context;
 use serde_json::{Value, json};

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
+use super::launcher_pod;
 use super::virt_handler::{guest_state, launcher};
 use crate::api::{
     Api, CDI, CORE, KUBEVIRT, beside, find, is_deleted, items, name, owned_by, path, text,
 };
-use crate::images::LAUNCHER;
 
 const INSTANCES: &str = "virtualmachineinstances";
 
@@ -94,11 +94,7 @@ async fn reconcile_instance(
         Some(pod) if is_deleted(instance) && !is_deleted(pod) => {
             return api.delete(&path(pod, CORE, "pods")).await;
         }
-        None if phase.is_empty() => {
-            return api
-                .create(&beside(instance, CORE, "pods"), launcher_pod(instance))
-                .await;
-        }
+        None if phase.is_empty() => return launcher_pod::create(api, instance).await,
         Some(_) if phase.is_empty() => json!({"status": {"phase": "Scheduling"}}),
         Some(pod) if phase == "Scheduling" && !matches!(text(pod, "/status/phase"), "Pending") => {
             let phase = if guest_state(pod)["running"].is_null() {
@@ -120,36 +116,4 @@ async fn reconcile_instance(
 
 fn conditions(ready: bool) -> Value {
     json!([{"type": "Ready", "status": if ready { "True" } else { "False" }}])
-}
-
-fn launcher_pod(instance: &Value) -> Value {
-    let (spec, uid) = (&instance["spec"], &instance["metadata"]["uid"]);
-    let (mut volumes, mut devices) = (Vec::new(), Vec::new());
-    for volume in items(spec, "/volumes") {
-        let claim = volume["persistentVolumeClaim"]["claimName"]
-            .as_str()
-            .or(volume["dataVolume"]["name"].as_str());
-        if let Some(claim) = claim {
-            volumes.push(
-                json!({"name": volume["name"], "persistentVolumeClaim": {"claimName": claim}}),
-            );
-            devices.push(json!({"name": volume["name"], "devicePath": format!("/dev/{}", text(volume, "/name"))}));
-        }
-    }
-    let mut selector = spec["nodeSelector"].clone();
-    selector["kubevirt.io/schedulable"] = "true".into();
-    json!({
-        "metadata": {
-            "generateName": format!("virt-launcher-{}-", name(instance)), "ownerReferences": owned_by(instance),
-            "labels": {"kubevirt.io": "virt-launcher", "kubevirt.io/created-by": uid, "vm.kubevirt.io/name": name(instance)},
-        },
-        "spec": {
-            "restartPolicy": "Never", "automountServiceAccountToken": false, "volumes": volumes,
-            "nodeSelector": selector, "affinity": spec["affinity"], "tolerations": spec["tolerations"],
-            "containers": [{
-                "name": "compute", "image": LAUNCHER, "imagePullPolicy": "IfNotPresent", "volumeDevices": devices,
-                "command": ["/usr/bin/virt-launcher-monitor", "--name", name(instance), "--uid", uid],
-            }],
-        },
-    })
 }

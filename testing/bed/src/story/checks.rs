@@ -2,17 +2,11 @@
 
 use anyhow::{Context, ensure};
 
+use super::disks::{self, CD_ROM, Disk};
 use crate::api::{Api, CORE, KUBEVIRT, is_deleted, items, name, text};
-use crate::layout::{Cluster, Node};
+use crate::layout::Cluster;
+use crate::ledger;
 use crate::shell::{progress, until};
-use crate::{ledger, nodes};
-
-/// Each disk of `files/vms.yaml`: its VM, its volume, and the claim that holds its data on either site.
-const DISKS: [(&str, &str, &str); 3] = [
-    ("db01", "rootdisk", "db01"),
-    ("web01", "root", "web01-root"),
-    ("web01", "data", "web01-data"),
-];
 
 /// Checks that each VM has one instance among the `alive` sites, on `active`, and that it writes; and that the volumes
 /// of the `replicas` sites hold every acknowledged block.
@@ -23,9 +17,10 @@ pub async fn vms(
     replicas: &[Cluster],
 ) -> anyhow::Result<()> {
     let before = ledger::read().unwrap_or_default();
-    for (vm, volume, claim) in DISKS.into_iter().filter(|(vm, ..)| vms.contains(vm)) {
-        let disk = format!("{vm}/{volume}");
-        let earlier = before.get(&disk).map_or(0, |disk| disk.acknowledged);
+    for disk in disks::ALL.into_iter().filter(|disk| vms.contains(&disk.vm)) {
+        let (vm, name) = (disk.vm, disk.name());
+        let written = before.get(&name).filter(|_| disk != CD_ROM);
+        let earlier = written.map_or(0, |disk| disk.acknowledged);
         // The inner result is a violation, which no waiting undoes.
         let acknowledged = until(
             &format!("{vm} to run on {} alone", active.name()),
@@ -36,32 +31,37 @@ pub async fn vms(
                     Err(violation) => return Ok(Err(violation)),
                 };
                 let now = now
-                    .get(&disk)
+                    .get(&name)
                     .filter(|now| now.instance == instance && now.acknowledged > earlier);
                 Ok(Ok(now
-                    .with_context(|| format!("it does not write to {volume}"))?
+                    .with_context(|| format!("it does not use {name}"))?
                     .acknowledged))
             },
         )
         .await??;
         for &site in replicas {
-            let (node, device) = volume_of(site, claim).await?;
-            let found: u64 = nodes::run(node, &format!("guest count {device} {disk}"))
-                .await?
-                .parse()?;
-            ensure!(
-                found >= acknowledged,
-                "data loss: {disk} has {found} blocks on {}, and {acknowledged} were acknowledged",
-                node.hostname()
-            );
+            holds(site, disk, acknowledged).await?;
         }
         let sites: Vec<_> = replicas.iter().map(|site| site.name()).collect();
         progress(&format!(
-            "  ok  {disk}: one instance, on {}; all {acknowledged} acknowledged blocks are on {}",
+            "  ok  {name}: one instance, on {}; all {acknowledged} acknowledged blocks are on {}",
             active.name(),
             sites.join(" and ")
         ));
     }
+    Ok(())
+}
+
+/// Checks that a site has the acknowledged blocks of a disk.
+pub async fn holds(site: Cluster, disk: Disk, acknowledged: u64) -> anyhow::Result<()> {
+    let backing = disk.backing(site).await?;
+    let found = disk.count(&backing).await?;
+    ensure!(
+        found >= acknowledged,
+        "data loss: {} has {found} blocks on {}, and {acknowledged} were acknowledged",
+        disk.name(),
+        backing.node.hostname()
+    );
     Ok(())
 }
 
@@ -88,30 +88,6 @@ async fn only_instance(vm: &str, active: Cluster, alive: &[Cluster]) -> anyhow::
     found.context("it has no instance")
 }
 
-/// The node and the logical volume behind a claim.
-pub async fn volume_of(site: Cluster, claim: &str) -> anyhow::Result<(Node, String)> {
-    let api = Api::new(site, "admin").await?;
-    let claim = api
-        .get(&format!(
-            "{CORE}/namespaces/shop/persistentvolumeclaims/{claim}"
-        ))
-        .await?;
-    let node = Node::named(text(
-        &claim,
-        "/metadata/annotations/volume.kubernetes.io~1selected-node",
-    ));
-    let volume = api
-        .get(&format!(
-            "{CORE}/persistentvolumes/{}",
-            text(&claim, "/spec/volumeName")
-        ))
-        .await?;
-    Ok((
-        node.context("the claim has no node")?,
-        text(&volume, "/spec/local/path").into(),
-    ))
-}
-
 /// The instance that writes to each disk.
 pub fn instances() -> anyhow::Result<Vec<String>> {
     Ok(ledger::read()?
@@ -120,9 +96,20 @@ pub fn instances() -> anyhow::Result<Vec<String>> {
         .collect())
 }
 
+/// Checks that these instances still run.
+pub fn same_instances(before: &[String]) -> anyhow::Result<()> {
+    let now = instances()?;
+    ensure!(
+        now == before,
+        "a VM has restarted: the disks' instances were {before:?}, and are {now:?}"
+    );
+    progress("  ok  no VM has restarted");
+    Ok(())
+}
+
 /// Checks that what happened to east has restarted no VM, and no container of the hub or of west.
 pub async fn undisturbed(before: &[String]) -> anyhow::Result<()> {
-    ensure!(instances()? == before, "a VM has restarted");
+    same_instances(before)?;
     no_restarts(&[Cluster::Hub, Cluster::West]).await
 }
 
@@ -150,62 +137,5 @@ pub async fn no_restarts(clusters: &[Cluster]) -> anyhow::Result<()> {
     progress(&format!(
         "  ok  none of {containers} containers has restarted"
     ));
-    Ok(())
-}
-
-/// Checks that the owner's settings are on the VM, and with `unprotected` that nothing of the product's is.
-pub async fn owners_choices(site: Cluster, unprotected: bool) -> anyhow::Result<()> {
-    let vm = Api::new(site, "admin")
-        .await?
-        .get(&format!("{KUBEVIRT}/namespaces/shop/virtualmachines/db01"))
-        .await?;
-    let selector = &vm["spec"]["template"]["spec"]["nodeSelector"];
-    ensure!(
-        selector["tier"] == "database",
-        "db01 has lost its node selector: {selector}"
-    );
-    let strategy = text(&vm, "/spec/runStrategy");
-    ensure!(
-        strategy == "RerunOnFailure",
-        "db01 has the run strategy {strategy}"
-    );
-    if unprotected {
-        ensure!(
-            *selector == serde_json::json!({"tier": "database"}),
-            "db01 is still pinned: {selector}"
-        );
-    }
-    Ok(())
-}
-
-/// Checks that the sites have no anchor, no volume of Farshore's own and no DRBD device.
-pub async fn nothing_left() -> anyhow::Result<()> {
-    for site in Cluster::SITES {
-        let api = Api::new(site, "admin").await?;
-        until(
-            &format!("Farshore's objects to leave {}", site.name()),
-            async || {
-                for resource in ["pods", "persistentvolumeclaims", "persistentvolumes"] {
-                    for object in api.list(&format!("{CORE}/{resource}")).await? {
-                        ensure!(
-                            !name(&object).contains("drbd"),
-                            "{resource}/{} is left",
-                            name(&object)
-                        );
-                    }
-                }
-                Ok(())
-            },
-        )
-        .await?;
-    }
-    for node in Cluster::SITES.into_iter().flat_map(Cluster::nodes) {
-        let devices = nodes::run(node, "ls /sys/block | grep drbd || true").await?;
-        ensure!(
-            devices.is_empty(),
-            "{} still has {devices}",
-            node.hostname()
-        );
-    }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, ensure};
 
-use super::command;
+use super::user::command;
 
 const PAGES: &str = concat!(
     include_str!("../../../../docs/install/site-recovery.md"),

@@ -1,18 +1,25 @@
 //! Site Recovery's story, as a user would type it.
 
 mod checks;
+mod disks;
+mod leftovers;
 mod manual;
+mod module;
+mod specs;
+mod standby;
+mod strict;
+mod user;
 
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::ValueEnum;
 
+use self::user::{ZONE, command, output, reported};
 use crate::api::Api;
-use crate::images::REGISTRY;
 use crate::layout::Cluster::{self, East, West};
-use crate::shell::{progress, until, user};
-use crate::{clusters, nodes, relay};
+use crate::shell::{progress, until};
+use crate::{clusters, relay};
 
 const BOTH: &[Cluster] = &Cluster::SITES;
 const VMS: &[&str] = &["db01", "web01"];
@@ -21,12 +28,15 @@ const VMS: &[&str] = &["db01", "web01"];
 pub enum Step {
     Install,
     StartVms,
+    NoModule,
+    LoadModule,
     Protect,
     Failover,
     Failback,
     LoseSite,
     SiteReturns,
     RoundTrip,
+    Strict,
     RebootStandby,
     Unprotect,
     Uninstall,
@@ -44,12 +54,15 @@ impl Step {
             &[
                 Install,
                 StartVms,
+                NoModule,
+                LoadModule,
                 Protect,
                 Failover,
                 Failback,
                 LoseSite,
                 SiteReturns,
                 RoundTrip,
+                Strict,
                 RebootStandby,
                 Unprotect,
                 Uninstall,
@@ -80,16 +93,32 @@ async fn take(step: Step) -> anyhow::Result<()> {
     match step {
         Step::Install => {
             manual::follow(manual::CONTROLLER).await?;
-            manual::follow(manual::ZONE).await
+            manual::follow(manual::ZONE).await?;
+            reported(ZONE, "LinkHealthy", "True", &[" ms"]).await
         }
         Step::StartVms => {
-            command("kubectl --context east label node east-2.bed.example tier=database").await?;
-            command("kubectl --context west label node west-1.bed.example tier=database").await?;
+            command(
+                "kubectl --context east label node east-2.bed.example --overwrite tier=database",
+            )
+            .await?;
+            command(
+                "kubectl --context west label node west-1.bed.example --overwrite tier=database",
+            )
+            .await?;
             command("kubectl --context east apply -f testing/bed/files/vms.yaml").await?;
-            checks::vms(VMS, East, BOTH, &[East]).await
+            disks::burn(East).await?;
+            checks::vms(VMS, East, BOTH, &[East]).await?;
+            for vm in VMS {
+                specs::remember(East, vm).await?;
+            }
+            Ok(())
         }
+        Step::NoModule => module::missing().await,
+        Step::LoadModule => module::load().await,
         Step::Protect => {
-            command("pgctl protect shop/db01 shop/web01 --zone metro --source east --wait").await?;
+            let protect = "pgctl protect shop/db01 shop/web01 --zone metro --source east";
+            println!("{}", output(&format!("{protect} --dry-run")).await?);
+            command(&format!("{protect} --wait")).await?;
             command("pgctl group create shop --vm db01,web01").await?;
             protected_on(East).await
         }
@@ -126,31 +155,36 @@ async fn take(step: Step) -> anyhow::Result<()> {
             }
             Ok(())
         }
+        Step::Strict => {
+            strict::run().await?;
+            protected_on(West).await
+        }
         Step::RebootStandby => {
             let before = checks::instances()?;
-            let (node, _) = checks::volume_of(East, "db01").await?;
-            progress(&format!(
-                "  {} loses power, and boots again",
-                node.hostname()
-            ));
-            nodes::power_off(node).await?;
-            checks::vms(VMS, West, BOTH, &[West]).await?;
-            nodes::power_on(node)?;
-            clusters::wait_for_node(&Api::new(East, "admin").await?, node).await?;
+            standby::drain_and_reboot().await?;
             protected_on(West).await?;
+            standby::resynced_incrementally().await?;
             checks::undisturbed(&before).await
         }
         Step::Unprotect => {
+            // One VM ends where its owner created it, and the other on its standby.
             command("pgctl group delete shop --yes --wait").await?;
+            command("pgctl group create web --vm web01").await?;
+            command("pgctl status web --wait").await?;
+            command("pgctl failover web --to east --yes --wait").await?;
+            checks::vms(&["web01"], East, BOTH, &[East]).await?;
+            command("pgctl group delete web --yes --wait").await?;
             command("pgctl unprotect web01 --zone metro --yes --wait").await?;
-            checks::vms(&["web01"], West, BOTH, &[West]).await
+            checks::vms(&["web01"], East, BOTH, &[East]).await?;
+            specs::unchanged(East, "web01").await
         }
         Step::Uninstall => {
             // The page begins by unprotecting db01.
             manual::follow(manual::UNINSTALL).await?;
-            checks::vms(VMS, West, BOTH, &[West]).await?;
-            checks::owners_choices(West, true).await?;
-            checks::nothing_left().await
+            checks::vms(&["db01"], West, BOTH, &[West]).await?;
+            checks::vms(&["web01"], East, BOTH, &[East]).await?;
+            specs::given_back(West, "db01").await?;
+            leftovers::none().await
         }
         Step::ProtectOne => {
             command("pgctl protect db01 -n shop --zone metro --source east --wait").await?;
@@ -178,7 +212,10 @@ async fn take(step: Step) -> anyhow::Result<()> {
 async fn protected_on(site: Cluster) -> anyhow::Result<()> {
     command("pgctl status shop --wait").await?;
     checks::vms(VMS, site, BOTH, BOTH).await?;
-    checks::owners_choices(site, false).await
+    for vm in VMS {
+        specs::kept(site, vm).await?;
+    }
+    Ok(())
 }
 
 /// Gives each of the product's processes a tenth of a core.
@@ -213,12 +250,4 @@ async fn limit_cpu() -> anyhow::Result<()> {
         .await?;
     }
     command("pgctl status shop --wait").await
-}
-
-/// Shows and runs a user's command, which has to succeed.
-async fn command(line: &str) -> anyhow::Result<()> {
-    progress(&format!("  $ {line}"));
-    user(&format!("export REGISTRY={REGISTRY}\n{line}"))
-        .await
-        .map(drop)
 }

@@ -1,0 +1,73 @@
+//! Reboots both nodes of east while they hold only standby disks: one after a drain, the other without warning.
+
+use anyhow::ensure;
+
+use super::user::{command, reported};
+use super::{BOTH, VMS, checks};
+use crate::api::{Api, CORE, name};
+use crate::layout::Cluster::{East, West};
+use crate::layout::Node;
+use crate::shell::{progress, until};
+use crate::{clusters, nodes};
+
+/// The node of web01, whose Filesystem claim the kubelet can unmount only once the agent has let go of it.
+const DRAINED: Node = Node {
+    cluster: East,
+    number: 1,
+};
+/// Less than the smallest disk of web01, and more than its guest writes in a quarter of an hour.
+const INCREMENTAL_KIB: u64 = 15 * 1024;
+
+pub async fn drain_and_reboot() -> anyhow::Result<()> {
+    let (api, node) = (Api::new(East, "admin").await?, DRAINED.name());
+    command(&format!(
+        "kubectl --context east drain {node} --ignore-daemonsets --delete-emptydir-data --timeout 5m"
+    ))
+    .await?;
+    reported("protectionrequests/web01", "Protected", "False", &[]).await?;
+    checks::vms(&["web01"], West, BOTH, &[West]).await?;
+    let path = format!("{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{node}");
+    let pods = api.list(&path).await?;
+    let pods: Vec<_> = pods.iter().map(name).collect();
+    ensure!(pods.is_empty(), "the drained node has the pods {pods:?}");
+    until("the drained node to release its volumes", async || {
+        let held = "ls /sys/block | grep drbd; cat /sys/block/loop*/loop/backing_file 2>/dev/null; grep /pvc- /proc/mounts; true";
+        let held = nodes::run(DRAINED, held).await?;
+        ensure!(held.is_empty(), "it has {held}");
+        Ok(())
+    })
+    .await?;
+    progress("  ok  the drained node has no anchor, device or mount of the VM");
+
+    progress("  The drained node reboots, and the other node of east loses power");
+    nodes::run(DRAINED, "sync").await?;
+    for node in East.nodes() {
+        nodes::power_off(node).await?;
+    }
+    checks::vms(VMS, West, BOTH, &[West]).await?;
+    East.nodes().try_for_each(nodes::power_on)?;
+    for node in East.nodes() {
+        clusters::wait_for_node(&api, node).await?;
+    }
+    command(&format!("kubectl --context east uncordon {node}")).await
+}
+
+/// Checks in the kernel's log, which began with the reboot, that the drained node got only what it had missed.
+pub async fn resynced_incrementally() -> anyhow::Result<()> {
+    let log = nodes::run(DRAINED, "dmesg | grep 'Began resync' || true").await?;
+    let kib = resynced_kib(&log);
+    ensure!(
+        (1..INCREMENTAL_KIB).contains(&kib),
+        "{} has resynced {kib} KiB:\n{log}",
+        DRAINED.hostname()
+    );
+    progress(&format!("  ok  the drained node has resynced {kib} KiB"));
+    Ok(())
+}
+
+fn resynced_kib(log: &str) -> u64 {
+    let amounts = log.split("(will sync ").skip(1);
+    amounts
+        .filter_map(|rest| rest.split(' ').next()?.parse::<u64>().ok())
+        .sum()
+}
