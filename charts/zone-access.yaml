@@ -55,9 +55,13 @@ rules:
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get", "create", "patch", "delete"]
-  # Its webhooks.
+  # Its webhooks, and the Services that select a VM.
   - apiGroups: [""]
     resources: ["services"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
+  # The priority of its anchor pods, and that of a VM.
+  - apiGroups: ["scheduling.k8s.io"]
+    resources: ["priorityclasses"]
     verbs: ["get", "create", "patch", "delete"]
   - apiGroups: ["admissionregistration.k8s.io"]
     resources: ["validatingwebhookconfigurations"]
@@ -96,6 +100,10 @@ rules:
   - apiGroups: ["instancetype.kubevirt.io"]
     resources: ["virtualmachineclusterinstancetypes", "virtualmachineclusterpreferences"]
     verbs: ["get"]
+  # The revision of its instance type that a VM was created with.
+  - apiGroups: ["apps"]
+    resources: ["controllerrevisions"]
+    verbs: ["get", "create"]
   - apiGroups: ["k8s.cni.cncf.io"]
     resources: ["network-attachment-definitions"]
     verbs: ["get"]

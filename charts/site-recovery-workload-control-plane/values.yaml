@@ -15,6 +15,23 @@ anchor:
   image:
     repository: farshore/anchor
     tag: ""
+  # Their PriorityClass, and whether this chart creates it.
+  priorityClassName: ""
+  createPriorityClass: false
+  # Their requests and limits, in place of the built-in ones.
+  resources: {}
+# Smallest claim for DRBD's metadata, such as 1Gi.
+minimumMetadataSize: ""
+# Nodes replicate over their address in this network. If empty, over their InternalIP.
+replicationNetwork:
+  cidr: ""
+# An init container of the agents that loads DRBD 9 where no DRBD module is loaded.
+moduleLoader:
+  enabled: false
+  # An image with LINBIT's /entry.sh, as LINBIT and Piraeus publish them.
+  image: ""
+  # An image with the nodes' kernel headers in /usr/src/kernels. If empty, the nodes' own /usr/src is used.
+  driverToolkitImage: ""
 imagePullSecrets: []
 # Log filter, as in RUST_LOG.
 logLevel: info
@@ -57,6 +74,8 @@ agent:
       memory: 32Mi
   # Turn it off where another pod loads DRBD 9: the agent might be first, with the 8.4 that comes with Linux.
   loadModule: true
+  # Agents that may be unready during a rollout. The zone controller adds the nodes without a module.
+  maxUnavailable: 1
   nodeSelector: {}
   # Added to the tolerations for the product's own taints.
   tolerations: []

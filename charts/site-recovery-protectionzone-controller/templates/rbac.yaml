@@ -17,10 +17,10 @@ rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
     verbs: ["get", "list", "watch", "create", "patch"]
-  # The zone's own namespace and kube-system, by their UIDs.
+  # The UIDs of the zone's namespace and of kube-system. After a hand-over, an annotation keeps the zone's identity.
   - apiGroups: [""]
     resources: ["namespaces"]
-    verbs: ["get"]
+    verbs: ["get", "patch"]
   # Kubeconfigs of the workload clusters, the managers' webhook certificates, and Helm's records of what was
   # installed, in the zones' namespaces.
   - apiGroups: [""]
@@ -105,3 +105,34 @@ subjects:
   - kind: ServiceAccount
     name: protectionzone-controller
     namespace: {{ .Release.Namespace }}
+---
+# A zone's manager reads this CRD: while it is being deleted, a deleted request does not unprotect its VM. The managers'
+# namespaces are not known here, so every ServiceAccount may. The alternative is a controller that writes ClusterRoleBindings.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ .Release.Name }}-crd-reader
+  labels:
+    {{- include "site-recovery.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    resourceNames:
+      - protectionrequests.siterecovery.trilio.io
+      - protectiongroups.siterecovery.trilio.io
+    verbs: ["get"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ .Release.Name }}-crd-reader
+  labels:
+    {{- include "site-recovery.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ .Release.Name }}-crd-reader
+subjects:
+  - apiGroup: rbac.authorization.k8s.io
+    kind: Group
+    name: system:serviceaccounts

@@ -9,7 +9,7 @@ spec:
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
-      maxUnavailable: 1
+      maxUnavailable: {{ .Values.agent.maxUnavailable }}
   selector:
     matchLabels:
       {{- include "site-recovery.agent.selector" . | nindent 6 }}
@@ -25,6 +25,51 @@ spec:
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- if .Values.moduleLoader.enabled }}
+      # Neither fails: an agent without a module still has to report that, and to release deleted resources.
+      initContainers:
+        {{- with .Values.moduleLoader.driverToolkitImage }}
+        # RHEL CoreOS has no kernel headers.
+        - name: kernel-headers
+          image: {{ . | quote }}
+          command:
+            - /bin/sh
+            - -c
+            - '[ -e /proc/drbd ] || cp -a /usr/src/kernels /headers/ || echo "Cannot copy the kernel headers."'
+          securityContext:
+            privileged: true
+          volumeMounts:
+            - name: kernel-headers
+              mountPath: /headers
+        {{- end }}
+        - name: drbd-module-loader
+          image: {{ required "moduleLoader.image: name a DRBD module loader image" .Values.moduleLoader.image | quote }}
+          command:
+            - /bin/sh
+            - -c
+            - |
+              if [ -e /proc/drbd ]; then echo "A DRBD module is already loaded."; exit 0; fi
+              if [ -d "/lib/modules/$(uname -r)/build" ]; then
+                export LB_HOW=compile
+              else
+                echo "There are no headers for this kernel. Looking for a prebuilt module in the image."
+                export LB_HOW=shipped_modules
+              fi
+              /entry.sh || echo "Cannot load the DRBD module. Fix the cause above, then delete this pod."
+          env:
+            # SELinux lets the kernel load only files of this type.
+            - name: LB_SELINUX_AS
+              value: modules_object_t
+          securityContext:
+            privileged: true
+          volumeMounts:
+            - name: modules
+              mountPath: /lib/modules
+              readOnly: true
+            - name: kernel-headers
+              mountPath: /usr/src
+              readOnly: true
       {{- end }}
       containers:
         - name: agent
@@ -53,6 +98,12 @@ spec:
               value: {{ .Values.logLevel | quote }}
           securityContext:
             privileged: true
+          # The file exists while a DRBD module is loaded. An HTTP probe would take a port of the node.
+          readinessProbe:
+            exec:
+              command: ["test", "-e", "/run/drbd-node-agent/ready"]
+            periodSeconds: 5
+            timeoutSeconds: 5
           {{- with .Values.agent.resources }}
           resources:
             {{- toYaml . | nindent 12 }}
@@ -71,6 +122,8 @@ spec:
             - name: kubelet
               mountPath: /var/lib/kubelet
               mountPropagation: HostToContainer
+            - name: run
+              mountPath: /run/drbd-node-agent
       {{- with .Values.agent.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
@@ -106,3 +159,14 @@ spec:
         - name: kubelet
           hostPath:
             path: /var/lib/kubelet
+        - name: run
+          emptyDir: {}
+        {{- if .Values.moduleLoader.enabled }}
+        - name: kernel-headers
+          {{- if .Values.moduleLoader.driverToolkitImage }}
+          emptyDir: {}
+          {{- else }}
+          hostPath:
+            path: /usr/src
+          {{- end }}
+        {{- end }}

@@ -23,6 +23,9 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumes", "persistentvolumeclaims"]
     verbs: ["get", "create", "patch", "delete"]
+  - apiGroups: [""]
+    resources: ["persistentvolumeclaims"]
+    verbs: ["list", "watch"]
   # Anchor pods, for the devices of their volumes.
   - apiGroups: [""]
     resources: ["pods"]
@@ -51,6 +54,35 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: {{ include "site-recovery.agent.name" . }}
+subjects:
+  - kind: ServiceAccount
+    name: drbd-node-agent
+    namespace: {{ .Release.Namespace }}
+---
+# Each agent renews a Lease, with a report of its node.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: drbd-node-agent
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "site-recovery.agent.labels" . | nindent 4 }}
+rules:
+  - apiGroups: ["coordination.k8s.io"]
+    resources: ["leases"]
+    verbs: ["get", "create", "update"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: drbd-node-agent
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "site-recovery.agent.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: drbd-node-agent
 subjects:
   - kind: ServiceAccount
     name: drbd-node-agent

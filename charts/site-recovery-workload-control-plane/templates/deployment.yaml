@@ -48,6 +48,22 @@ spec:
               value: {{ .Release.Namespace | quote }}
             - name: ANCHOR_IMAGE
               value: "{{ .Values.anchor.image.repository }}:{{ .Values.anchor.image.tag | default .Chart.AppVersion }}"
+            {{- with .Values.anchor.priorityClassName }}
+            - name: ANCHOR_PRIORITY_CLASS
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with .Values.anchor.resources }}
+            - name: ANCHOR_RESOURCES
+              value: {{ toJson . | quote }}
+            {{- end }}
+            {{- with .Values.minimumMetadataSize }}
+            - name: METADATA_MIN_SIZE
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with .Values.replicationNetwork.cidr }}
+            - name: REPLICATION_CIDR
+              value: {{ . | quote }}
+            {{- end }}
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
             {{- with .Values.metrics.address }}

@@ -39,9 +39,17 @@ rules:
   - apiGroups: ["storage.k8s.io"]
     resources: ["storageclasses"]
     verbs: ["list"]
+  # Listed to report why a claim is Pending.
   - apiGroups: [""]
     resources: ["events"]
-    verbs: ["create", "patch"]
+    verbs: ["list", "create", "patch"]
+  {{- if .Values.openshift }}
+  # An anchor that mounts a VM's claim must keep KubeVirt's group, which the restricted constraints would replace.
+  - apiGroups: ["security.openshift.io"]
+    resources: ["securitycontextconstraints"]
+    resourceNames: ["privileged"]
+    verbs: ["use"]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -58,7 +66,7 @@ subjects:
     name: workload-control-plane
     namespace: {{ .Release.Namespace }}
 ---
-# Leader election.
+# Leader election, and the node agents' Leases.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

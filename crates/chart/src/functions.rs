@@ -5,8 +5,8 @@ use std::sync::Arc;
 use gotmpl::{FuncMap, TemplateError, Value};
 
 /// Their names, and those of Go's own functions that the charts use.
-pub const OFFERED: [&str; 8] = [
-    "default", "eq", "include", "nindent", "printf", "quote", "required", "toYaml",
+pub const OFFERED: [&str; 9] = [
+    "default", "eq", "include", "nindent", "printf", "quote", "required", "toJson", "toYaml",
 ];
 
 /// All but `include`, which needs the templates themselves.
@@ -16,6 +16,7 @@ pub(crate) fn functions() -> FuncMap {
     map.insert("nindent".into(), Arc::new(nindent));
     map.insert("quote".into(), Arc::new(quote));
     map.insert("required".into(), Arc::new(required));
+    map.insert("toJson".into(), Arc::new(to_json_text));
     map.insert("toYaml".into(), Arc::new(to_yaml));
     map
 }
@@ -67,6 +68,12 @@ fn required(values: &[Value]) -> gotmpl::Result<Value> {
         Value::String(text) if text.is_empty() => Err(TemplateError::Exec(message.to_string())),
         present => Ok(present.clone()),
     }
+}
+
+/// `toJson VALUE`: JSON on one line.
+fn to_json_text(values: &[Value]) -> gotmpl::Result<Value> {
+    let [value] = args("toJson", values)?;
+    Ok(Value::String(to_json(value)?.to_string().into()))
 }
 
 /// `toYaml VALUE`: YAML without the last line break.

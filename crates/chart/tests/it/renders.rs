@@ -347,7 +347,16 @@ fn a_webhook_that_is_down_stops_only_people_and_deletions_that_wait_for_it_anywa
     let mut closed = Vec::new();
     for (_, webhooks) in with_all_webhooks() {
         for webhook in &webhooks {
-            assert_eq!(webhook["timeoutSeconds"], 15);
+            // One that is asked about what is not ours holds it up only briefly.
+            let limit = match webhook["clientConfig"]["service"]["path"].as_str().unwrap() {
+                "/claimusers" => 2,
+                "/customresourcedefinitions"
+                | "/namespaces"
+                | "/persistentvolumeclaims"
+                | "/virtualmachinesnapshots" => 5,
+                _ => 15,
+            };
+            assert_eq!(webhook["timeoutSeconds"], limit);
             assert_eq!(webhook["sideEffects"], "None");
             assert_eq!(webhook["admissionReviewVersions"], json!(["v1"]));
             assert!(webhook["namespaceSelector"].is_object(), "{webhook}");
@@ -406,7 +415,7 @@ fn webhooks_are_called_through_the_service_in_front_of_the_pods_that_serve_them(
 #[test]
 fn a_zone_is_asked_about_its_own_namespace_and_a_cluster_about_protected_vms_alone() {
     let [(_, hub), (_, workload)] = with_all_webhooks();
-    for webhook in hub {
+    for webhook in hub.iter().filter(|w| w["rules"][0]["scope"] != "Cluster") {
         assert_eq!(
             webhook["namespaceSelector"]["matchLabels"],
             json!({ "kubernetes.io/metadata.name": "dr-metro1" })

@@ -83,10 +83,10 @@ pub struct ZoneCluster {
     pub name: String,
     /// The Secret of the zone namespace that holds this cluster's kubeconfig.
     pub kubeconfig_secret_ref: SecretKeyRef,
-    /// Operating system family of the nodes; selects the image that loads the DRBD module.
+    /// Operating system family of the nodes; selects the image of the module loader, if `spec.moduleLoader` turns it on.
     #[serde(default = "Distribution::default_value")]
     pub distribution_name: Distribution,
-    /// The network for replication. It has no effect yet: nodes replicate over their InternalIP.
+    /// The network for replication. Without it, nodes replicate over their InternalIP.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_network: Option<ReplicationNetwork>,
 }
@@ -122,7 +122,8 @@ impl Distribution {
 /// The network that node agents replicate over.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReplicationNetwork {
-    /// CIDR of the replication network. It has no effect yet: nodes replicate over their InternalIP.
+    /// Each node replicates over its address in this network, such as 192.0.2.0/24. A value that release 0.1.0 stored stays
+    /// without effect until you turn it on, as the condition ReplicationNetworkReady describes.
     pub cidr: String,
 }
 

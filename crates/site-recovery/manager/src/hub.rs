@@ -55,9 +55,11 @@ impl AsMut<Frame> for Hub {
 /// Instances, claims and nodes are read live: the clusters may have many that do not concern the zone.
 fn watch(zone: &str, cluster: Option<&str>, read: &Collection) -> Option<Watch> {
     match (cluster, &*read.kind) {
-        (None, "Secret" | "Namespace") => None,
+        (None, "Secret" | "Namespace" | "CustomResourceDefinition") => None,
         (None, _) => Some(Watch::cache(read.clone())),
-        (Some(_), "DRBDResource" | "ProtectionGroup") => Some(Watch::cache(read.everywhere())),
+        (Some(_), "DRBDResource" | "ProtectionGroup" | "Service" | "Namespace") => {
+            Some(Watch::cache(read.everywhere()))
+        }
         (Some(_), "VirtualMachine") => {
             Some(Watch::cache(read.everywhere()).labels(format!("{}={zone}", labels::ZONE)))
         }

@@ -1,12 +1,14 @@
 //! The exclusivity claim: two annotations on the product's namespace of a workload cluster, written
-//! with optimistic concurrency and never taken from anybody.
+//! with optimistic concurrency and taken from another holder only by a confirmed hand-over.
 
 use farshore_runtime::frame::ClusterClient;
+use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
+use farshore_site_recovery_core::zone::hand_over::Record;
 use farshore_site_recovery_core::zone::{self, Claim};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{Result, crds};
 
@@ -21,22 +23,41 @@ pub struct Owner<'a> {
     pub namespace_uid: &'a str,
 }
 
+impl Owner<'_> {
+    /// The annotations of its claim, for a merge patch.
+    fn annotations(&self, record: &Record) -> Value {
+        let mut all = record.annotations();
+        all[annotations::OWNER_ZONE_NAMESPACE_UID] = json!(self.namespace_uid);
+        all[annotations::OWNER_ZONE] = json!(self.zone);
+        all
+    }
+}
+
 /// Claims a cluster if it is free; creates the namespace if there is none. Returns whose the claim
 /// is then, and whether this call wrote it.
-pub async fn take(client: &ClusterClient, owner: &Owner<'_>) -> Result<(Claim, bool)> {
+pub async fn take(
+    client: &ClusterClient,
+    owner: &Owner<'_>,
+    record: &Record,
+) -> Result<(Claim, bool)> {
     let namespaces = client.objects::<Namespace>("");
     let metadata = json!({
         "name": WORKLOAD_NAMESPACE,
         // Its pods are privileged.
         "labels": {crds::LABEL.0: crds::LABEL.1, "pod-security.kubernetes.io/enforce": "privileged"},
-        "annotations": {annotations::OWNER_ZONE_NAMESPACE_UID: owner.namespace_uid, annotations::OWNER_ZONE: owner.zone},
+        "annotations": owner.annotations(record),
     });
+    // In a new object, null would be an empty annotation.
+    let mut created = metadata.clone();
+    if let Some(all) = created["annotations"].as_object_mut() {
+        all.retain(|_, value| !value.is_null());
+    }
     retry_on_conflict(|| async {
         match namespaces.get(WORKLOAD_NAMESPACE).await? {
             None => drop(
                 namespaces
                     .create_new(
-                        &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}),
+                        &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": created}),
                     )
                     .await?,
             ),
@@ -58,8 +79,32 @@ pub async fn take(client: &ClusterClient, owner: &Owner<'_>) -> Result<(Claim, b
     .await
 }
 
-/// Removes the claim, if it is ours.
-pub async fn give_back(client: &ClusterClient, owner: &Owner<'_>) -> Result<()> {
+/// Writes our claim with a record, if the claim and its record are still as they were seen.
+pub async fn replace(
+    client: &ClusterClient,
+    owner: &Owner<'_>,
+    seen: (&Claim, &Record),
+    record: &Record,
+) -> Result<()> {
+    let namespaces = client.objects::<Namespace>("");
+    retry_on_conflict(|| async {
+        let mut live = namespaces.require(WORKLOAD_NAMESPACE).await?;
+        let terminating = live.metadata.deletion_timestamp.is_some();
+        let claim = zone::claim(live.annotations(), terminating, owner.namespace_uid);
+        if (&claim, &Record::of(live.annotations())) != seen {
+            return Err(ReconcileError::new(format!(
+                "the claim on cluster {} has just changed",
+                client.name
+            )));
+        }
+        let patch = json!({"metadata": {"annotations": owner.annotations(record)}});
+        namespaces.patch(&mut live.metadata, patch).await
+    })
+    .await
+}
+
+/// Removes the claim, if it is ours. Its record stays unless `forget` is set: replicas may need the identity in it.
+pub async fn give_back(client: &ClusterClient, owner: &Owner<'_>, forget: bool) -> Result<()> {
     let namespaces = client.objects::<Namespace>("");
     let is_ours = |live: &Namespace| {
         live.annotations()
@@ -70,8 +115,13 @@ pub async fn give_back(client: &ClusterClient, owner: &Owner<'_>) -> Result<()> 
         let Some(mut live) = namespaces.get(WORKLOAD_NAMESPACE).await?.filter(is_ours) else {
             return Ok(());
         };
-        let none =
-            json!({annotations::OWNER_ZONE_NAMESPACE_UID: null, annotations::OWNER_ZONE: null});
+        let mut none = if forget {
+            Record::default().annotations()
+        } else {
+            json!({})
+        };
+        none[annotations::OWNER_ZONE_NAMESPACE_UID] = Value::Null;
+        none[annotations::OWNER_ZONE] = Value::Null;
         namespaces
             .patch(
                 &mut live.metadata,

@@ -18,6 +18,7 @@ use farshore_site_recovery_core::zone::{READ_TIMEOUT, Site};
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::agents::Renewals;
 use crate::certificate::Trusted;
 use crate::values::StackValues;
 use crate::wanted::{Wanted, Webhooks};
@@ -25,6 +26,9 @@ use crate::{Result, crds};
 
 /// What a stack is rendered from: the zone's name and namespace, the site, and whether that is OpenShift.
 type StackOf = (String, String, Site, bool);
+
+/// A stack, with the webhooks and the zone's values that it was rendered with.
+type Rendered = (Webhooks, Value, Arc<Wanted>);
 
 #[derive(Clone)]
 pub struct Zones {
@@ -34,11 +38,12 @@ pub struct Zones {
 
 pub struct State {
     pub definitions: crds::Definitions,
-    /// What the credential of a workload cluster must be allowed to do.
+    pub renewals: Renewals,
+    /// What the credential of a workload cluster should be allowed to do, with the optional permissions.
     pub needed: BTreeSet<Permission>,
     pub values: StackValues,
-    /// What was rendered, with its webhooks.
-    pub stacks: Mutex<BTreeMap<StackOf, (Webhooks, Arc<Wanted>)>>,
+    /// What was rendered, by site.
+    pub stacks: Mutex<BTreeMap<StackOf, Rendered>>,
     /// What is remembered of certificates that are being renewed, by namespace of the zone.
     pub trusted: Mutex<BTreeMap<(String, Site), Trusted>>,
     /// For what reason and since when a zone fails, by its UID.
@@ -57,6 +62,9 @@ fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
         (Some(_), "Namespace") => {
             Some(metadata.fields(format!("metadata.name={WORKLOAD_NAMESPACE}")))
         }
+        (Some(_), "DRBDResource") => {
+            Some(cache.without(&["/spec", "/status", "/metadata/annotations"]))
+        }
         (Some(_), "Node") => {
             Some(cache.without(&["/spec", "/status/images", "/metadata/annotations"]))
         }
@@ -68,10 +76,7 @@ fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
 /// asked of every cluster by SelfSubjectAccessReview.
 pub fn required_permissions() -> Result<BTreeSet<Permission>, ChartError> {
     let mut required = permissions::of_roles(&farshore_chart::zone_access()?);
-    // A credential of release 0.1.0 lacks these, and its zone must stay Ready. Without the first, the step that needs it
-    // reports the refusal. Without the second, nodes are listed in each cycle.
-    required.retain(|p| p.resource != "virtualmachines" || p.subresource != "status");
-    required.retain(|p| p.resource != "nodes" || p.verb != "watch");
+    required.retain(|permission| permission.optional_for().is_none());
     Ok(required)
 }
 
@@ -86,9 +91,12 @@ impl Zones {
             remote_read_timeout: READ_TIMEOUT,
             strict: false,
         };
+        let access =
+            farshore_chart::zone_access().map_err(|error| ProcessError::new(error.to_string()))?;
         let state = State {
             definitions: crds::Definitions::default(),
-            needed: required_permissions().map_err(|error| ProcessError::new(error.to_string()))?,
+            renewals: Renewals::default(),
+            needed: permissions::of_roles(&access),
             values: StackValues::read(process)?,
             stacks: Mutex::default(),
             trusted: Mutex::default(),

@@ -2,13 +2,16 @@
 //! clusters. What is to be done is decided in `farshore_site_recovery_core::zone`; here it is looked at and
 //! carried out.
 
+mod agents;
 mod certificate;
 mod claim;
 mod context;
 mod crds;
 mod credential;
+mod hand_over;
 mod manifests;
 mod metrics;
+mod observe;
 mod policy;
 mod probe;
 mod reconcile;

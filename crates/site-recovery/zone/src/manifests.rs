@@ -1,5 +1,6 @@
 //! Deletes the objects of manifests.
 
+use farshore_common::CauseKind;
 use farshore_common::object::{is_deleted, label, name};
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::meta::labels;
@@ -11,7 +12,15 @@ use crate::Result;
 pub async fn uninstall(client: &ClusterClient, manifests: &[Value], zone: &str) -> Result<()> {
     for manifest in manifests.iter().rev() {
         let objects = client.of_manifest(manifest);
-        let live = objects.get_if_served(name(manifest)).await?;
+        let live = match objects.get_if_served(name(manifest)).await {
+            // The permission is optional, and a class without pods does no harm.
+            Err(error)
+                if manifest["kind"] == "PriorityClass" && error.0.kind == CauseKind::Forbidden =>
+            {
+                continue;
+            }
+            live => live?,
+        };
         if live.is_some_and(|live| label(&live, labels::ZONE) == zone && !is_deleted(&live)) {
             objects.delete(name(manifest)).await?;
         }

@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::kind::{Kind, NODE, SECRET, kind};
-use farshore_common::object::{items, text};
+use farshore_common::object::{self, items, text};
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, ClusterRef};
 use farshore_site_recovery_api::ProtectionZone;
-use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_site_recovery_api::zone::ZoneCluster;
+use farshore_site_recovery_core::zone::hand_over::Record;
+use farshore_site_recovery_core::zone::nodes::Node;
 use farshore_site_recovery_core::zone::permissions::Permission;
 use farshore_site_recovery_core::zone::probe::{
     Answer, Apis, Credential, ProbeResults, Scc, judge,
 };
-use farshore_site_recovery_core::zone::{self, Claim, Cluster, Fault};
+use farshore_site_recovery_core::zone::{self, Claim, Cluster, Details, Fault};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::authorization::v1::ResourceRule;
 use k8s_openapi::api::core::v1::Namespace;
@@ -34,6 +36,11 @@ const RULES_REVIEW: Kind = kind(
     "authorization.k8s.io/v1",
     "SelfSubjectRulesReview",
     "selfsubjectrulesreviews",
+);
+const DRBD_RESOURCE: Kind = kind(
+    "siterecovery.trilio.io/v1alpha1",
+    "DRBDResource",
+    "drbdresources",
 );
 const SCC: Kind = kind(
     "security.openshift.io/v1",
@@ -107,9 +114,10 @@ pub async fn look(
         mut results,
         client,
     } = connect(zones, zone, spec).await?;
-    if let Some(client) = &client {
-        ask(client, namespace_uid, &zones.state.needed, &mut results).await;
-    }
+    let details = match &client {
+        Some(client) => ask(client, namespace_uid, &zones.state.needed, &mut results).await,
+        None => Details::default(),
+    };
     let cluster = Cluster {
         name: spec.name.clone(),
         secret_resource_version: secret_version,
@@ -122,6 +130,7 @@ pub async fn look(
             &spec.kubeconfig_secret_ref.name,
             &results,
         ),
+        details,
     };
     Ok((cluster, client))
 }
@@ -148,9 +157,11 @@ pub async fn look_at_claim(
     looked.uid = Some(Answer::Given(String::new()));
     looked.nodes = Some(Answer::Given((0, 0)));
     if let Some(client) = &client {
-        looked.claim = Some(claim(client, namespace_uid).await);
+        looked.claim = Some(claim(client, namespace_uid).await.map(|(claim, _)| claim));
         if looked.claim == Some(Answer::Given(Claim::Held)) {
-            looked.denied = Some(denied(client, &zones.state.needed).await);
+            let mut required = zones.state.needed.clone();
+            required.retain(|permission| permission.optional_for().is_none());
+            looked.denied = Some(denied(client, &required).await);
         }
     }
     let judged = judge(
@@ -171,17 +182,23 @@ async fn ask(
     namespace_uid: &str,
     needed: &BTreeSet<Permission>,
     looked: &mut ProbeResults,
-) {
+) -> Details {
+    let mut details = Details::default();
     looked.version = Some(
         answer(client.at("/version").await)
             .map(|info| text(&info.unwrap_or_default()["gitVersion"]).into()),
     );
     if !passed(&looked.version) {
-        return;
+        return details;
     }
-    looked.denied = Some(denied(client, needed).await);
+    looked.denied = Some(denied(client, needed).await.map(|denied| {
+        let (optional, required): (Vec<_>, Vec<_>) =
+            denied.into_iter().partition(|p| p.optional_for().is_some());
+        details.lacking = optional;
+        required
+    }));
     if !matches!(&looked.denied, Some(Answer::Given(denied)) if denied.is_empty()) {
-        return;
+        return details;
     }
     let apis = answer(apis(client).await);
     let openshift = matches!(&apis, Answer::Given(apis) if apis.openshift);
@@ -191,44 +208,60 @@ async fn ask(
     }
     let system = client.objects::<Namespace>("").require("kube-system").await;
     looked.uid = Some(answer(system).map(|ns| ns.uid().unwrap_or_default()));
-    let is_ready = |node: Value| {
-        Some(
-            items(&node["status"]["conditions"])
-                .any(|c| c["type"] == "Ready" && c["status"] == "True"),
-        )
-    };
-    // A credential of release 0.1.0 may not watch them.
-    let may_watch = allowed(client, &Permission::new("", "nodes", "watch"), None).await;
-    let nodes = if may_watch.unwrap_or(false) {
-        client.cached()
-    } else {
+    let nodes = if details
+        .lacking
+        .contains(&Permission::new("", "nodes", "watch"))
+    {
         client.unwatched()
+    } else {
+        client.cached()
     };
-    let nodes = nodes
-        .json(NODE, "")
-        .wake_on(&["/metadata/uid"])
-        .filter_map("", is_ready)
-        .await;
+    let nodes = nodes.json(NODE, "").wake_on(&["/metadata/uid"]);
     let number = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
-    looked.nodes = Some(answer(nodes).map(|all| {
-        (
-            number(all.iter().filter(|ready| **ready).count()),
-            number(all.len()),
-        )
+    looked.nodes = Some(
+        answer(nodes.filter_map("", |n| Some(node(&n))).await).map(|all| {
+            details.nodes = all;
+            details.nodes.sort_by(|a, b| a.name.cmp(&b.name));
+            let ready = details.nodes.iter().filter(|node| node.ready);
+            (number(ready.count()), number(details.nodes.len()))
+        }),
+    );
+    looked.claim = Some(claim(client, namespace_uid).await.map(|(claim, record)| {
+        details.record = record;
+        claim
     }));
-    looked.claim = Some(claim(client, namespace_uid).await);
+    details
 }
 
-async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<Claim> {
+fn node(node: &Value) -> Node {
+    let status = &node["status"];
+    let internal = items(&status["addresses"]).find(|a| a["type"] == "InternalIP");
+    Node {
+        name: text(&node["metadata"]["name"]).into(),
+        ready: items(&status["conditions"]).any(|c| c["type"] == "Ready" && c["status"] == "True"),
+        internal_ip: internal.map(|a| text(&a["address"]).into()),
+        report: None,
+    }
+}
+
+async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<(Claim, Record)> {
     let of = |ns: Namespace| {
-        zone::claim(
-            ns.annotations(),
-            ns.metadata.deletion_timestamp.is_some(),
-            namespace_uid,
-        )
+        let terminating = ns.metadata.deletion_timestamp.is_some();
+        let claim = zone::claim(ns.annotations(), terminating, namespace_uid);
+        (claim, Record::of(ns.annotations()))
     };
     answer(client.objects("").get(WORKLOAD_NAMESPACE).await)
-        .map(|found| found.map_or(Claim::Free, of))
+        .map(|found| found.map_or((Claim::Free, Record::default()), of))
+}
+
+/// Namespace and name of a zone's DRBDResources.
+pub async fn replicas(client: &ClusterClient, zone: &str) -> Result<Vec<(String, String)>> {
+    let resources = client.json(DRBD_RESOURCE, "").wake_on(&["/metadata/uid"]);
+    let of = |r: Value| Some((object::namespace(&r).into(), object::name(&r).into()));
+    let selector = format!("{}={zone}", labels::ZONE);
+    let mut all: Vec<(String, String)> = resources.filter_map_if_served(&selector, of).await?;
+    all.sort();
+    Ok(all)
 }
 
 /// What of `needed` is not allowed. Who may do everything is asked only that; and what is among the rules that the

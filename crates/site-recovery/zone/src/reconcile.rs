@@ -9,19 +9,21 @@ use farshore_common::conditions;
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, Pace, lock};
 use farshore_runtime::reconcile::Requeue;
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::finalizers;
-use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_core::zone::certificate::Certificate;
 use farshore_site_recovery_core::zone::conclude::{self, Conclusion, Crds, Outcomes, Stack};
-use farshore_site_recovery_core::zone::{self, Claim, Observed, Site, Step, protected_vms};
-use futures::future::{join_all, try_join_all};
+use farshore_site_recovery_core::zone::{self, Claim, Cluster, Observed, Site, Step, settings};
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
 use crate::claim::{self, Owner};
 use crate::context::Zones;
+use crate::observe::Seen;
 use crate::wanted::{self, Wanted, Webhooks};
-use crate::{Result, certificate, policy, probe, stack};
+use crate::{Result, agents, certificate, hand_over, policy, stack};
 
 /// Time for all that is done on one cluster: some 40 requests in a row, each perhaps seconds late. A cluster that
 /// becomes unreachable fails sooner, at the timeout of one request.
@@ -32,12 +34,6 @@ const PACE: Duration = Duration::from_secs(2);
 
 /// Whether stacks get admission webhooks: `true`, or not.
 const WEBHOOKS: &str = "WEBHOOKS";
-
-/// A zone as it was seen, with the clients of those clusters that have one.
-struct Seen {
-    observed: Observed,
-    clients: BTreeMap<String, ClusterClient>,
-}
 
 /// Nothing waits for a zone that is ready, and its VMs may come by the hundred.
 pub fn pace(zone: &ProtectionZone) -> Pace {
@@ -60,27 +56,26 @@ pub async fn reconcile(zones: &Zones, mut zone: ProtectionZone) -> Result<Requeu
         .beside(&zone)
         .wake_on(&["/metadata/generation", "/metadata/deletionTimestamp"])
         .subscribe("", "");
-    if zone.metadata.deletion_timestamp.is_some() && !zone.spec.paused {
-        return zones.remove(zone).await;
+    let own: Namespace = zones.own("").require(&namespace).await?;
+    // A webhook may refuse to delete the zone, and the namespace would then wait for it forever.
+    let deleted =
+        zone.metadata.deletion_timestamp.is_some() || own.metadata.deletion_timestamp.is_some();
+    if deleted && !zone.spec.paused {
+        return zones.remove(zone, &own).await;
     }
-    let blank = |zone| Observed {
-        zone,
-        namespace_uid: String::new(),
-        hub_uid: String::new(),
-        protected_vms: 0,
-        ports: 0,
-        clusters: Vec::new(),
-    };
     if zone.spec.paused {
         return zones
-            .finish(zone.clone(), conclude::paused(&blank(zone), zones.now()))
+            .finish(
+                zone.clone(),
+                conclude::paused(&Observed::of(zone), zones.now()),
+            )
             .await;
     }
     if zone::namespace_fault(&namespace, &zone.name_any()).is_some() {
         return zones
             .finish(
                 zone.clone(),
-                zone::conclude(&blank(zone), &Outcomes::default(), zones.now()),
+                zone::conclude(&Observed::of(zone), &Outcomes::default(), zones.now()),
             )
             .await;
     }
@@ -96,8 +91,15 @@ pub async fn reconcile(zones: &Zones, mut zone: ProtectionZone) -> Result<Requeu
         let status = conclude::beginning(zone.metadata.generation, &names);
         zones.report(&mut zone, &status, &[]).await?;
     }
-    let mut seen = zones.observe(blank(zone)).await?;
+    let mut seen = zones.observe(zone).await?;
+    if let Some(given) = zone::hand_over::confirmed(&seen.observed) {
+        zones.take_over(&seen, &given).await?;
+        seen = zones.observe(seen.observed.zone).await?;
+    }
     let steps = zone::plan(&seen.observed);
+    if steps.contains(&Step::Deploy(Site::Hub)) {
+        zones.note_identity(&seen.observed).await?;
+    }
     if steps.iter().any(|step| matches!(step, Step::Claim(_))) {
         let status = conclude::claiming(&seen.observed, zones.now());
         zones.report(&mut seen.observed.zone, &status, &[]).await?;
@@ -107,36 +109,25 @@ pub async fn reconcile(zones: &Zones, mut zone: ProtectionZone) -> Result<Requeu
     zones.finish(seen.observed.zone, conclusion).await
 }
 
-impl Zones {
-    async fn observe(&self, mut observed: Observed) -> Result<Seen> {
-        let namespace = observed.zone.namespace().unwrap_or_default();
-        observed.namespace_uid = self.namespace_uid(&namespace).await?;
-        observed.hub_uid = self.namespace_uid("kube-system").await?;
-        let count = |request: ProtectionRequest| {
-            let ports = request.status.as_ref().map_or(0, |s| s.volumes.len());
-            Some((protected_vms(&[request]), ports))
-        };
-        let requests = self
-            .cached()
-            .own(&namespace)
-            .wake_on(&["/status/phase", "/status/volumes"]);
-        let counts = requests.filter_map("", count).await?;
-        observed.protected_vms = counts.iter().map(|(vms, _)| vms).sum();
-        observed.ports = counts.iter().map(|(_, ports)| ports).sum();
-        let zone = &observed.zone;
-        let probes = zone
-            .spec
-            .clusters
-            .iter()
-            .map(|spec| probe::look(self, zone, spec, &observed.namespace_uid));
-        let mut clients = BTreeMap::new();
-        for (cluster, client) in try_join_all(probes).await? {
-            clients.extend(client.map(|client| (cluster.name.clone(), client)));
-            observed.clusters.push(cluster);
-        }
-        Ok(Seen { observed, clients })
-    }
+fn cluster_of<'a>(observed: &'a Observed, site: &Site) -> Option<&'a Cluster> {
+    let mut all = observed.clusters.iter();
+    all.find(|c| matches!(site, Site::Cluster(name) if *name == c.name))
+}
 
+/// Keeps the record of a claim that the zone holds, and the target of the agents' probes.
+async fn annotate(client: &ClusterClient, seen: &Seen, cluster: &Cluster) -> Result<()> {
+    if cluster.claim() != Some(&Claim::Held) {
+        return Ok(());
+    }
+    hand_over::record(client, &seen.observed, cluster).await?;
+    let target = settings::probe_target(&seen.observed, cluster);
+    match target.zip(seen.leases.get(&cluster.name)) {
+        Some((target, leases)) => agents::set_probe_target(client, leases, &target).await,
+        None => Ok(()),
+    }
+}
+
+impl Zones {
     async fn act(&self, seen: &Seen, steps: &[Step]) -> Outcomes {
         let mut outcomes = Outcomes::default();
         let owner = Owner {
@@ -148,7 +139,7 @@ impl Zones {
                 Step::Claim(names) => outcomes.claims = self.claim(seen, &owner, names).await,
                 Step::GiveBack(name) => {
                     if let Some(client) = seen.clients.get(name) {
-                        let result = claim::give_back(client, &owner)
+                        let result = claim::give_back(client, &owner, false)
                             .await
                             .map(|()| Claim::Free)
                             .map_err(|error| error.to_string());
@@ -207,10 +198,13 @@ impl Zones {
         let mut results: BTreeMap<String, Result<Claim, String>> = BTreeMap::new();
         let mut taken = Vec::new();
         for name in names {
-            let Some(client) = seen.clients.get(name) else {
+            let cluster = seen.observed.clusters.iter().find(|c| c.name == *name);
+            let Some((cluster, client)) = cluster.zip(seen.clients.get(name)) else {
                 continue;
             };
-            let result = tokio::time::timeout(SITE_LIMIT, claim::take(client, owner)).await;
+            let record = zone::hand_over::record(&seen.observed, cluster);
+            let result =
+                tokio::time::timeout(SITE_LIMIT, claim::take(client, owner, &record)).await;
             let (claim, new) = match result {
                 Ok(Ok((claim, new))) => (Ok(claim), new),
                 Ok(Err(error)) => (Err(error.to_string()), false),
@@ -224,7 +218,7 @@ impl Zones {
             if !held {
                 if !seen.observed.deployed() {
                     for (name, client) in taken {
-                        let result = claim::give_back(client, owner)
+                        let result = claim::give_back(client, owner, false)
                             .await
                             .map(|()| Claim::Free)
                             .map_err(|error| error.to_string());
@@ -259,7 +253,14 @@ impl Zones {
             let wanted = self.wanted(&seen.observed, site, bundle);
             let zone = seen.observed.zone.name_any();
             let now = self.now();
-            let stack = stack::install(&client, wanted, &zone, now).await;
+            let cluster = cluster_of(&seen.observed, site);
+            let excused = cluster.map_or(0, settings::without_module);
+            let stack = stack::install(&client, wanted, &zone, excused, now).await;
+            if let Some(cluster) = cluster
+                && let Err(error) = annotate(&client, seen, cluster).await
+            {
+                tracing::warn!(cluster = cluster.name, %error, "cannot annotate the claim or the agents' Leases; retrying");
+            }
             (crds, Some(certificate), Some(stack))
         };
         match tokio::time::timeout(SITE_LIMIT, work).await {
@@ -303,10 +304,10 @@ impl Zones {
     ) -> Result<Arc<Wanted>, ChartError> {
         let zone = observed.zone.name_any();
         let namespace = observed.zone.namespace().unwrap_or_default();
-        let cluster = observed
-            .clusters
-            .iter()
-            .find(|c| *site == Site::Cluster(c.name.clone()));
+        let cluster = cluster_of(observed, site);
+        let asked = cluster
+            .map(|cluster| settings::values(observed, cluster))
+            .unwrap_or_default();
         let facts = cluster.and_then(|c| c.probe.as_ref().ok());
         let openshift = facts.is_some_and(|facts| facts.openshift);
         let key = (zone, namespace, site.clone(), openshift);
@@ -315,7 +316,7 @@ impl Zones {
         // without webhooks.
         let known = stacks.get(&key);
         let bundle = bundle
-            .or_else(|| known.map(|(webhooks, _)| webhooks.bundle.clone()))
+            .or_else(|| known.map(|(webhooks, ..)| webhooks.bundle.clone()))
             .unwrap_or_else(|| wanted::NO_BUNDLE.to_owned());
         let webhooks = Webhooks {
             enabled: self
@@ -329,16 +330,21 @@ impl Zones {
                 None => Some(self.process().namespace.clone()),
             },
         };
-        if let Some((_, wanted)) = known.filter(|(known, _)| *known == webhooks) {
+        if let Some((.., wanted)) = known.filter(|known| known.0 == webhooks && known.1 == asked) {
             return Ok(wanted.clone());
         }
         let wanted = Arc::new(match site {
             Site::Hub => wanted::manager(&key.0, &key.1, &webhooks, &self.state.values)?,
-            Site::Cluster(name) => {
-                wanted::workload(&key.0, name, openshift, &webhooks, &self.state.values)?
-            }
+            Site::Cluster(name) => wanted::workload(
+                &key.0,
+                name,
+                openshift,
+                &webhooks,
+                &asked,
+                &self.state.values,
+            )?,
         });
-        stacks.insert(key, (webhooks, wanted.clone()));
+        stacks.insert(key, (webhooks, asked, wanted.clone()));
         Ok(wanted)
     }
 

@@ -8,28 +8,42 @@ use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
 };
-use farshore_site_recovery_core::zone::Site;
 use farshore_site_recovery_core::zone::removal::{self, Cluster, DeletedZone, Step};
+use farshore_site_recovery_core::zone::settings::ANCHOR_PRIORITY_CLASS;
+use farshore_site_recovery_core::zone::{Claim, Site};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
+use serde_json::json;
 
 use crate::claim::{self, Owner};
 use crate::context::Zones;
 use crate::{Result, certificate, manifests, probe, release, wanted};
 
+const MANAGER_FINALIZERS: [&str; 4] = [
+    finalizers::UNPROTECT,
+    finalizers::GROUP_CLEANUP,
+    finalizers::FAILOVER_LOCK,
+    finalizers::TEST_CLEANUP,
+];
+
 impl Zones {
-    /// One reconcile of a zone that is being deleted.
-    pub(crate) async fn remove(&self, mut zone: ProtectionZone) -> Result<Requeue> {
-        if !zone
-            .finalizers()
-            .iter()
-            .any(|f| f == finalizers::ZONE_CLEANUP)
+    /// One reconcile of a zone that is being deleted, or whose namespace `own` is.
+    pub(crate) async fn remove(
+        &self,
+        mut zone: ProtectionZone,
+        own: &Namespace,
+    ) -> Result<Requeue> {
+        let namespace_goes = own.metadata.deletion_timestamp.is_some();
+        if !namespace_goes
+            && !zone
+                .finalizers()
+                .iter()
+                .any(|f| f == finalizers::ZONE_CLEANUP)
         {
             return Ok(Requeue::Change);
         }
-        let namespace = zone.namespace().unwrap_or_default();
-        let namespace_uid = self.namespace_uid(&namespace).await?;
-        let (leaving, clients) = self.leaving(&zone, &namespace, &namespace_uid).await?;
+        let (namespace, namespace_uid) = (own.name_any(), own.uid().unwrap_or_default());
+        let (leaving, clients) = self.leaving(&zone, &namespace_uid, namespace_goes).await?;
         let removal = removal::remove(&leaving, self.now());
         self.report(&mut zone, &removal.status, &removal.notes)
             .await?;
@@ -48,6 +62,8 @@ impl Zones {
             })
         };
         let (hub, webhooks, values) = (self.home(), wanted::Webhooks::any(), &self.state.values);
+        // With all that a stack can have.
+        let asked = json!({"anchor": {"priorityClassName": ANCHOR_PRIORITY_CLASS, "createPriorityClass": true}});
         for step in &removal.steps {
             match step {
                 Step::Uninstall(site) => {
@@ -55,7 +71,7 @@ impl Zones {
                         Site::Hub => (&hub, wanted::manager(&name, &namespace, &webhooks, values)),
                         Site::Cluster(cluster) => (
                             client(cluster)?,
-                            wanted::workload(&name, cluster, true, &webhooks, values),
+                            wanted::workload(&name, cluster, true, &webhooks, &asked, values),
                         ),
                     };
                     let wanted = wanted.map_err(|e| ReconcileError::new(e.to_string()))?;
@@ -63,7 +79,13 @@ impl Zones {
                     certificate::remove(client, site, &certified).await?;
                     release::forget(client, &wanted).await?;
                 }
-                Step::Release(cluster) => claim::give_back(client(cluster)?, &owner).await?,
+                Step::Release(cluster) => claim::give_back(client(cluster)?, &owner, true).await?,
+                Step::ReleaseObjects => {
+                    self.release::<ProtectionRequest>(&namespace).await?;
+                    self.release::<ProtectionGroup>(&namespace).await?;
+                    self.release::<FailoverRequest>(&namespace).await?;
+                    self.release::<TestFailover>(&namespace).await?;
+                }
                 Step::DropFinalizer => {
                     self.remove_finalizer(&mut zone, finalizers::ZONE_CLEANUP)
                         .await?;
@@ -79,14 +101,14 @@ impl Zones {
     async fn leaving(
         &self,
         zone: &ProtectionZone,
-        namespace: &str,
         namespace_uid: &str,
+        namespace_goes: bool,
     ) -> Result<(DeletedZone, BTreeMap<String, ClusterClient>)> {
+        let namespace = &zone.namespace().unwrap_or_default();
         let requests = self
             .own::<ProtectionRequest>(namespace)
             .wake_on(&["/metadata/uid"]);
-        let requests = requests.filter_map("", |_| Some(())).await?.len();
-        let own: Namespace = self.own("").require(namespace).await?;
+        let requests = requests.filter_map_if_served("", |_| Some(())).await?.len();
         let mut unfinished = Vec::new();
         unfinished.extend(self.unfinished::<FailoverRequest>(namespace).await?);
         unfinished.extend(self.unfinished::<TestFailover>(namespace).await?);
@@ -103,9 +125,14 @@ impl Zones {
         let mut clients = BTreeMap::new();
         for spec in zone.spec.clusters.iter().filter(|c| touched(&c.name)) {
             let (claim, client) = probe::look_at_claim(self, zone, spec, namespace_uid).await?;
+            let replicas = match (&claim, &client) {
+                (Ok(Claim::Foreign { .. }) | Err(_), _) | (_, None) => 0,
+                (Ok(_), Some(client)) => probe::replicas(client, &zone.name_any()).await?.len(),
+            };
             clusters.push(Cluster {
                 name: spec.name.clone(),
                 claim,
+                replicas,
             });
             clients.extend(client.map(|client| (spec.name.clone(), client)));
         }
@@ -113,7 +140,7 @@ impl Zones {
             DeletedZone {
                 zone: zone.clone(),
                 requests,
-                namespace_goes: own.metadata.deletion_timestamp.is_some(),
+                namespace_goes,
                 unfinished,
                 clusters,
             },
@@ -123,12 +150,27 @@ impl Zones {
 
     /// Objects of a kind that somebody's finalizer holds, by plural and number.
     async fn unfinished<K: Own>(&self, namespace: &str) -> Result<Option<(String, usize)>> {
-        let mut held = 0;
-        let mut count = |object: serde_json::Value| {
-            held += usize::from(object["metadata"]["finalizers"].get(0).is_some());
-            Ok(())
-        };
-        self.own::<K>(namespace).each("", &mut count).await?;
+        let holds = |object: K| (!object.finalizers().is_empty()).then_some(());
+        let held = self
+            .own::<K>(namespace)
+            .filter_map_if_served("", holds)
+            .await?
+            .len();
         Ok((held > 0).then(|| (K::plural(&()).into_owned(), held)))
+    }
+
+    /// Removes the manager's finalizers from the deleted objects of a kind.
+    async fn release<K: Own>(&self, namespace: &str) -> Result<()> {
+        let objects = self.own::<K>(namespace);
+        let deleted =
+            |object: K| Some(object.meta().clone()).filter(|m| m.deletion_timestamp.is_some());
+        for mut metadata in objects.filter_map_if_served("", deleted).await? {
+            for finalizer in MANAGER_FINALIZERS {
+                objects
+                    .set_finalizer(&mut metadata, finalizer, false)
+                    .await?;
+            }
+        }
+        Ok(())
     }
 }

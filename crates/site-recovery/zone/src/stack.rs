@@ -14,18 +14,19 @@ use crate::wanted::Wanted;
 use crate::{Result, release};
 
 /// Applies the manifests whose live object is not as wanted, keeps Helm's record of them, and looks how
-/// far the roll-out has come.
+/// far the roll-out has come. It does not wait for `excused` agents.
 pub async fn install(
     client: &ClusterClient,
     wanted: Result<Arc<Wanted>, ChartError>,
     zone: &str,
+    excused: usize,
     now: Timestamp,
 ) -> Stack {
     let wanted = match wanted {
         Ok(wanted) => wanted,
         Err(error) => return Stack::Failed(error.to_string()),
     };
-    let pending = match try_install(client, &wanted.manifests).await {
+    let pending = match try_install(client, &wanted.manifests, excused).await {
         Ok(pending) => pending,
         Err(error) => return Stack::Failed(error.to_string()),
     };
@@ -39,7 +40,11 @@ pub async fn install(
     }
 }
 
-async fn try_install(client: &ClusterClient, manifests: &[Value]) -> Result<Vec<String>> {
+async fn try_install(
+    client: &ClusterClient,
+    manifests: &[Value],
+    excused: usize,
+) -> Result<Vec<String>> {
     for manifest in manifests {
         client.of_manifest(manifest).ensure(manifest).await?;
     }
@@ -49,7 +54,7 @@ async fn try_install(client: &ClusterClient, manifests: &[Value]) -> Result<Vec<
         .filter(|m| m.pointer("/spec/template").is_some())
     {
         match client.of_manifest(manifest).get(name(manifest)).await? {
-            Some(live) => pending.extend(rollout::pending(&live)),
+            Some(live) => pending.extend(rollout::pending(&live, excused)),
             None => pending.push(format!(
                 "{} {} was deleted",
                 text(&manifest["kind"]),

@@ -1,7 +1,9 @@
 //! What is to be installed: the manager on the hub and the workload control plane on each cluster,
 //! rendered from the charts inside this program.
 
-use farshore_chart::{Chart, ChartError, MANAGER_CONTROL_PLANE, Release, WORKLOAD_CONTROL_PLANE};
+use farshore_chart::{
+    Chart, ChartError, MANAGER_CONTROL_PLANE, Release, WORKLOAD_CONTROL_PLANE, merged,
+};
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use serde_json::{Value, json};
 
@@ -79,12 +81,13 @@ pub fn manager(
     Wanted::of(MANAGER_CONTROL_PLANE, release, given.of_manager(&values))
 }
 
-/// The stack of a workload cluster.
+/// The stack of a workload cluster. `asked` are the values that follow from the zone's spec.
 pub fn workload(
     zone: &str,
     cluster: &str,
     openshift: bool,
     webhooks: &Webhooks,
+    asked: &Value,
     given: &StackValues,
 ) -> Result<Wanted, ChartError> {
     let release = Release {
@@ -100,5 +103,9 @@ pub fn workload(
             "managerUsers": webhooks.trusts.as_deref().unwrap_or_default(),
         },
     });
-    Wanted::of(WORKLOAD_CONTROL_PLANE, release, given.of_workload(&values))
+    Wanted::of(
+        WORKLOAD_CONTROL_PLANE,
+        release,
+        given.of_workload(&merged(asked, &values)),
+    )
 }

@@ -30,3 +30,30 @@ pub const ISSUE_FAILED: &str = "IssueFailed";
 /// The zone shares its namespace with another, or the namespace is not named `dr-<name>`.
 pub const NAMESPACE_NOT_USABLE: &str = "NamespaceNotUsable";
 pub const PAUSED: &str = "Paused";
+
+/// Whether every node agent has a DRBD module. Only a cluster without any makes the zone not Ready.
+pub const MODULES_LOADED: &str = "ModulesLoaded";
+pub const MODULE_MISSING: &str = "ModuleMissing";
+/// Whether the clusters reach each other, with a round trip that suits synchronous replication.
+pub const LINK_HEALTHY: &str = "LinkHealthy";
+pub const LINK_UNREACHABLE: &str = "LinkUnreachable";
+pub const HIGH_LATENCY: &str = "HighLatency";
+/// The agents have not reported a measurement of their current target yet.
+pub const MEASURING: &str = "Measuring";
+/// A cluster is unreachable, or none of its agents reports.
+pub const NO_AGENT_REPORTS: &str = "NoAgentReports";
+/// Only with a `replicationNetwork`: whether it is in force, and every node is in it.
+pub const REPLICATION_NETWORK_READY: &str = "ReplicationNetworkReady";
+pub const NOT_ACTIVATED: &str = "NotActivated";
+pub const INVALID_CIDR: &str = "InvalidCIDR";
+pub const NODES_OUTSIDE_NETWORK: &str = "NodesOutsideNetwork";
+/// Only while it is False: a credential lacks permissions that the zone can do without.
+pub const PERMISSIONS_COMPLETE: &str = "PermissionsComplete";
+/// Only while it is False: the clusters have replicas of this zone without a ProtectionRequest.
+pub const REPLICAS_ADOPTED: &str = "ReplicasAdopted";
+pub const REQUESTS_MISSING: &str = "RequestsMissing";
+/// Only while it is False: `spec.moduleLoader` names a cluster that is not in the zone.
+pub const SETTINGS_VALID: &str = "SettingsValid";
+pub const UNKNOWN_CLUSTER: &str = "UnknownCluster";
+/// Reason of a zone that cannot be deleted, because its agents still serve replicas.
+pub const REPLICAS_EXIST: &str = "ReplicasExist";

@@ -8,11 +8,15 @@
 pub mod access;
 pub mod certificate;
 pub mod conclude;
+pub mod hand_over;
+pub mod network;
+pub mod nodes;
 pub mod permissions;
 pub mod plan;
 pub mod probe;
 pub mod removal;
 pub mod rollout;
+pub mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -23,8 +27,9 @@ pub use conclude::{Conclusion, conclude};
 use farshore_common::{Cause, CauseKind, Problem, meta};
 use farshore_site_recovery_api::conditions::zone as conditions;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
-use farshore_site_recovery_api::zone::ZonePhase;
-use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, names};
+use farshore_site_recovery_api::zone::{ZoneCluster, ZonePhase};
+use farshore_site_recovery_api::zone_settings::ZoneSettingsSpec;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, VmRef, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use plan::plan;
 pub use probe::Facts;
@@ -204,6 +209,29 @@ pub struct Cluster {
     pub uid: Option<String>,
     /// What the probes found, or why they did not pass.
     pub probe: Result<Facts, Fault>,
+    /// What else was seen there. Empty unless the probes passed.
+    #[serde(skip)]
+    pub details: Details,
+}
+
+impl Cluster {
+    /// Whose the claim on it is, if its probes passed.
+    pub fn claim(&self) -> Option<&Claim> {
+        self.probe.as_ref().ok().map(|facts| &facts.claim)
+    }
+}
+
+/// What no probe of a cluster depends on.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Details {
+    /// What is recorded with the claim.
+    pub record: hand_over::Record,
+    /// Optional permissions that the credential lacks.
+    pub lacking: Vec<permissions::Permission>,
+    /// Its nodes, by name.
+    pub nodes: Vec<nodes::Node>,
+    /// Namespace and name of the zone's DRBDResources.
+    pub replicas: Vec<(String, String)>,
 }
 
 /// All that the decision needs.
@@ -213,6 +241,12 @@ pub struct Observed {
     pub zone: ProtectionZone,
     /// UID of its namespace.
     pub namespace_uid: String,
+    /// Its added fields.
+    pub settings: ZoneSettingsSpec,
+    /// The annotation `zone-identity` of its namespace.
+    pub noted_identity: Option<String>,
+    /// The VMs of all ProtectionRequests.
+    pub requested: Vec<VmRef>,
     /// UID of the hub's kube-system namespace.
     pub hub_uid: String,
     /// VMs of the namespace that are protected, as [`protected_vms`] counts them.
@@ -224,6 +258,32 @@ pub struct Observed {
 }
 
 impl Observed {
+    /// A zone of which nothing else was seen.
+    pub fn of(zone: ProtectionZone) -> Self {
+        Self {
+            zone,
+            namespace_uid: String::new(),
+            settings: ZoneSettingsSpec::default(),
+            noted_identity: None,
+            requested: Vec::new(),
+            hub_uid: String::new(),
+            protected_vms: 0,
+            ports: 0,
+            clusters: Vec::new(),
+        }
+    }
+
+    /// The spec of a cluster.
+    pub(crate) fn spec(&self, cluster: &Cluster) -> Option<&ZoneCluster> {
+        let mut all = self.zone.spec.clusters.iter();
+        all.find(|spec| spec.name == cluster.name)
+    }
+
+    /// The `replicationNetwork.cidr` of a cluster, as it is stored.
+    pub(crate) fn cidr(&self, cluster: &Cluster) -> Option<&str> {
+        Some(&self.spec(cluster)?.replication_network.as_ref()?.cidr)
+    }
+
     pub(crate) fn name(&self) -> &str {
         meta::name(&self.zone.metadata)
     }

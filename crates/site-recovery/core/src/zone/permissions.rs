@@ -6,6 +6,9 @@ use k8s_openapi::api::authorization::v1::ResourceRule;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+/// The resource of the anchors' priority.
+pub const PRIORITY_CLASSES: &str = "priorityclasses";
+
 /// One verb on one resource, in all namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -32,6 +35,19 @@ impl Permission {
             subresource: subresource.into(),
             verb: verb.into(),
         }
+    }
+
+    /// What does not work without it, if a zone can do without: a credential of release 0.1.0 lacks these.
+    pub fn optional_for(&self) -> Option<&'static str> {
+        Some(match (&*self.resource, &*self.subresource, &*self.verb) {
+            ("virtualmachines", "status", _) => "cancelling a standby VM's pending start",
+            ("nodes", _, "watch") => "watching nodes in place of listing them",
+            ("services", _, "list" | "watch") => "checking and copying a VM's Services",
+            (PRIORITY_CLASSES, _, "get") => "checking a VM's PriorityClass",
+            (PRIORITY_CLASSES, ..) => "the PriorityClass that protects anchor pods from preemption",
+            ("controllerrevisions", ..) => "copying a VM's instance type revision",
+            _ => return None,
+        })
     }
 
     /// Whether a rule allows this on every object.

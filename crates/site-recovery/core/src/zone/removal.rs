@@ -7,7 +7,7 @@ use farshore_common::words::{self};
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone as types;
-use farshore_site_recovery_api::meta::{annotations, finalizers};
+use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZonePhase};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -25,12 +25,14 @@ pub struct Cluster {
     pub name: String,
     /// Whose the claim on it is, or why that cannot be told.
     pub claim: Result<Claim, Fault>,
+    /// The zone's DRBDResources there.
+    pub replicas: usize,
 }
 
 /// All that the decision needs.
 #[derive(Clone, Debug)]
 pub struct DeletedZone {
-    /// The zone, being deleted.
+    /// The zone. It or its namespace is being deleted.
     pub zone: ProtectionZone,
     /// ProtectionRequests of its namespace.
     pub requests: usize,
@@ -50,6 +52,8 @@ pub enum Step {
     Uninstall(Site),
     /// Remove our claim on a cluster.
     Release(String),
+    /// Remove the manager's finalizers from the objects of the namespace.
+    ReleaseObjects,
     /// Let the zone go.
     DropFinalizer,
 }
@@ -74,25 +78,29 @@ pub fn remove(leaving: &DeletedZone, now: Timestamp) -> Removal {
     let namespace = meta::namespace(&leaving.zone.metadata);
     let old = leaving.zone.status.clone().unwrap_or_default();
     let requests = words::count(leaving.requests, "ProtectionRequest");
-    let blocked = if leaving.requests > 0 && leaving.namespace_goes {
-        let cause = format!(
-            "Namespace {namespace} is being deleted with the zone manager, so {requests} cannot be unprotected"
-        );
-        let command = format!(
-            "kubectl -n {namespace} patch protectionrequest <name> --type=merge -p '{{\"metadata\":{{\"finalizers\":null}}}}'"
-        );
-        Some(
-            Fault::new("NamespaceTerminating", cause, command).advise(format!(
-                "First restore each VM's own disks manually; its annotation {} lists them. Then remove the finalizer of its request",
-                annotations::ORIGINAL_VOLUMES
-            )),
-        )
-    } else if leaving.requests > 0 {
+    if leaving.namespace_goes {
+        return with_namespace(leaving, old);
+    }
+    let keep = format!(
+        "Remove the finalizer {} from the ProtectionZone and create it again",
+        finalizers::ZONE_CLEANUP
+    );
+    let blocked = if leaving.requests > 0 {
         Some(Fault::new(
             "ProtectionRequestsExist",
             format!("zone {zone} still has {requests}; unprotect them first"),
             format!("kubectl -n {namespace} get protectionrequests"),
         ))
+    } else if let Some(cluster) = leaving.clusters.iter().find(|c| c.replicas > 0) {
+        let cause = format!(
+            "cluster {} still has {} of this zone, and VMs may depend on the node agents",
+            cluster.name,
+            words::count(cluster.replicas, "DRBDResource")
+        );
+        let command = format!("kubectl --context {} get drbdresources -A", cluster.name);
+        Some(Fault::new(types::REPLICAS_EXIST, cause, command).advise(format!(
+            "{keep}. Then create their ProtectionRequests again, which you can delete to unprotect them"
+        )))
     } else if let Some((plural, n)) = leaving.unfinished.first() {
         Some(Fault::new(
             "ObjectsExist",
@@ -118,6 +126,27 @@ pub fn remove(leaving: &DeletedZone, now: Timestamp) -> Removal {
             notes: Vec::new(),
             again: None,
         },
+    }
+}
+
+/// The manager and the kubeconfigs go with the namespace, so nothing can be unprotected. Unless the clusters are known to
+/// have no replica, they keep everything, also the claim: a zone in a new namespace can take it over.
+fn with_namespace(leaving: &DeletedZone, old: ProtectionZoneStatus) -> Removal {
+    let objects = leaving.requests > 0 || !leaving.unfinished.is_empty();
+    let empty = |c: &Cluster| c.claim.is_ok() && c.replicas == 0;
+    let steps = if objects {
+        // The webhooks first: without their manager, they would refuse every change.
+        vec![Step::Uninstall(Site::Hub), Step::ReleaseObjects]
+    } else if leaving.clusters.iter().all(empty) {
+        steps(leaving)
+    } else {
+        vec![Step::Uninstall(Site::Hub), Step::DropFinalizer]
+    };
+    Removal {
+        steps,
+        status: deleting(leaving, old),
+        notes: Vec::new(),
+        again: objects.then_some(LOOK),
     }
 }
 

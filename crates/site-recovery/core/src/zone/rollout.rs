@@ -2,8 +2,9 @@
 
 use serde_json::Value;
 
-/// What is still waited for, as a clause, or `None` when the roll-out is complete.
-pub fn pending(live: &Value) -> Option<String> {
+/// What is still waited for, as a clause, or `None` when the roll-out is complete. `excused` pods of a DaemonSet are
+/// known not to become ready.
+pub fn pending(live: &Value, excused: usize) -> Option<String> {
     let number = |path: &str| live.pointer(path).and_then(Value::as_i64);
     let kind = live["kind"].as_str().unwrap_or_default();
     if !matches!(kind, "Deployment" | "DaemonSet") {
@@ -38,7 +39,12 @@ pub fn pending(live: &Value) -> Option<String> {
             "{name} has {current} of {wanted} pods of the new version"
         ));
     }
-    (ready < wanted).then(|| format!("{name} has {ready} of {wanted} pods ready"))
+    let excused = if kind == "DaemonSet" {
+        i64::try_from(excused).unwrap_or(0)
+    } else {
+        0
+    };
+    (ready + excused < wanted).then(|| format!("{name} has {ready} of {wanted} pods ready"))
 }
 
 #[cfg(test)]
@@ -100,7 +106,7 @@ mod tests {
         ];
         for (kind, spec, status, expected) in cases {
             let object = live(kind, spec, status);
-            assert_eq!(pending(&object).as_deref(), expected, "{object}");
+            assert_eq!(pending(&object, 0).as_deref(), expected, "{object}");
         }
     }
 }

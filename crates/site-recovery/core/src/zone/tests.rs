@@ -93,9 +93,9 @@ fn observed(case: &Case) -> Observed {
         user: None,
         uid: looked.told_uid(),
         probe: judge(name, "dr-metro1", &format!("{name}-kubeconfig"), &looked),
+        details: Details::default(),
     };
     Observed {
-        zone: zone(None),
         namespace_uid: "uid-dr-metro1".into(),
         hub_uid: case.hub_uid.clone(),
         protected_vms: 3,
@@ -105,6 +105,7 @@ fn observed(case: &Case) -> Observed {
             cluster("east", looked("uid-b", &case.east)),
             cluster("west", looked("uid-a", &case.west)),
         ],
+        ..Observed::of(zone(None))
     }
 }
 
@@ -378,6 +379,7 @@ mod leaving {
         let cluster = |name: &str, claim| Cluster {
             name: name.into(),
             claim,
+            replicas: 0,
         };
         DeletedZone {
             zone,
@@ -431,6 +433,24 @@ mod leaving {
     }
 
     #[test]
+    fn with_its_namespace_it_leaves_the_clusters_alone_unless_both_are_known_to_be_empty() {
+        let steps = |requests, west, replicas| {
+            let mut world = leaving(requests, Ok(Claim::Held), west);
+            world.namespace_goes = true;
+            world.clusters[1].replicas = replicas;
+            remove(&world, at(0)).steps
+        };
+        let hub = || Step::Uninstall(Site::Hub);
+        assert_eq!(steps(1, Ok(Claim::Held), 1), [hub(), Step::ReleaseObjects]);
+        assert_eq!(steps(0, Ok(Claim::Held), 1), [hub(), Step::DropFinalizer]);
+        assert_eq!(
+            steps(0, Err(unreachable()), 0),
+            [hub(), Step::DropFinalizer]
+        );
+        assert!(steps(0, Ok(Claim::Held), 0).contains(&Step::Release("west".into())));
+    }
+
+    #[test]
     fn it_waits_for_vms_then_for_the_managers_objects_then_for_clusters() {
         let mut world = leaving(2, Ok(Claim::Held), Err(unreachable()));
         let reason = |world: &DeletedZone| {
@@ -455,15 +475,6 @@ mod leaving {
             ));
             removal.notes[0].clone()
         };
-        let orphaned = reason(&DeletedZone {
-            namespace_goes: true,
-            ..world.clone()
-        });
-        assert_eq!(orphaned.reason, "NamespaceTerminating");
-        assert!(
-            orphaned.message.contains("own disks manually"),
-            "{orphaned:?}"
-        );
         let note = reason(&world);
         assert_eq!(note.reason, "ProtectionRequestsExist");
         assert_eq!(
@@ -471,6 +482,9 @@ mod leaving {
             "The zone cannot be deleted yet: zone metro1 still has 2 ProtectionRequests; unprotect them first. Run: kubectl -n dr-metro1 get protectionrequests"
         );
         world.requests = 0;
+        world.clusters[0].replicas = 1;
+        assert_eq!(reason(&world).reason, "ReplicasExist");
+        world.clusters[0].replicas = 0;
         world.unfinished = vec![("protectiongroups".into(), 1)];
         assert_eq!(reason(&world).reason, "ObjectsExist");
         world.unfinished.clear();

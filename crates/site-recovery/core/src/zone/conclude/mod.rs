@@ -1,8 +1,10 @@
 //! The status of a zone, from what was observed and the outcomes of the steps.
 
 mod facts;
+mod link;
 mod notes;
 mod outcomes;
+mod warnings;
 
 use std::time::Duration;
 
@@ -13,13 +15,17 @@ use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZonePhase};
+use farshore_site_recovery_api::zone_settings::annotations::TAKE_OVER;
 use jiff::Timestamp;
 pub use outcomes::{Crds, Outcomes, Policy, Stack};
 
 use super::certificate::{self, Certificate, Service};
-use super::{CYCLE, Claim, Fault, Observed, ROLLOUT_LOOK, Site, free_command};
+use super::{CYCLE, Claim, Fault, Observed, ROLLOUT_LOOK, Site, free_command, hand_over};
 
 const VALIDATED: &str = "Both clusters are probed and claimed. The control planes and the default policy are installed.";
+
+/// How soon a zone that waits for its agents' reports is looked at again: a credential may not watch their Leases.
+const REPORT_LOOK: Duration = crate::drbd::node_report::RENEW_INTERVAL;
 
 /// What follows from a cycle.
 #[derive(Clone, Debug, PartialEq)]
@@ -173,6 +179,7 @@ impl<'a> Writer<'a> {
                 (None, None) => NewCondition::new(Truth::True, types::VALIDATED, VALIDATED),
             }
         };
+        let no_module = self.a_cluster_has_no_module();
         let ready = match (fault, unfinished) {
             (Some(fault), _) => {
                 NewCondition::new(Truth::False, &fault.reason, fault_message(&faults, fault))
@@ -180,12 +187,14 @@ impl<'a> Writer<'a> {
             (None, Some((_, condition))) => {
                 NewCondition::new(Truth::False, &condition.reason, &condition.message)
             }
+            (None, None) if no_module => self.modules(),
             (None, None) => NewCondition::new(Truth::True, types::READY, "The zone is ready."),
         };
 
         let mut status = self.facts();
         status.phase = Some(
             match (complete, self.observed.deployed(), fault.is_some()) {
+                (true, _, _) if no_module => ZonePhase::Degraded,
                 (true, _, _) => ZonePhase::Ready,
                 (false, true, false) if !validated => ZonePhase::Deploying,
                 (false, true, _) => ZonePhase::Degraded,
@@ -194,10 +203,19 @@ impl<'a> Writer<'a> {
                 (false, false, false) => ZonePhase::Claiming,
             },
         );
-        let mut notes = self.notes(&validated_condition, &ready);
+        let mut warnings = Vec::new();
+        for (type_, condition) in self.warnings() {
+            match condition {
+                Some(condition) => warnings.push((type_, condition)),
+                None => conditions::remove(&mut status.conditions, type_),
+            }
+        }
+        let measuring = warnings.iter().any(|(_, c)| c.reason == types::MEASURING);
+        let mut notes = self.notes(&validated_condition, &ready, &warnings);
         let all = std::iter::once((types::CLUSTERS_VALIDATED, validated_condition))
             .chain(parts)
-            .chain([(types::READY, ready)]);
+            .chain([(types::READY, ready)])
+            .chain(warnings);
         for (type_, condition) in all {
             conditions::set(
                 &mut status.conditions,
@@ -238,6 +256,7 @@ impl<'a> Writer<'a> {
             .values()
             .any(|c| matches!(c, Certificate::Renewing { .. }));
         let again = match (complete, failed, pending) {
+            (true, _, _) if measuring || no_module => Some(REPORT_LOOK),
             (true, _, _) => Some(CYCLE),
             (false, false, true) => Some(ROLLOUT_LOOK),
             (false, false, false) if renewing => Some(certificate::SETTLE),
@@ -266,12 +285,24 @@ impl<'a> Writer<'a> {
                         namespace_uid,
                     }),
                 ) => {
-                    faults.push(claimed(&cluster.name, &zone, &namespace_uid));
+                    let fault = claimed(&cluster.name, &zone, &namespace_uid);
+                    faults.push(self.offer_hand_over(fault));
                 }
                 (Ok(_), _) => {}
             }
         }
         faults
+    }
+
+    /// Another hub's claim for this very zone can be handed over.
+    fn offer_hand_over(&self, fault: Fault) -> Fault {
+        let Some(needed) = hand_over::needed(self.observed) else {
+            return fault;
+        };
+        let command = format!("pgctl zone take-over {}", self.observed.name());
+        Fault { command, ..fault }.advise(format!(
+            "That is this zone on another hub, or in an earlier namespace. A hand-over stops that hub from managing the clusters, and needs both to be usable. To confirm it without pgctl, annotate this zone with {TAKE_OVER}={needed}"
+        ))
     }
 
     /// The claim on a cluster as last seen in this cycle.

@@ -9,12 +9,19 @@ use super::{Crds, NewCondition, Writer};
 
 impl Writer<'_> {
     /// Tells of transitions only.
-    pub(super) fn notes(&self, validated: &NewCondition, ready: &NewCondition) -> Vec<Note> {
+    pub(super) fn notes(
+        &self,
+        validated: &NewCondition,
+        ready: &NewCondition,
+        warnings: &[(&'static str, NewCondition)],
+    ) -> Vec<Note> {
         let mut notes = Vec::new();
-        for (type_, condition) in [
+        let warnings = warnings.iter().filter(|(_, c)| c.truth == Truth::False);
+        let main = [
             (types::CLUSTERS_VALIDATED, validated),
             (types::READY, ready),
-        ] {
+        ];
+        for (type_, condition) in main.into_iter().chain(warnings.map(|(t, c)| (*t, c))) {
             let before = conditions::get(&self.old.conditions, type_);
             let changed = before.is_none_or(|c| {
                 c.status != condition.truth.as_str() || c.reason != condition.reason

@@ -1,0 +1,98 @@
+//! The condition of the link between the clusters, from the agents' probes.
+
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Problem, words};
+use farshore_site_recovery_api::conditions::zone as types;
+
+use super::super::settings;
+use super::{NewCondition, Writer};
+
+/// The longest round trip that suits synchronous replication, in milliseconds.
+const LIMIT: u64 = 50;
+/// The warning ends at this round trip, so that a link at the limit does not flap.
+const RECOVERED: u64 = 45;
+/// Longer than any probe waits.
+const LONGEST: u64 = 10_000;
+
+impl Writer<'_> {
+    pub(super) fn link(&self) -> NewCondition {
+        let mut round_trips = Vec::new();
+        let mut complete = true;
+        for cluster in &self.observed.clusters {
+            let target = settings::probe_target(self.observed, cluster);
+            let agents = cluster.details.nodes.iter();
+            let agents: Vec<_> = agents
+                .filter_map(|n| Some((&n.name, n.report.as_ref()?)))
+                .collect();
+            let Some(target) = target.filter(|_| !agents.is_empty()) else {
+                let message = "The link is not measured: that takes a node agent with a replication address on each cluster.";
+                return NewCondition::new(Truth::Unknown, types::NO_AGENT_REPORTS, message);
+            };
+            let probes = agents.iter().filter_map(|(node, report)| {
+                Some((
+                    *node,
+                    report.link.as_ref().filter(|link| link.target == target)?,
+                ))
+            });
+            let (reached, failed): (Vec<_>, Vec<_>) =
+                probes.partition(|(_, link)| link.round_trip_micros.is_some());
+            if let Some((_, first)) = failed.first() {
+                let cause = format!(
+                    "{target} is unreachable from {} of cluster {} ({})",
+                    words::list_by(&failed, |(node, _)| format!("node {node}")),
+                    cluster.name,
+                    first.error.as_deref().unwrap_or("no response")
+                );
+                let ports = &self.observed.zone.spec.ports;
+                let problem =
+                    Problem::new("The clusters do not reach each other", cause).advise(format!(
+                        "Allow TCP ports {} to {} between their nodes, in both directions",
+                        ports.start, ports.end
+                    ));
+                return NewCondition::new(Truth::False, types::LINK_UNREACHABLE, problem);
+            }
+            complete &= !reached.is_empty();
+            round_trips.extend(
+                reached
+                    .iter()
+                    .filter_map(|(_, link)| link.round_trip_micros),
+            );
+        }
+        round_trips.sort_unstable();
+        let median = round_trips.get(round_trips.len() / 2).filter(|_| complete);
+        match median {
+            Some(micros) => self.steady(micros.div_ceil(1000).clamp(1, LONGEST)),
+            None => NewCondition::new(Truth::Unknown, types::MEASURING, "Measuring the link."),
+        }
+    }
+
+    /// Keeps the condition while the figure that it shows is near the measurement, so that jitter causes no write.
+    fn steady(&self, millis: u64) -> NewCondition {
+        let old = conditions::get(&self.old.conditions, types::LINK_HEALTHY);
+        let slack = 2 + millis / 4;
+        let near = millis.saturating_sub(slack).max(1)..=millis + slack;
+        near.filter(|shown| {
+            if *shown > LIMIT {
+                millis > RECOVERED
+            } else {
+                millis <= LIMIT
+            }
+        })
+        .map(reachable)
+        .find(|condition| old.is_some_and(|old| old.message == condition.message))
+        .unwrap_or_else(|| reachable(millis))
+    }
+}
+
+fn reachable(millis: u64) -> NewCondition {
+    let fact = format!(
+        "The link is reachable in both directions, with a round trip of about {millis} ms."
+    );
+    if millis <= LIMIT {
+        return NewCondition::new(Truth::True, "Reachable", fact);
+    }
+    let message = format!(
+        "{fact} That is above {LIMIT} ms, and with protocol C every write of a VM waits for it. Consider protocol A, which can lose the last seconds of writes."
+    );
+    NewCondition::new(Truth::False, types::HIGH_LATENCY, message)
+}

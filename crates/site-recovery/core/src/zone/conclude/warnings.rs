@@ -1,0 +1,243 @@
+//! Conditions that limit what a zone can do. No failover and no installation waits for them.
+
+use std::collections::BTreeSet;
+
+use farshore_common::conditions::Truth;
+use farshore_common::{Problem, text, words};
+use farshore_site_recovery_api::conditions::zone as types;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::zone_settings::annotations::INACTIVE_NETWORK;
+
+use super::super::network::Cidr;
+use super::super::{Claim, Cluster, hand_over, settings};
+use super::{NewCondition, Writer};
+
+fn warning(reason: &str, problem: Problem) -> NewCondition {
+    NewCondition::new(Truth::False, reason, problem)
+}
+
+impl Writer<'_> {
+    /// Each of these conditions, or None where it is to be absent.
+    pub(super) fn warnings(&self) -> Vec<(&'static str, Option<NewCondition>)> {
+        if !self.observed.deployed() && !self.claims_held() {
+            return Vec::new();
+        }
+        let mut all = vec![
+            (types::MODULES_LOADED, Some(self.modules())),
+            (types::LINK_HEALTHY, Some(self.link())),
+            (types::SETTINGS_VALID, self.unknown_cluster()),
+        ];
+        // These stay as they are while a cluster is unreachable.
+        if self.claims_held() {
+            all.extend([
+                (types::REPLICATION_NETWORK_READY, self.networks()),
+                (types::PERMISSIONS_COMPLETE, self.permissions()),
+                (types::REPLICAS_ADOPTED, self.orphans()),
+            ]);
+        }
+        all
+    }
+
+    /// Whether a cluster has agents, and none with a module: no VM can be protected then.
+    pub(super) fn a_cluster_has_no_module(&self) -> bool {
+        self.observed.clusters.iter().any(|cluster| {
+            let agents = cluster.details.nodes.iter().filter(|n| n.report.is_some());
+            settings::without_module(cluster) == agents.count().max(1)
+        })
+    }
+
+    pub(super) fn modules(&self) -> NewCondition {
+        let clusters = || self.observed.clusters.iter();
+        let lacking: Vec<&Cluster> = clusters()
+            .filter(|c| settings::without_module(c) > 0)
+            .collect();
+        if !lacking.is_empty() {
+            return warning(types::MODULE_MISSING, self.missing_modules(&lacking));
+        }
+        match clusters().find(|c| c.details.nodes.iter().all(|n| n.report.is_none())) {
+            Some(cluster) => NewCondition::new(
+                Truth::Unknown,
+                types::NO_AGENT_REPORTS,
+                format!(
+                    "There is no report from a node agent of cluster {}.",
+                    cluster.name
+                ),
+            ),
+            None => NewCondition::new(Truth::True, "Loaded", "Every node agent has a DRBD module."),
+        }
+    }
+
+    fn missing_modules(&self, clusters: &[&Cluster]) -> Problem {
+        let nodes = || clusters.iter().flat_map(|c| &c.details.nodes);
+        let places = clusters.iter().map(|cluster| {
+            let nodes: Vec<_> = cluster
+                .details
+                .nodes
+                .iter()
+                .filter(|n| n.lacks_module())
+                .collect();
+            format!(
+                "{} (cluster {})",
+                words::list_by(&nodes, |n| n.name.clone()),
+                cluster.name
+            )
+        });
+        let why = nodes().find_map(|n| n.report.as_ref()?.module_error.as_deref());
+        let fact = format!(
+            "No DRBD module is loaded on {}",
+            places.collect::<Vec<_>>().join(" and ")
+        );
+        let problem = Problem::new(fact, why.unwrap_or("the agent reports no cause"))
+            .advise("These nodes cannot hold protected disks");
+        let loaders = &self.observed.settings.module_loader;
+        let off = clusters
+            .iter()
+            .filter(|c| !loaders.get(&c.name).is_some_and(|l| l.enabled));
+        let off: Vec<String> = off
+            .map(|c| format!(r#""{}":{{"enabled":true}}"#, c.name))
+            .collect();
+        let toolkit = "On OpenShift, set driverToolkitImage of the cluster's moduleLoader to the output of `oc adm release info --image-for=driver-toolkit`";
+        if off.is_empty() {
+            let cluster = clusters.first().map_or("", |c| &c.name);
+            return problem.advise("The module loader has failed. Fix the cause in its log, then delete the agent's pod").advise(toolkit).run(format!(
+                "kubectl --context {cluster} -n {WORKLOAD_NAMESPACE} logs -l app.kubernetes.io/component=drbd-node-agent -c drbd-module-loader --prefix"
+            ));
+        }
+        problem.advise("Install DRBD 9 on them, or turn the module loader on").advise(toolkit).run(format!(
+            r#"kubectl -n {} patch protectionzone {} --type=merge -p '{{"spec":{{"moduleLoader":{{{}}}}}}}'"#,
+            self.observed.namespace(),
+            self.observed.name(),
+            off.join(",")
+        ))
+    }
+
+    fn unknown_cluster(&self) -> Option<NewCondition> {
+        let mut named = self.observed.settings.module_loader.keys();
+        let name = named.find(|name| self.observed.clusters.iter().all(|c| c.name != **name))?;
+        let cause = format!("the zone has no cluster {}", text::shell(name));
+        let problem = Problem::new("An entry of spec.moduleLoader has no effect", cause);
+        Some(warning(
+            types::UNKNOWN_CLUSTER,
+            problem.run(self.edit_command()),
+        ))
+    }
+
+    fn edit_command(&self) -> String {
+        format!(
+            "kubectl -n {} edit protectionzone {}",
+            self.observed.namespace(),
+            self.observed.name()
+        )
+    }
+
+    fn networks(&self) -> Option<NewCondition> {
+        let clusters = self.observed.clusters.iter();
+        let set: Vec<_> = clusters
+            .filter_map(|c| Some((c, self.observed.cidr(c)?)))
+            .collect();
+        let fault = set
+            .iter()
+            .find_map(|(cluster, cidr)| self.network(cluster, cidr));
+        let in_force = words::list_by(&set, |(c, cidr)| format!("{cidr} on cluster {}", c.name));
+        let message = format!("The replication network is {in_force}.");
+        fault.or_else(|| {
+            (!set.is_empty()).then(|| NewCondition::new(Truth::True, "InForce", message))
+        })
+    }
+
+    fn network(&self, cluster: &Cluster, cidr: &str) -> Option<NewCondition> {
+        let name = &cluster.name;
+        let unused = format!("The nodes of cluster {name} replicate over their InternalIP");
+        let network = match cidr.parse::<Cidr>() {
+            Ok(network) => network,
+            Err(why) => {
+                let problem = Problem::new(unused, format!("its replicationNetwork.cidr {why}"));
+                return Some(warning(
+                    types::INVALID_CIDR,
+                    problem.run(self.edit_command()),
+                ));
+            }
+        };
+        if settings::network(self.observed, cluster).is_none() {
+            let cause = format!(
+                "release 0.1.0 stored its replicationNetwork.cidr {cidr} without effect, and an upgrade does not turn it on"
+            );
+            let problem = Problem::new(unused, cause)
+                .advise("To use it for VMs that you protect from now on, change the value or remove an annotation")
+                .run(format!("kubectl --context {name} annotate namespace {WORKLOAD_NAMESPACE} {INACTIVE_NETWORK}-"));
+            return Some(warning(types::NOT_ACTIVATED, problem));
+        }
+        let agents = cluster.details.nodes.iter().filter(|n| n.report.is_some());
+        let outside: Vec<_> = agents
+            .filter(|n| settings::address(n, Some(network)).is_none())
+            .collect();
+        (!outside.is_empty()).then(|| {
+            let fact = format!("Some nodes of cluster {name} cannot hold protected disks");
+            let cause = format!(
+                "there is no address in {cidr} on {}",
+                words::list_by(&outside, |n| n.name.clone())
+            );
+            let problem = Problem::new(fact, cause)
+                .advise("Connect them to that network, or correct replicationNetwork.cidr");
+            warning(
+                types::NODES_OUTSIDE_NETWORK,
+                problem.run(self.edit_command()),
+            )
+        })
+    }
+
+    fn permissions(&self) -> Option<NewCondition> {
+        let clusters = self.observed.clusters.iter();
+        let clusters: Vec<_> = clusters.filter(|c| !c.details.lacking.is_empty()).collect();
+        let lacking: BTreeSet<_> = clusters.iter().flat_map(|c| &c.details.lacking).collect();
+        let features: BTreeSet<_> = lacking.iter().filter_map(|p| p.optional_for()).collect();
+        let lacking: Vec<String> = lacking.iter().map(ToString::to_string).collect();
+        let names: Vec<&str> = clusters.iter().map(|c| c.name.as_str()).collect();
+        let commands = names
+            .iter()
+            .map(|name| format!("kubectl --context {name} apply -f charts/zone-access.yaml"));
+        let cause = format!(
+            "on cluster {}, the credential may not {}",
+            names.join(" and "),
+            lacking.join(", ")
+        );
+        let problem = Problem::new("Some features are off", cause)
+            .advise(format!("They are: {}", Vec::from_iter(features).join("; ")))
+            .run(commands.collect::<Vec<_>>().join(" && "));
+        (!clusters.is_empty()).then(|| warning(types::INSUFFICIENT_PERMISSIONS, problem))
+    }
+
+    fn orphans(&self) -> Option<NewCondition> {
+        let identity = hand_over::identity(self.observed);
+        let requested = self.observed.requested.iter();
+        let requested: BTreeSet<String> = requested
+            .map(|vm| names::drbd_resource(&identity, vm))
+            .collect();
+        let mut held = self
+            .observed
+            .clusters
+            .iter()
+            .filter(|c| c.claim() == Some(&Claim::Held));
+        held.find_map(|cluster| {
+            let orphans: Vec<_> = cluster
+                .details
+                .replicas
+                .iter()
+                .filter(|(_, name)| !requested.contains(name))
+                .collect();
+            let cause = format!(
+                "no ProtectionRequest exists for DRBDResource {} on cluster {}",
+                words::list_by(&orphans, |(namespace, name)| format!("{namespace}/{name}")),
+                cluster.name
+            );
+            let problem = Problem::new("Some replicated VMs cannot fail over", cause)
+                .advise("Create their ProtectionRequests again; they adopt the replicas")
+                .run(format!(
+                    "kubectl --context {} get drbdresources -A",
+                    cluster.name
+                ));
+            (!orphans.is_empty()).then(|| warning(types::REQUESTS_MISSING, problem))
+        })
+    }
+}

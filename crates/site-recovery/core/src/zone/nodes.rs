@@ -1,0 +1,23 @@
+//! The nodes of a workload cluster, as their agents report them.
+
+use crate::drbd::node_report::NodeReport;
+
+/// A node.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Node {
+    /// Its name.
+    pub name: String,
+    /// Whether it is Ready.
+    pub ready: bool,
+    /// Its first InternalIP.
+    pub internal_ip: Option<String>,
+    /// The report of its agent, while that renews its Lease.
+    pub report: Option<NodeReport>,
+}
+
+impl Node {
+    /// Whether its agent runs and has no DRBD module.
+    pub fn lacks_module(&self) -> bool {
+        self.report.as_ref().is_some_and(|r| r.module.is_none())
+    }
+}

@@ -1,0 +1,89 @@
+//! Reads a zone's surroundings on the hub, and its clusters.
+
+use std::collections::BTreeMap;
+
+use farshore_runtime::frame::ClusterClient;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::zone_settings::ZoneSettings;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_core::zone::{Claim, Observed, protected_vms};
+use futures::future::try_join_all;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt;
+
+use crate::context::Zones;
+use crate::{Result, probe};
+
+/// A zone as it was seen. The maps are by name of the cluster.
+pub struct Seen {
+    pub observed: Observed,
+    /// Of those clusters that have one.
+    pub clients: BTreeMap<String, ClusterClient>,
+    /// Of the agents that are alive.
+    pub leases: BTreeMap<String, Vec<Lease>>,
+}
+
+impl Zones {
+    pub(crate) async fn observe(&self, zone: ProtectionZone) -> Result<Seen> {
+        let (name, namespace) = (zone.name_any(), zone.namespace().unwrap_or_default());
+        let mut observed = Observed::of(zone);
+        let own: Namespace = self.own("").require(&namespace).await?;
+        observed.namespace_uid = own.uid().unwrap_or_default();
+        let noted = own.annotations().get(annotations::ZONE_IDENTITY);
+        observed.noted_identity = noted.filter(|identity| !identity.is_empty()).cloned();
+        observed.hub_uid = self.namespace_uid("kube-system").await?;
+        let settings = self.own::<ZoneSettings>(&namespace).unwatched();
+        observed.settings = settings.require(&name).await?.spec;
+        let count = |request: ProtectionRequest| {
+            let ports = request.status.as_ref().map_or(0, |s| s.volumes.len());
+            Some((request.vm(), protected_vms(&[request]), ports))
+        };
+        let requests = self
+            .cached()
+            .own(&namespace)
+            .wake_on(&["/status/phase", "/status/volumes"]);
+        // Their CRD may have been deleted; this cycle puts it back.
+        for (vm, protected, ports) in requests.filter_map_if_served("", count).await? {
+            observed.requested.push(vm);
+            observed.protected_vms += protected;
+            observed.ports += ports;
+        }
+        let (zone, uid) = (&observed.zone, &observed.namespace_uid);
+        let probes = zone
+            .spec
+            .clusters
+            .iter()
+            .map(|spec| probe::look(self, zone, spec, uid));
+        let (mut clients, mut leases) = (BTreeMap::new(), BTreeMap::new());
+        for (mut cluster, client) in try_join_all(probes).await? {
+            if let Some(client) = client {
+                if cluster.claim() == Some(&Claim::Held) {
+                    let (uid, details) = (
+                        cluster.uid.as_deref().unwrap_or_default(),
+                        &mut cluster.details,
+                    );
+                    let read = async {
+                        let alive =
+                            self.state
+                                .renewals
+                                .read(&client, uid, &mut details.nodes, self.now());
+                        leases.insert(cluster.name.clone(), alive.await?);
+                        details.replicas = probe::replicas(&client.cached(), &name).await?;
+                        Result::<()>::Ok(())
+                    };
+                    if let Err(error) = read.await {
+                        tracing::warn!(cluster = cluster.name, %error, "cannot read the agents' reports and the replicas");
+                    }
+                }
+                clients.insert(cluster.name.clone(), client);
+            }
+            observed.clusters.push(cluster);
+        }
+        Ok(Seen {
+            observed,
+            clients,
+            leases,
+        })
+    }
+}
