@@ -55,6 +55,8 @@ pub enum Reason {
     Forbidden,
     /// Something else goes on with the object, and ends: 409. Only for updates and deletions.
     Conflict,
+    /// Not now; clients such as `kubectl drain` retry: 429.
+    TooManyRequests,
     /// A fact could not be read: 503.
     Unavailable,
 }
@@ -66,6 +68,7 @@ impl Reason {
             Self::Invalid => 422,
             Self::Forbidden => 403,
             Self::Conflict => 409,
+            Self::TooManyRequests => 429,
             Self::Unavailable => 503,
         }
     }
@@ -76,6 +79,7 @@ impl Reason {
             Self::Invalid => "Invalid",
             Self::Forbidden => "Forbidden",
             Self::Conflict => "Conflict",
+            Self::TooManyRequests => "TooManyRequests",
             Self::Unavailable => "ServiceUnavailable",
         }
     }

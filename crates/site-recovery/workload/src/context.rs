@@ -1,13 +1,22 @@
 //! The context of every reconciler: the frame, and the settings.
 
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use farshore_common::quantity;
 use farshore_runtime::frame::{Collection, Engine, Frame, Watch};
 use farshore_runtime::{Process, ProcessError};
 use farshore_site_recovery_api::GROUP;
-use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels, managers};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, managers};
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
+use farshore_site_recovery_core::zone::network::Cidr;
+use k8s_openapi::api::core::v1::ResourceRequirements;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+
+use crate::findings::Findings;
+
+/// Holds the metadata of a disk of 500 GiB, so that few disks outgrow theirs.
+const METADATA_MIN_BYTES: i64 = 16 << 20;
 
 /// What a reconcile is given.
 #[derive(Clone)]
@@ -16,6 +25,7 @@ pub struct Context {
     pub(crate) config: Config,
     /// Held while a VM with anti-affinity gets its node, so that it sees where the one before it went.
     pub(crate) choosing: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) findings: Arc<Mutex<Findings>>,
 }
 
 impl Context {
@@ -34,6 +44,7 @@ impl Context {
             frame: Frame::new(process, engine),
             config,
             choosing: Arc::default(),
+            findings: Arc::default(),
         }
     }
 }
@@ -44,11 +55,24 @@ fn watch(read: &Collection) -> Option<Watch> {
         "DRBDResource" | "ProtectionGroup" => Some(all),
         // A group reads and patches only the run strategy.
         "VirtualMachine" => Some(all.without(&["/spec/template", "/spec/dataVolumeTemplates"])),
-        "VirtualMachineInstance" => {
-            Some(all.without(&["/spec", "/status/interfaces", "/status/guestOSInfo"]))
-        }
+        "VirtualMachineInstance" => Some(all.without(&[
+            "/spec/domain",
+            "/spec/affinity",
+            "/spec/networks",
+            "/status/interfaces",
+            "/status/guestOSInfo",
+        ])),
         "Pod" if read.namespace == WORKLOAD_NAMESPACE => Some(Watch::cache(read.clone())),
-        "Pod" | "PersistentVolumeClaim" => Some(all.labels(labels::ZONE)),
+        // Any pod may use a backing PVC.
+        "Pod" => Some(all.without(&[
+            "/spec/containers",
+            "/spec/initContainers",
+            "/spec/affinity",
+            "/spec/tolerations",
+            "/status/initContainerStatuses",
+        ])),
+        // A VM's own PVC has no label of ours.
+        "PersistentVolumeClaim" => Some(all),
         _ => None,
     }
 }
@@ -74,6 +98,14 @@ pub struct Config {
     pub cluster: String,
     /// Image of the anchor pod (`ANCHOR_IMAGE`, for registries of one's own).
     pub anchor_image: String,
+    /// Requests and limits of its container (`ANCHOR_RESOURCES`, as JSON).
+    pub anchor_resources: ResourceRequirements,
+    /// Its priority class (`ANCHOR_PRIORITY_CLASS`). One that preempts could stop a VM.
+    pub anchor_priority_class: Option<String>,
+    /// The least size of a new metadata PVC (`METADATA_MIN_SIZE`).
+    pub metadata_min_bytes: i64,
+    /// The network that nodes replicate over (`REPLICATION_CIDR`); without one, they use their InternalIP.
+    pub network: Option<Cidr>,
 }
 
 impl Config {
@@ -93,16 +125,54 @@ impl Config {
             farshore_site_recovery_api::meta::images::ANCHOR,
             env!("CARGO_PKG_VERSION")
         );
-        let anchor_image = process
-            .env
-            .get("ANCHOR_IMAGE")
-            .filter(|i| !i.trim().is_empty())
-            .cloned()
-            .unwrap_or(default);
+        let text = |text: &str| Ok(text.to_owned());
+        let resources = |text: &str| serde_json::from_str(text).map_err(|why| why.to_string());
+        let size = |text: &str| {
+            let bytes = quantity::bytes(text).filter(|bytes| *bytes >= 0);
+            bytes.ok_or_else(|| format!("{text:?} is not a size such as 1Gi"))
+        };
         Ok(Self {
             cluster,
-            anchor_image,
+            anchor_image: optional(process, "ANCHOR_IMAGE", text)?.unwrap_or(default),
+            anchor_resources: optional(process, "ANCHOR_RESOURCES", resources)?
+                .unwrap_or_else(anchor_resources),
+            anchor_priority_class: optional(process, "ANCHOR_PRIORITY_CLASS", text)?,
+            metadata_min_bytes: optional(process, "METADATA_MIN_SIZE", size)?
+                .unwrap_or(METADATA_MIN_BYTES),
+            network: optional(process, "REPLICATION_CIDR", str::parse)?,
         })
+    }
+}
+
+/// A variable that may be unset or empty.
+fn optional<T>(
+    process: &Process,
+    variable: &str,
+    parse: impl Fn(&str) -> Result<T, String>,
+) -> Result<Option<T>, ProcessError> {
+    let text = process.env.get(variable).map(|text| text.trim());
+    let parsed = text.filter(|text| !text.is_empty()).map(parse).transpose();
+    parsed.map_err(|why| {
+        ProcessError::new(format!(
+            "{} cannot start: {variable} is invalid: {why}",
+            process.name
+        ))
+    })
+}
+
+/// The anchor only sleeps. Its limits are for the container runtime, whose setup is charged to it.
+fn anchor_resources() -> ResourceRequirements {
+    let of = |cpu: &str, memory: &str| {
+        let both = [("cpu", cpu), ("memory", memory)];
+        Some(
+            both.map(|(name, amount)| (name.into(), Quantity(amount.into())))
+                .into(),
+        )
+    };
+    ResourceRequirements {
+        requests: of("10m", "32Mi"),
+        limits: of("100m", "64Mi"),
+        ..ResourceRequirements::default()
     }
 }
 

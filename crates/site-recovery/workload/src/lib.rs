@@ -3,6 +3,7 @@
 
 pub mod admission;
 mod context;
+mod findings;
 pub mod group;
 mod metrics;
 pub mod placement;
@@ -25,11 +26,12 @@ async fn body(process: Process) -> Result<(), ProcessError> {
     let cx = Context::new(&process, Config::read(&process)?);
     // On the heap: it is large, and moved into what serves beside it.
     let led = Box::pin(leader::lead(&process, LEASE, async {
-        frame::run(
-            &cx,
-            vec![placement::controller(&cx), group::controller(&cx)],
-        )
-        .await;
+        let controllers = vec![placement::controller(&cx), group::controller(&cx)];
+        tokio::select! {
+            biased;
+            () = frame::run(&cx, controllers) => {}
+            () = placement::monitor(&cx) => {}
+        }
         Ok(())
     }));
     let webhooks = admission::webhooks(&cx);

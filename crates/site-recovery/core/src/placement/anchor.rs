@@ -1,45 +1,322 @@
 //! The anchor pods that keep the volumes of a DRBDResource attached to its node.
 
 use farshore_common::conditions::Truth;
+use farshore_common::text::shell;
 use farshore_common::words::list;
 use farshore_common::{Cause, Note, Problem};
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::names;
 
 use super::{
-    Anchor, Decision, NewAnchor, NewCondition, Node, Observed, Step, local, reasons, resource_name,
-    vm,
+    Anchor, Claim, Decision, Mount, NewAnchor, NewCondition, Node, Observed, Step, VolumeClaims,
+    claims, local, origin_claim, reasons, resource_name, vm,
 };
+use crate::drbd::node::was_up_to_date;
+use crate::drbd::options::Origin;
+use crate::refs;
 
-/// Deletes an anchor pod that does not attach what it is for, a single volume or all, so that it is made anew.
-pub(super) fn replace_if_useless(
+type Volume<'a> = (&'a DRBDVolumeSpec, &'a VolumeClaims);
+
+/// The anchor pods that exist, with their names.
+pub(super) fn all(seen: &Observed) -> impl Iterator<Item = (String, &Anchor)> {
+    let first = seen
+        .anchor
+        .iter()
+        .map(|a| (names::anchor_pod(&resource_name(seen)), a));
+    let added = seen
+        .added
+        .iter()
+        .map(|(index, a)| (added_name(seen, *index), a));
+    first.chain(added)
+}
+
+fn added_name(seen: &Observed, index: i32) -> String {
+    names::added_anchor_pod(&resource_name(seen), index)
+}
+
+/// Creates and replaces the anchor pods. Returns why one is withheld although the PVCs are `complete`.
+pub(super) fn provide(
+    seen: &Observed,
+    node: &str,
+    complete: bool,
+    decision: &mut Decision,
+) -> Option<NewCondition> {
+    let name = names::anchor_pod(&resource_name(seen));
+    if let Some(drained) = drained(seen, node) {
+        return Some(drained);
+    }
+    if let Some(first) = &seen.anchor {
+        replace_if_useless(seen, node, (&name, None), first, decision);
+        add(seen, node, first, decision);
+        return None;
+    }
+    if !complete {
+        return None;
+    }
+    let elsewhere = seen.vm_node.as_deref().filter(|n| *n != node);
+    if let Some(other) = elsewhere.filter(|_| !seen.is_staged_source()) {
+        let cause = Cause::from(format!("VM {} uses its disks on node {other}", vm(seen)))
+            .about(local(seen, "VMI", &seen.resource.spec.vm_ref.name));
+        let wait = Problem::new(format!("Cannot attach the disks to node {node}"), cause)
+            .advise("Stop the VM, or run it on that node");
+        return Some(NewCondition::new(
+            Truth::False,
+            reasons::IN_USE_ELSEWHERE,
+            wait,
+        ));
+    }
+    let volumes: Vec<Volume> = seen.covered().collect();
+    decision
+        .steps
+        .push(new_anchor(seen, name, node, &volumes, true));
+    None
+}
+
+/// The verdict on a standby whose anchor pod has left a cordoned node. A new one would keep the drain from ending.
+fn drained(seen: &Observed, node: &str) -> Option<NewCondition> {
+    let (spec, options) = (&seen.resource.spec, seen.options());
+    let reported = seen.resource.status.as_ref().and_then(|s| s.role);
+    let needed = spec.role == Role::Primary
+        || reported == Some(Role::Primary)
+        || (spec.initial_source && !was_up_to_date(&seen.resource))
+        // The VM's writes wait for this side.
+        || options.strict;
+    let cordoned = seen.nodes.iter().any(|n| n.name == node && n.cordoned);
+    let left = seen.anchor.as_ref().is_none_or(|first| {
+        let stays = |index| seen.added.get(&index).is_some_and(|a| !a.deleting);
+        first.deleting
+            || seen
+                .covered()
+                .any(|v| lacks(seen, first, v).is_some() && !stays(v.0.index))
+    });
+    if needed || !cordoned || !left {
+        return None;
+    }
+    let problem = Problem::new(
+        format!("The standby disks of VM {} are detached", vm(seen)),
+        Cause::of(refs::node(&seen.cluster, node), "is cordoned"),
+    )
+    .advise("Replication resumes when the node is uncordoned")
+    .run(format!(
+        "kubectl --context {} uncordon {node}",
+        shell(&seen.cluster)
+    ));
+    Some(NewCondition::new(
+        Truth::False,
+        reasons::NODE_DRAINED,
+        problem,
+    ))
+}
+
+/// The PVCs of a volume that its VM can also use without DRBD: the data, and the plain PVC of persistent state.
+fn usable_by_vm<'a>(
+    seen: &Observed,
+    (volume, claims): Volume<'a>,
+) -> Vec<(String, Option<&'a Claim>)> {
+    let mut all = vec![(volume.pvc_name.clone(), claims.backing.as_ref())];
+    if let Some(Origin::State { claim, .. }) = seen.options().origin(&volume.pvc_name) {
+        all.push((claim.clone(), claims.origin.as_ref()));
+    }
+    all
+}
+
+/// A PVC of a volume that the first anchor pod does not have.
+fn lacks(seen: &Observed, first: &Anchor, volume: Volume) -> Option<String> {
+    let mut names = usable_by_vm(seen, volume).into_iter().map(|(name, _)| name);
+    names.find(|name| first.claims.is_some() && !first.has(name))
+}
+
+/// Whether a PVC is left to a VM that may still run on it, and that could not start beside an anchor pod.
+fn is_reserved(
+    seen: &Observed,
+    node: &str,
+    volume: &DRBDVolumeSpec,
+    (name, claim): (&str, &Claim),
+) -> bool {
+    let copy = name == volume.pvc_name && seen.options().origin(name).is_some();
+    let mut nodes = seen
+        .users_of(name)
+        .map(|u| &u.node)
+        .chain([&seen.vm_node])
+        .flatten();
+    let elsewhere = nodes.any(|n| n != node);
+    seen.is_staged_source()
+        && !copy
+        && claim.bound
+        && (claim.is_exclusive() || (elsewhere && !claim.is_shared()))
+}
+
+/// The PVCs of a volume that no new anchor pod can have now.
+fn held(seen: &Observed, node: &str, volume: Volume) -> Vec<String> {
+    let held = |(name, claim): (String, Option<&Claim>)| {
+        let claim = claim?;
+        let added = seen
+            .added
+            .get(&volume.0.index)
+            .is_some_and(|a| a.has(&name));
+        let taken = claim.is_exclusive() && (added || seen.users_of(&name).next().is_some());
+        (taken || is_reserved(seen, node, volume.0, (&name, claim))).then_some(name)
+    };
+    usable_by_vm(seen, volume)
+        .into_iter()
+        .filter_map(held)
+        .collect()
+}
+
+/// An anchor pod for these volumes: data, then metadata, then origins. Only the first attaches read-only origins.
+fn new_anchor(seen: &Observed, name: String, node: &str, volumes: &[Volume], first: bool) -> Step {
+    let (options, staged) = (seen.options(), seen.is_staged_source());
+    let (mut data, mut metadata, mut origins) = (Vec::new(), Vec::new(), Vec::new());
+    let mut left_out = Vec::new();
+    let of_vm = if staged {
+        Mount::FilesystemOfVm
+    } else {
+        Mount::Filesystem
+    };
+    for &(volume, claims) in volumes {
+        let origin = options.origin(&volume.pvc_name);
+        let mounted = |mount| (volume.volume_mode == VolumeMode::Filesystem).then_some(mount);
+        let mount = if origin.is_some() {
+            Mount::Filesystem
+        } else {
+            of_vm
+        };
+        data.push((volume.pvc_name.clone(), mounted(mount)));
+        metadata.push((
+            names::metadata_pvc(&resource_name(seen), volume.index),
+            mounted(Mount::Filesystem),
+        ));
+        match (origin, &claims.origin) {
+            (Some(Origin::State { claim, .. }), _) => origins.push((claim.clone(), Some(of_vm))),
+            (Some(Origin::ReadOnly { claim }), Some(found)) if staged && first => {
+                let mount = if found.block {
+                    Mount::ReadOnlyBlock
+                } else {
+                    Mount::ReadOnlyFilesystem
+                };
+                origins.push((claim.clone(), Some(mount)));
+            }
+            _ => {}
+        }
+        left_out.extend(held(seen, node, (volume, claims)));
+        // A pod cannot have a ReadWriteOncePod claim of the first anchor.
+        let all = usable_by_vm(seen, (volume, claims)).into_iter();
+        let taken = |name: &str| seen.anchor.as_ref().is_some_and(|a| a.has(name));
+        left_out.extend(
+            all.filter(|(n, c)| taken(n) && c.is_some_and(Claim::is_exclusive))
+                .map(|(n, _)| n),
+        );
+    }
+    let mut new = NewAnchor {
+        name,
+        node: node.into(),
+        claims: Vec::new(),
+        mounts: Default::default(),
+    };
+    for (claim, mount) in [data, metadata, origins].concat() {
+        if !left_out.contains(&claim) && !new.claims.contains(&claim) {
+            new.mounts.extend(mount.map(|mount| (claim.clone(), mount)));
+            new.claims.push(claim);
+        }
+    }
+    Step::CreateAnchor(new)
+}
+
+/// A pod cannot be given further volumes, and DRBD must not lose those that it has: a volume that was added later, or
+/// that the VM held, gets an anchor pod of its own.
+fn add(seen: &Observed, node: &str, first: &Anchor, decision: &mut Decision) {
+    for (volume, claims) in seen.all_volumes() {
+        let name = added_name(seen, volume.index);
+        let ready = claims.backing.is_some()
+            && claims.metadata.is_some()
+            && !claims.iter().any(|c| c.deleting);
+        match seen.added.get(&volume.index) {
+            Some(anchor) => replace_if_useless(seen, node, (&name, Some(volume)), anchor, decision),
+            None if lacks(seen, first, (volume, claims)).is_none() => {}
+            None if ready && held(seen, node, (volume, claims)).is_empty() => {
+                decision
+                    .steps
+                    .push(new_anchor(seen, name, node, &[(volume, claims)], false));
+            }
+            None => {}
+        }
+    }
+    if let Some(left) = seen.left.as_ref().filter(|a| !a.deleting) {
+        let (name, uid) = (added_name(seen, seen.next_index()), left.uid.clone());
+        decision.steps.push(Step::DeleteAnchor { name, uid });
+    }
+}
+
+/// Deletes an anchor pod that does not attach what it is for, a single volume or all, so that it is recreated.
+fn replace_if_useless(
     seen: &Observed,
     node: &str,
     (name, of): (&str, Option<&DRBDVolumeSpec>),
     anchor: &Anchor,
     decision: &mut Decision,
 ) {
-    let stale = anchor.owner.as_deref() != seen.resource.metadata.uid.as_deref();
-    let elsewhere = anchor.node.as_deref().is_some_and(|n| n != node);
-    let ended = ["Failed", "Succeeded"].contains(&anchor.phase.as_str());
-    let claims = anchor.claims.as_ref();
-    let of_another = of.is_some_and(|v| claims.is_some_and(|c| !c.contains(&v.pvc_name)));
+    let options = seen.options();
+    let (mut recreated, mut origin_deleted, mut in_the_way) = (false, false, false);
+    for (volume, claims) in seen.all_volumes() {
+        let metadata = names::metadata_pvc(&resource_name(seen), volume.index);
+        let data = claims
+            .backing
+            .as_ref()
+            .map(|c| (&volume.pvc_name, c, claims::is_ours(seen, volume, c)));
+        let metadata = claims
+            .metadata
+            .as_ref()
+            .map(|c| (&metadata, c, claims::is_owned(seen, c)));
+        for (name, claim, ours) in data.into_iter().chain(metadata) {
+            if claim.deleting && claim.bound && anchor.has(name) {
+                if !(ours && seen.is_blank()) {
+                    // The pod is all that keeps the data from being deleted.
+                    return;
+                }
+                recreated = true;
+            }
+        }
+        let origin = origin_claim(&options, volume).zip(claims.origin.as_ref());
+        origin_deleted |= origin.is_some_and(|(name, claim)| claim.deleting && anchor.has(name));
+        in_the_way |= usable_by_vm(seen, (volume, claims))
+            .iter()
+            .any(|(name, claim)| {
+                // A claim that the anchor's own scheduling has bound had no VM on it.
+                let reserved =
+                    |c: &Claim| !c.is_exclusive() && is_reserved(seen, node, volume, (name, c));
+                anchor.has(name) && claim.is_some_and(reserved)
+            });
+    }
     let label = seen.nodes.iter().find(|n| n.name == node);
     let label = label
         .and_then(Node::hostname)
         .zip(anchor.selects.as_deref());
-    let unschedulable = anchor.node.is_none() && label.is_some_and(|(has, wants)| has != wants);
-    if anchor.deleting || !(stale || elsewhere || ended || of_another || unschedulable) {
+    let of_another = |v: &DRBDVolumeSpec| {
+        let own =
+            anchor.has(&v.pvc_name) || origin_claim(&options, v).is_some_and(|c| anchor.has(c));
+        anchor.claims.is_some() && !own
+    };
+    let why = if anchor.deleting {
         return;
-    }
-    let why = if elsewhere {
+    } else if anchor.node.as_deref().is_some_and(|n| n != node) {
         "it is on the wrong node".into()
-    } else if unschedulable {
+    } else if anchor.node.is_none() && label.is_some_and(|(has, wants)| has != wants) {
         "its nodeSelector does not match the node".into()
-    } else if of_another {
+    } else if of.is_some_and(of_another) {
         "it belongs to an earlier disk".into()
-    } else {
+    } else if anchor.owner != seen.resource.metadata.uid {
+        "it belongs to an earlier DRBDResource".into()
+    } else if ["Failed", "Succeeded"].contains(&anchor.phase.as_str()) {
         format!("it is {}", anchor.phase)
+    } else if recreated {
+        "one of its PVCs is being recreated".into()
+    } else if origin_deleted && !anchor.runs() {
+        "it cannot start with a PVC that is being deleted".into()
+    } else if in_the_way {
+        "the VM needs its disks on another node".into()
+    } else {
+        return;
     };
     decision.notes.push(Note::warning(
         "AnchorReplaced",
@@ -51,61 +328,79 @@ pub(super) fn replace_if_useless(
     });
 }
 
-/// A pod cannot be given further volumes, and DRBD must not lose those that it has: a volume that was added later gets
-/// an anchor pod of its own.
-pub(super) fn added(seen: &Observed, node: &str, first: &Anchor, decision: &mut Decision) {
-    let Some(attached) = &first.claims else {
-        return;
-    };
-    for (volume, claims) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
-        let name = names::added_anchor_pod(&resource_name(seen), volume.index);
-        match seen.added.get(&volume.index) {
-            Some(anchor) => replace_if_useless(seen, node, (&name, Some(volume)), anchor, decision),
-            None if attached.contains(&volume.pvc_name) => {}
-            None if claims.backing.is_some() && claims.metadata.is_some() => {
-                let metadata = names::metadata_pvc(&resource_name(seen), volume.index);
-                decision.steps.push(Step::CreateAnchor(NewAnchor {
-                    name,
-                    node: node.into(),
-                    claims: vec![volume.pvc_name.clone(), metadata],
-                }));
-            }
-            None => {}
+/// The verdict on the anchor pods when all PVCs are well.
+pub(super) fn verdict(seen: &Observed, node: &str) -> NewCondition {
+    let name = names::anchor_pod(&resource_name(seen));
+    if let Some(wrong) = not_running(seen, node, &name, seen.anchor.as_ref()) {
+        return wrong;
+    }
+    let mut waiting = Vec::new();
+    for volume in seen.covered() {
+        if seen
+            .anchor
+            .as_ref()
+            .is_none_or(|first| lacks(seen, first, volume).is_none())
+        {
+            continue;
+        }
+        let (own, held) = (seen.added.get(&volume.0.index), held(seen, node, volume));
+        if own.is_none() && !held.is_empty() {
+            waiting.extend(held);
+        } else if let Some(wrong) = not_running(seen, node, &added_name(seen, volume.0.index), own)
+        {
+            return wrong;
         }
     }
+    if let Some(claim) = waiting.first() {
+        let holder = seen
+            .users_of(claim)
+            .next()
+            .filter(|_| !seen.is_staged_source());
+        let message = format!(
+            "PVC {} cannot be shared with {}, and is attached to node {node} once that has stopped.",
+            list(&waiting),
+            holder.map_or_else(|| format!("VM {}", vm(seen)), ToString::to_string),
+        );
+        return NewCondition::new(Truth::False, reasons::EXCLUSIVE_CLAIM_IN_USE, message);
+    }
+    let volumes = seen.resource.spec.volumes.iter();
+    let claims: Vec<&str> = volumes.map(|v| v.pvc_name.as_str()).collect();
+    let mut message = format!(
+        "{} attached to node {node} by anchor pod {name}.",
+        list(&claims)
+    );
+    let options = seen.options();
+    for (volume, claims) in seen.covered() {
+        let modes = options
+            .volumes
+            .get(&volume.pvc_name)
+            .map(|v| &v.access_modes);
+        let asked = modes.into_iter().flatten().any(|m| m == "ReadWriteMany");
+        if asked && claims.backing.as_ref().is_some_and(|c| !c.is_shared()) {
+            let (name, class) = (&volume.pvc_name, &volume.storage_class);
+            message += &format!(
+                " PVC {name} is not ReadWriteMany: StorageClass {class} did not provision that."
+            );
+        }
+    }
+    NewCondition::new(Truth::True, reasons::ATTACHED, message)
 }
 
-/// The verdict on an anchor pod when all PVCs are well.
-pub(super) fn anchored(
+fn not_running(
     seen: &Observed,
     node: &str,
     name: &str,
     anchor: Option<&Anchor>,
-) -> NewCondition {
+) -> Option<NewCondition> {
     let by = match anchor {
-        Some(a) if a.phase == "Running" && !a.deleting && a.node.as_deref() == Some(node) => {
-            let claims: Vec<&str> = seen
-                .resource
-                .spec
-                .volumes
-                .iter()
-                .map(|v| v.pvc_name.as_str())
-                .collect();
-            return NewCondition::new(
-                Truth::True,
-                reasons::ATTACHED,
-                format!(
-                    "{} attached to node {node} by anchor pod {name}.",
-                    list(&claims)
-                ),
-            );
-        }
+        Some(a) if a.runs() && a.node.as_deref() == Some(node) => return None,
         None => "does not exist yet".to_string(),
         Some(a) if a.deleting => "is still being deleted".into(),
-        Some(a) => a.message.as_ref().map_or_else(
-            || format!("is {}", a.phase),
-            |why| format!("is not running ({why})"),
-        ),
+        Some(Anchor {
+            message: Some(why), ..
+        }) => format!("is not running ({why})"),
+        Some(a) if a.stalled => "is not running".into(),
+        Some(a) => format!("is {}", a.phase),
     };
     let wait = Problem::new(
         format!(
@@ -114,5 +409,9 @@ pub(super) fn anchored(
         ),
         Cause::of(local(seen, "Pod", name), by),
     );
-    NewCondition::new(Truth::False, reasons::ANCHOR_NOT_RUNNING, wait.to_string())
+    Some(NewCondition::new(
+        Truth::False,
+        reasons::ANCHOR_NOT_RUNNING,
+        wait,
+    ))
 }

@@ -1,43 +1,22 @@
-//! The PVCs of a resource: data and DRBD metadata.
+//! The PVCs of a resource: data, DRBD metadata, and the origins of copies.
 
 use std::collections::BTreeMap;
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions::Truth;
 use farshore_common::words::bytes;
-use farshore_common::{Cause, Problem};
+use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
-use farshore_site_recovery_api::names as name_of;
+use jiff::Timestamp;
 
+use super::sizing::{self, Fallback, Wanted};
 use super::{
-    Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, kubectl, local, reasons,
-    resource_name,
+    Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, kubectl, local,
+    previous, reasons,
 };
 use crate::drbd::node;
-
-const MIB: i64 = 1024 * 1024;
-
-/// Size of the external metadata of a volume for one peer, in bytes: 36 KiB and one bit for each
-/// 4 KiB of data (DRBD user's guide, "Estimating metadata size"), in whole MiB.
-pub fn metadata_bytes(data_bytes: i64) -> i64 {
-    let div_ceil = |n: i64, by: i64| n / by + i64::from(n % by != 0);
-    let bitmap = div_ceil(data_bytes.max(0), 32 * 1024);
-    div_ceil(36 * 1024 + bitmap, MIB) * MIB
-}
-
-/// The PVCs that the anchor pod attaches, data before metadata.
-pub(super) fn names(seen: &Observed) -> Vec<String> {
-    let resource = resource_name(seen);
-    let volumes = &seen.resource.spec.volumes;
-    let data = volumes.iter().map(|v| v.pvc_name.clone());
-    data.chain(
-        volumes
-            .iter()
-            .map(|v| name_of::metadata_pvc(&resource, v.index)),
-    )
-    .collect()
-}
+use crate::drbd::options::Origin;
 
 /// Which PVCs hold the data: those that were bound first under their names.
 pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
@@ -47,7 +26,8 @@ pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
         if let Some(claim) = claims.backing.as_ref().filter(|c| c.bound) {
             let name = volume.pvc_name.clone();
             // Without metadata everything is copied: then any volume will do.
-            if claims.metadata.is_none() || !known.contains_key(&name) || is_new(seen, volume) {
+            let fresh = claims.metadata.is_none() || !known.contains_key(&name);
+            if fresh || is_new(seen, volume) || (seen.is_blank() && is_ours(seen, volume, claim)) {
                 known.insert(name, claim.uid.clone());
             }
         }
@@ -63,50 +43,41 @@ fn is_new(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
     joins(seen.resource.spec.joining.as_ref().map(|v| v.index)) && !joins(told.map(|v| v.index))
 }
 
-/// Creates what is missing and may be created; the verdicts on data and metadata, and whether every
-/// PVC exists or is being created and none is wrong.
+/// Creates what is missing and may be created; the verdicts on data and metadata, and whether an anchor pod may be
+/// created: every PVC exists or is being created, and none is wrong.
 pub(super) fn provide(
     seen: &Observed,
     decision: &mut Decision,
+    now: Timestamp,
 ) -> (NewCondition, NewCondition, bool) {
-    let mut backing = Tally::default();
-    let mut metadata = Tally::default();
+    let (mut backing, mut metadata) = (Tally::default(), Tally::default());
     let none = VolumeClaims::default();
-    for (position, volume) in seen.resource.spec.volumes.iter().enumerate() {
+    let covered = seen.resource.spec.volumes.len();
+    for (position, volume) in seen.resource.spec.all_volumes().enumerate() {
         let claims = seen.volumes.get(position).unwrap_or(&none);
-        let data = look_at_data(seen, volume, claims);
+        // What a disk that joins waits for is no trouble of the others.
+        let (mut own, mut own_metadata) = (Tally::default(), Tally::default());
+        let (backing, metadata) = match position < covered {
+            true => (&mut backing, &mut metadata),
+            false => (&mut own, &mut own_metadata),
+        };
+        let data = look_at_data(seen, volume, claims, now);
         // Data before metadata: metadata without data then always means that the data was lost.
-        let go_on = data.usable();
+        let go_on = !matches!(data, ClaimState::Failed(..)) || claims.metadata.is_some();
         backing.count(data, decision);
-        if go_on {
-            metadata.count(look_at_metadata(seen, volume, claims), decision);
-        } else {
-            metadata.count(ClaimState::Provisioning(None), decision);
+        match go_on {
+            true => metadata.count(look_at_metadata(seen, volume, claims, now), decision),
+            false => metadata.count(ClaimState::Provisioning(None), decision),
+        }
+        if let Some(origin) = look_at_origin(seen, volume, claims, now) {
+            backing.count(origin, decision);
         }
     }
     // What DRBD has used already it goes on using while it grows.
-    let first = &seen.volumes[..seen.resource.spec.volumes.len().min(seen.volumes.len())];
-    let in_use = first.iter().all(|v| v.metadata.is_some());
-    let harmless = |wrong: &(&str, Problem)| wrong.0 == reasons::VOLUME_GROWING && in_use;
-    let complete = [&backing.wrong, &metadata.wrong]
-        .into_iter()
-        .all(|wrong| wrong.as_ref().is_none_or(harmless));
-    // What a disk that joins waits for is no trouble of the others.
-    let after = seen.resource.spec.volumes.len();
-    for (volume, claims) in seen
-        .resource
-        .spec
-        .all_volumes()
-        .zip(&seen.volumes)
-        .skip(after)
-    {
-        for look in [
-            look_at_data(seen, volume, claims),
-            look_at_metadata(seen, volume, claims),
-        ] {
-            Tally::default().count(look, decision);
-        }
-    }
+    let in_use = seen.covered().all(|(_, claims)| claims.metadata.is_some());
+    let complete = [&backing, &metadata]
+        .iter()
+        .all(|tally| !tally.blocked && (in_use || !tally.growing));
     (
         backing.verdict("data"),
         metadata.verdict("metadata"),
@@ -119,22 +90,24 @@ enum ClaimState {
     Ready,
     /// Not there or not bound yet; created with this step.
     Provisioning(Option<NewClaim>),
+    /// Not bound, for a known cause.
+    Pending(Problem),
+    /// It holds no data and goes, by this step if it is not being deleted yet, to be recreated.
+    Replacing(Option<(Step, Note)>),
     /// Smaller than what it shall hold, and being enlarged, by this step if it was not asked for yet.
     Growing(Option<Step>, Problem),
     Failed(&'static str, Problem),
-}
-
-impl ClaimState {
-    fn usable(&self) -> bool {
-        !matches!(self, Self::Failed(..))
-    }
 }
 
 #[derive(Default)]
 struct Tally {
     well: usize,
     making: usize,
-    wrong: Option<(&'static str, Problem)>,
+    growing: bool,
+    /// Whether a PVC cannot be attached.
+    blocked: bool,
+    failed: Option<(&'static str, Problem)>,
+    waiting: Option<(&'static str, Problem)>,
 }
 
 impl Tally {
@@ -145,18 +118,33 @@ impl Tally {
                 self.making += 1;
                 decision.steps.extend(new.map(Step::CreateClaim));
             }
+            ClaimState::Pending(message) => {
+                self.waiting
+                    .get_or_insert((reasons::CLAIM_PENDING, message));
+            }
+            ClaimState::Replacing(replace) => {
+                self.making += 1;
+                self.blocked = true;
+                if let Some((step, note)) = replace {
+                    decision.steps.push(step);
+                    decision.notes.push(note);
+                }
+            }
             ClaimState::Growing(grow, message) => {
-                self.wrong.get_or_insert((reasons::VOLUME_GROWING, message));
+                self.growing = true;
+                self.waiting
+                    .get_or_insert((reasons::VOLUME_GROWING, message));
                 decision.steps.extend(grow);
             }
             ClaimState::Failed(reason, message) => {
-                self.wrong.get_or_insert((reason, message));
+                self.blocked = true;
+                self.failed.get_or_insert((reason, message));
             }
         }
     }
 
     fn verdict(self, what: &str) -> NewCondition {
-        match self.wrong {
+        match self.failed.or(self.waiting) {
             Some((reason, message)) => NewCondition::new(Truth::False, reason, message),
             None if self.making > 0 => {
                 let message = format!(
@@ -175,15 +163,35 @@ impl Tally {
     }
 }
 
-fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> ClaimState {
-    let name = &volume.pvc_name;
+/// Whether placement created the data PVC of a volume. The disk of a VM that was once a standby has the same marks.
+pub(super) fn is_ours(seen: &Observed, volume: &DRBDVolumeSpec, claim: &Claim) -> bool {
+    claim.created && (!seen.resource.spec.initial_source || is_copy(seen, volume))
+}
 
-    let spec = &seen.resource.spec;
+fn is_copy(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
+    seen.options().origin(&volume.pvc_name).is_some()
+}
+
+fn look_at_data(
+    seen: &Observed,
+    volume: &DRBDVolumeSpec,
+    claims: &VolumeClaims,
+    now: Timestamp,
+) -> ClaimState {
+    let (name, spec) = (&volume.pvc_name, &seen.resource.spec);
+    let (wanted, copy) = (sizing::data(seen, volume), is_copy(seen, volume));
+    let status = seen.resource.status.as_ref();
     // Where the VM was when it was protected. Once it has replicated, that site can be the standby like the other.
     let first_source = spec.initial_source && !node::was_up_to_date(&seen.resource);
+    let of_vm = first_source || spec.role == Role::Primary;
     let Some(claim) = &claims.backing else {
-        let held = claims.metadata.as_ref().is_some_and(|m| is_ours(seen, m));
-        if held && !is_new(seen, volume) {
+        let was_bound = status.is_some_and(|s| s.backing_uids.contains_key(name));
+        let replaced = Fallback::all(&seen.resource.metadata).contains_key(name);
+        let unused = (seen.is_blank() && (copy || !of_vm))
+            || (replaced && !was_bound)
+            || is_new(seen, volume);
+        let held = claims.metadata.as_ref().is_some_and(|m| is_owned(seen, m));
+        if held && !unused {
             let message = lost(
                 seen,
                 "The replicated data is lost",
@@ -193,7 +201,7 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
             .advise(recovery_advice(seen));
             return ClaimState::Failed(reasons::VOLUME_LOST, message);
         }
-        if first_source || spec.role == Role::Primary {
+        if of_vm && !(copy && unused) {
             let message = lost(
                 seen,
                 "The VM's disk is missing",
@@ -202,15 +210,11 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
             );
             return ClaimState::Failed(reasons::PVC_NOT_FOUND, message);
         }
-        return ClaimState::Provisioning(Some(NewClaim {
-            name: name.clone(),
-            storage_class: volume.storage_class.clone(),
-            bytes: volume.size_bytes,
-            owned: false,
-            selected_node: None,
-        }));
+        return ClaimState::Provisioning(Some(wanted.new));
     };
-    if backing(seen).get(name).is_some_and(|uid| *uid != claim.uid) {
+    if backing(seen).get(name).is_some_and(|uid| *uid != claim.uid)
+        && !(seen.is_blank() && is_ours(seen, volume, claim))
+    {
         let message = lost(
             seen,
             "The replicated data is lost",
@@ -220,16 +224,16 @@ fn look_at_data(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims)
         .advise(recovery_advice(seen));
         return ClaimState::Failed(reasons::VOLUME_LOST, message);
     }
-    // The VM's own disk is as large as its owner wants it.
-    let ours = spec.role != Role::Primary && !first_source;
-    if let Some(wrong) = unfit(seen, name, claim, (volume.size_bytes, ours)) {
-        return wrong;
-    }
-    if claim.bound {
-        ClaimState::Ready
-    } else {
-        ClaimState::Provisioning(None)
-    }
+    let ours = is_ours(seen, volume, claim);
+    // A VM's disk is as large as its owner wants it, and may be larger than its claim says: the agent checks the device.
+    let mut entries = status.iter().flat_map(|s| &s.volumes);
+    let holds = entries.any(|v| v.index == volume.index && v.size_bytes >= Some(volume.size_bytes));
+    // An image file is sparse, so its size proves nothing about a claim that was asked to be larger.
+    let sparse = wanted.new.filesystem && wanted.has_claim_bytes && claim.asked < volume.size_bytes;
+    let large_enough = (of_vm && !copy) || (!ours && holds && !sparse && !seen.is_blank());
+    let needs = if large_enough { 0 } else { wanted.needs };
+    let empty = ours && (seen.is_blank() || !claim.bound);
+    judge(seen, &Wanted { needs, ..wanted }, claim, empty, now)
 }
 
 /// What a person does when a disk is lost: the copy takes the place of the VM's own, and is never given up for it.
@@ -244,109 +248,115 @@ fn recovery_advice(seen: &Observed) -> String {
     }
 }
 
-fn look_at_metadata(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> ClaimState {
-    let name = name_of::metadata_pvc(&resource_name(seen), volume.index);
-    let size = metadata_bytes(volume.size_bytes);
-
+fn look_at_metadata(
+    seen: &Observed,
+    volume: &DRBDVolumeSpec,
+    claims: &VolumeClaims,
+    now: Timestamp,
+) -> ClaimState {
+    let wanted = sizing::metadata(seen, volume);
+    let name = &wanted.new.name;
     let Some(claim) = &claims.metadata else {
-        let before = seen
-            .resource
-            .status
-            .as_ref()
-            .map(|s| s.conditions.as_slice())
-            .unwrap_or_default();
-        let had = conditions::is_true(before, condition::METADATA_READY)
-            || conditions::get(before, condition::METADATA_READY)
-                .is_some_and(|c| c.reason == reasons::VOLUME_LOST);
-        if had && seen.resource.spec.role == Role::Primary && !is_new(seen, volume) {
+        let used = [
+            reasons::READY,
+            reasons::VOLUME_LOST,
+            reasons::VOLUME_TERMINATING,
+        ];
+        let before = previous(seen, condition::METADATA_READY);
+        let had = before.is_some_and(|c| used.contains(&c.reason.as_str()))
+            || node::was_up_to_date(&seen.resource);
+        let primary = seen.resource.spec.role == Role::Primary;
+        if had && primary && !is_new(seen, volume) && !seen.is_blank() {
             let message = lost(
                 seen,
                 "The DRBD metadata of the Primary is lost",
-                &name,
+                name,
                 "is gone, and new metadata would mark the data Inconsistent",
             )
             .advise("Fail over to the other cluster, or unprotect the VM and protect it again");
             return ClaimState::Failed(reasons::VOLUME_LOST, message);
         }
         // A Secondary gets fresh metadata and with it a full sync from its peer.
-        return ClaimState::Provisioning(Some(NewClaim {
-            name,
-            storage_class: volume.storage_class.clone(),
-            bytes: size,
-            owned: true,
-            selected_node: None,
-        }));
+        return ClaimState::Provisioning(Some(wanted.new));
     };
-    if !is_ours(seen, claim) {
+    if !is_owned(seen, claim) {
         let message = problem(
             seen,
             "Cannot create the DRBD metadata",
-            &name,
+            name,
             "belongs to another resource",
         )
         .advise("It is replaced once it is gone. If it stays, delete it")
         .run(kubectl(seen, &format!("delete pvc {name}")));
         return ClaimState::Failed(reasons::VOLUME_NOT_OURS, message);
     }
-    if let Some(wrong) = unfit(seen, &name, claim, (size, true)) {
-        return wrong;
-    }
-    if claim.bound {
-        ClaimState::Ready
-    } else {
-        ClaimState::Provisioning(None)
+    judge(seen, &wanted, claim, seen.is_blank() || !claim.bound, now)
+}
+
+/// The PVC that a volume is a copy of, where this side needs it.
+fn look_at_origin(
+    seen: &Observed,
+    volume: &DRBDVolumeSpec,
+    claims: &VolumeClaims,
+    now: Timestamp,
+) -> Option<ClaimState> {
+    let options = seen.options();
+    match (options.origin(&volume.pvc_name)?, &claims.origin) {
+        (
+            Origin::State {
+                claim,
+                storage_class,
+            },
+            found,
+        ) => {
+            let wanted = sizing::state(seen, volume, claim, storage_class);
+            match found {
+                None => Some(ClaimState::Provisioning(Some(wanted.new))),
+                // While the VM is protected, its state is on the replicated volume.
+                Some(claim) if claim.bound => None,
+                Some(claim) => Some(judge(seen, &wanted, claim, claim.created, now)),
+            }
+        }
+        (Origin::ReadOnly { .. }, _) if !seen.is_staged_source() => None,
+        (Origin::ReadOnly { claim: name }, None) => {
+            let message = lost(seen, "Cannot copy a read-only disk", name, "does not exist");
+            Some(ClaimState::Failed(reasons::PVC_NOT_FOUND, message))
+        }
+        (Origin::ReadOnly { claim: name }, Some(claim)) => {
+            let user = seen.users_of(name).next();
+            let user = user.filter(|_| claim.is_exclusive() && seen.anchor.is_none())?;
+            let state = format!("is ReadWriteOncePod, and {user} uses it");
+            let message = problem(seen, "Cannot copy a read-only disk", name, &state)
+                .advise("Stop that until the VM is protected");
+            Some(ClaimState::Failed(reasons::IN_USE_ELSEWHERE, message))
+        }
     }
 }
 
-fn is_ours(seen: &Observed, claim: &Claim) -> bool {
+pub(super) fn is_owned(seen: &Observed, claim: &Claim) -> bool {
     claim.owner.is_some() && claim.owner == seen.resource.metadata.uid
 }
 
-/// What makes a PVC unfit for DRBD, which needs so many bytes of it; one that `grows` is asked to.
-fn unfit(
+/// The state of a PVC that exists. One that is `empty` is placement's own and holds no data, so it may be recreated.
+fn judge(
     seen: &Observed,
-    name: &str,
+    wanted: &Wanted,
     claim: &Claim,
-    (size, grows): (i64, bool),
-) -> Option<ClaimState> {
-    if !claim.block {
+    empty: bool,
+    now: Timestamp,
+) -> ClaimState {
+    let name = &wanted.new.name;
+    if claim.lost {
         let message = problem(
             seen,
-            "The disk cannot be replicated",
+            "A volume is lost",
             name,
-            "has volumeMode Filesystem",
-        )
-        .advise("Move the disk to a Block PVC");
-        return Some(ClaimState::Failed(
-            reasons::UNSUPPORTED_VOLUME_TYPE,
-            message,
-        ));
+            "has lost its PersistentVolume",
+        );
+        return ClaimState::Failed(reasons::VOLUME_LOST, message.advise(recovery_advice(seen)));
     }
-    if claim.bytes < size {
-        let (has, needs) = (bytes(claim.bytes), bytes(size));
-        if !grows || !claim.bound {
-            let message = problem(
-                seen,
-                "A volume is too small",
-                name,
-                &format!("has {has} and needs {needs}"),
-            )
-            .advise("Expand it, or delete it if it is unused so that it is recreated")
-            .run(kubectl(seen, &format!("edit pvc {name}")));
-            return Some(ClaimState::Failed(reasons::VOLUME_TOO_SMALL, message));
-        }
-        let message = problem(
-            seen,
-            &format!("Expanding a volume to {needs}"),
-            name,
-            &format!("has {has}"),
-        )
-        .advise("Its StorageClass must set allowVolumeExpansion");
-        let grow = (claim.asked < size).then(|| Step::GrowClaim {
-            name: name.into(),
-            bytes: size,
-        });
-        return Some(ClaimState::Growing(grow, message));
+    if claim.deleting && empty {
+        return ClaimState::Replacing(None);
     }
     if claim.deleting {
         let message = problem(
@@ -356,9 +366,91 @@ fn unfit(
             "is being deleted, and lasts only while a pod uses it",
         )
         .advise(recovery_advice(seen));
-        return Some(ClaimState::Failed(reasons::VOLUME_TERMINATING, message));
+        return ClaimState::Failed(reasons::VOLUME_TERMINATING, message);
     }
-    None
+    if claim.block == wanted.new.filesystem {
+        let state = match claim.block {
+            true => "has volumeMode Block, not Filesystem",
+            false => "has volumeMode Filesystem, not Block",
+        };
+        let message = problem(seen, "The disk cannot be replicated", name, state);
+        return ClaimState::Failed(reasons::UNSUPPORTED_VOLUME_TYPE, message);
+    }
+    let replace = |with: Fallback, why: &str| {
+        let note = Note::warning(
+            "ClaimReplaced",
+            format!("Recreating PVC {name} {with}: {why}."),
+        );
+        let (name, uid, version) = (name.clone(), claim.uid.clone(), claim.version.clone());
+        ClaimState::Replacing(Some((
+            Step::ReplaceClaim {
+                name,
+                uid,
+                version,
+                with,
+            },
+            note,
+        )))
+    };
+    if claim.bytes < wanted.needs {
+        let expands = claim.bound && !seen.fixed_classes.contains(&wanted.new.storage_class);
+        if empty && !expands {
+            return replace(
+                Fallback::of(&wanted.new),
+                "it is too small, and cannot be expanded",
+            );
+        }
+        return too_small(seen, wanted, claim);
+    }
+    if claim.bound {
+        return ClaimState::Ready;
+    }
+    let class = &wanted.new.storage_class;
+    let why = match &claim.warning {
+        _ if seen.missing_classes.contains(class) => format!("StorageClass {class} does not exist"),
+        warning => {
+            let why = warning.as_ref().map(|w| w.message.trim_end_matches('.'));
+            if let Some(next) = Fallback::after(seen, claim, now).filter(|_| empty) {
+                return replace(next, why.unwrap_or("it got no volume"));
+            }
+            // A claim that waits for its first consumer has no event; the scheduler has the cause.
+            let anchor = seen.anchor.as_ref().filter(|a| a.node.is_none());
+            match why.or(anchor.and_then(|a| a.message.as_deref())) {
+                Some(why) if sizing::is_stuck(claim.created_at, now) => why.into(),
+                _ => return ClaimState::Provisioning(None),
+            }
+        }
+    };
+    let state = format!("is Pending ({why})");
+    ClaimState::Pending(problem(seen, "A volume is not provisioned", name, &state))
+}
+
+fn too_small(seen: &Observed, wanted: &Wanted, claim: &Claim) -> ClaimState {
+    let name = &wanted.new.name;
+    let (has, needs) = (bytes(claim.bytes), bytes(wanted.needs));
+    if !claim.bound {
+        let message = problem(
+            seen,
+            "A volume is too small",
+            name,
+            &format!("has {has} and needs {needs}"),
+        )
+        .advise("Expand it, or delete it if it is unused so that it is recreated")
+        .run(kubectl(seen, &format!("edit pvc {name}")));
+        return ClaimState::Failed(reasons::VOLUME_TOO_SMALL, message);
+    }
+    let message = problem(
+        seen,
+        &format!("Expanding a volume to {needs}"),
+        name,
+        &format!("has {has}"),
+    )
+    .advise("Its StorageClass must set allowVolumeExpansion");
+    let grow = (claim.asked < wanted.needs).then(|| Step::GrowClaim {
+        name: name.clone(),
+        bytes: wanted.needs,
+    });
+    ClaimState::Growing(grow, message)
 }
 
 fn problem(seen: &Observed, fact: &str, pvc: &str, state: &str) -> Problem {

@@ -12,20 +12,28 @@ use k8s_openapi::api::core::v1::{
 use serde::{Deserialize, Serialize};
 
 use super::constraints::{Constraints, HOSTNAME, Topology};
+use crate::drbd::node_report::NodeReport;
+use crate::zone::network::Cidr;
 
 /// KubeVirt adds this label, with the value `true`, to the selector of every launcher pod.
 const SCHEDULABLE: &str = "kubevirt.io/schedulable";
 
 /// A node.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Node {
     /// Name.
     pub name: String,
     /// Labels.
     pub labels: BTreeMap<String, String>,
-    /// Its InternalIP.
+    /// The address that it replicates over: its InternalIP, or its first one in the replication network.
     pub address: Option<String>,
+    /// Its IP addresses; with a replication network, those in it.
+    pub addresses: Vec<String>,
+    /// The replication network, if there is one.
+    pub network: Option<String>,
+    /// Why it has no DRBD module, if its agent reports none.
+    pub no_module: Option<String>,
     /// Whether its condition Ready is True.
     pub ready: bool,
     /// Since when Ready is what it is.
@@ -50,14 +58,18 @@ impl Node {
         let (spec, status) = (node.spec.as_ref(), node.status.as_ref());
         let mut conditions = status.iter().flat_map(|s| s.conditions.iter().flatten());
         let ready = conditions.find(|c| c.type_ == "Ready");
-        let mut addresses = status.iter().flat_map(|s| s.addresses.iter().flatten());
-        let address = addresses.find(|a| a.type_ == "InternalIP");
+        let addresses = status.iter().flat_map(|s| s.addresses.iter().flatten());
+        let address = addresses.clone().find(|a| a.type_ == "InternalIP");
         let taints = spec.iter().flat_map(|s| s.taints.iter().flatten());
         let allocatable = status.iter().flat_map(|s| s.allocatable.iter().flatten());
         Self {
             name: node.metadata.name.clone().unwrap_or_default(),
             labels: node.metadata.labels.clone().unwrap_or_default(),
             address: address.map(|a| a.address.clone()),
+            addresses: addresses
+                .filter(|a| a.type_.ends_with("IP"))
+                .map(|a| a.address.clone())
+                .collect(),
             ready: ready.is_some_and(|c| c.status == "True"),
             since: ready.and_then(|c| Some(c.last_transition_time.as_ref()?.0)),
             cordoned: spec.is_some_and(|s| s.unschedulable == Some(true)),
@@ -88,6 +100,20 @@ impl Node {
         all
     }
 
+    /// Adds what its agent reports, and the cluster's replication network. An agent of release 0.1.0 reports nothing.
+    pub fn inform(&mut self, report: Option<&NodeReport>, network: Option<&Cidr>) {
+        if let Some(report) = report {
+            let why = || report.module_error.clone().unwrap_or_default();
+            self.no_module = report.module.is_none().then(why);
+            self.addresses.extend(report.addresses.iter().cloned());
+        }
+        if let Some(network) = network {
+            self.addresses.retain(|a| network.contains(a));
+            self.address = self.addresses.first().cloned();
+            self.network = Some(network.to_string());
+        }
+    }
+
     /// Its label `kubernetes.io/hostname`.
     pub fn hostname(&self) -> Option<&str> {
         self.labels.get(HOSTNAME).map(String::as_str)
@@ -107,9 +133,17 @@ impl Node {
         }));
         let unique = self.hostname().is_some() && !self.shares_hostname;
         all.extend((!unique).then_some(Misfit::NoUniqueHostname));
+        // Before the agent, which is not Ready without a module.
+        all.extend(self.no_module.clone().map(Misfit::NoModule));
         all.extend((!self.agent).then_some(Misfit::NoAgent));
-        all.extend(self.address.is_none().then_some(Misfit::NoAddress));
+        all.extend(self.address_misfit());
         all.into_iter().min_by_key(Misfit::is_temporary)
+    }
+
+    pub(super) fn address_misfit(&self) -> Option<Misfit> {
+        let network = || self.network.clone();
+        let misfit = || network().map_or(Misfit::NoAddress, Misfit::NoAddressIn);
+        self.address.is_none().then(misfit)
     }
 
     /// Why the scheduler would not put the VM's launcher pod here once the taints `removed` are gone.
@@ -263,6 +297,10 @@ pub enum Misfit {
     NoAgent,
     /// It has no address to replicate over.
     NoAddress,
+    /// It has no address in this replication network.
+    NoAddressIn(String),
+    /// Its agent reports that no DRBD module is loaded, for this cause.
+    NoModule(String),
 }
 
 impl Misfit {
@@ -282,7 +320,9 @@ impl Misfit {
             | Self::Cordoned
             | Self::NotSchedulable
             | Self::NoAgent
-            | Self::NoAddress => true,
+            | Self::NoAddress
+            | Self::NoAddressIn(_)
+            | Self::NoModule(_) => true,
         }
     }
 }
@@ -304,6 +344,11 @@ impl fmt::Display for Misfit {
             Self::NotSchedulable => write!(f, "lacks the label {SCHEDULABLE}=true"),
             Self::NoAgent => write!(f, "has no Ready {}", components::DRBD_NODE_AGENT),
             Self::NoAddress => f.write_str("has no InternalIP"),
+            Self::NoAddressIn(network) => {
+                write!(f, "has no address in the replication network {network}")
+            }
+            Self::NoModule(why) if why.is_empty() => f.write_str("has no DRBD module"),
+            Self::NoModule(why) => write!(f, "has no DRBD module ({why})"),
         }
     }
 }
@@ -469,6 +514,35 @@ mod tests {
         assert_eq!(
             first(&[node(), node()], "True"),
             Some(Misfit::NoUniqueHostname)
+        );
+    }
+
+    #[test]
+    fn a_report_adds_the_module_and_addresses_in_the_replication_network() {
+        let report = |module: Option<crate::drbd::model::Series>| NodeReport {
+            module,
+            module_error: Some("modprobe failed".into()),
+            addresses: vec!["10.0.0.1".into(), "192.0.2.7".into()],
+            link: None,
+        };
+        let loaded = report(Some(crate::drbd::model::Series::V9));
+        let informed = |report: Option<&NodeReport>, network: Option<&str>| {
+            let mut node = eligible();
+            node.inform(report, network.map(|n| n.parse().unwrap()).as_ref());
+            let misfit = node.misfit(&Constraints::default(), &[]);
+            misfit.map_or_else(|| node.address.unwrap(), |m| m.to_string())
+        };
+        assert_eq!(informed(None, None), "10.0.0.1");
+        assert_eq!(informed(None, Some("10.0.0.0/8")), "10.0.0.1");
+        assert_eq!(informed(Some(&loaded), None), "10.0.0.1");
+        assert_eq!(informed(Some(&loaded), Some("192.0.2.0/24")), "192.0.2.7");
+        assert_eq!(
+            informed(Some(&loaded), Some("fd00::/64")),
+            "has no address in the replication network fd00::/64"
+        );
+        assert_eq!(
+            informed(Some(&report(None)), None),
+            "has no DRBD module (modprobe failed)"
         );
     }
 

@@ -6,15 +6,19 @@ mod anti_affinity;
 mod claims;
 mod constraints;
 mod fit;
+mod liveness;
 mod node;
+mod observed;
+pub mod reasons;
+mod sizing;
+mod step;
+mod users;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anchor::{added, anchored, replace_if_useless};
 pub use anti_affinity::Placed;
 pub(crate) use anti_affinity::{conflict, covers, repels};
-pub use claims::metadata_bytes;
 pub use constraints::{Constraints, HOSTNAME, SELECTED_NODE, Topology, hostname};
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Note, ObjectRef, Problem, meta};
@@ -24,208 +28,22 @@ use farshore_site_recovery_api::{DRBDResource, names};
 pub use fit::{Misfit, Node, explain};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+pub use liveness::{AgentState, Liveness};
+pub use observed::{Anchor, Claim, Observed, VolumeClaims, Warning};
 use serde::{Deserialize, Serialize};
+pub use sizing::{
+    FALLBACKS, Fallback, is_outgrown, is_stuck, metadata_bytes, origin_claim, sizes_to_try,
+};
+pub use step::{Mount, NewAnchor, NewClaim, Step};
+pub use users::{User, UserKind, vm_of_launcher};
+
+/// Condition of a DRBDResource, only while it is False: its node would not be chosen now. The binding stays.
+pub const NODE_ELIGIBLE: &str = "NodeEligible";
 
 /// How long until an unfinished placement is looked at again; most changes trigger it before.
 const WAITING: Duration = Duration::from_secs(10);
 /// How long until a finished placement is looked at again.
 const SETTLED: Duration = Duration::from_secs(300);
-
-/// Reasons of the three conditions.
-pub mod reasons {
-    /// A node is bound.
-    pub const BOUND: &str = "Bound";
-    /// No node can be bound now.
-    pub const NODE_NOT_READY: &str = "NodeNotReady";
-    /// The resource is of another cluster.
-    pub const UNKNOWN_CLUSTER: &str = "UnknownCluster";
-    /// The volumes are attached to the node.
-    pub const ATTACHED: &str = "Attached";
-    /// All is there.
-    pub const READY: &str = "Ready";
-    /// It is being made.
-    pub const PROVISIONING: &str = "Provisioning";
-    /// No node yet, so nothing to make.
-    pub const NODE_NOT_BOUND: &str = "NodeNotBound";
-    /// The PVC of the VM's disk does not exist.
-    pub const PVC_NOT_FOUND: &str = "PVCNotFound";
-    pub use crate::drbd::VOLUME_LOST;
-    /// A PVC is smaller than what it shall hold.
-    pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
-    /// A PVC is being enlarged to what it shall hold.
-    pub const VOLUME_GROWING: &str = "VolumeGrowing";
-    /// A PVC is not a block device.
-    pub const UNSUPPORTED_VOLUME_TYPE: &str = "UnsupportedVolumeType";
-    /// A PVC is being deleted.
-    pub const VOLUME_TERMINATING: &str = "VolumeTerminating";
-    /// A PVC of the wanted name belongs to somebody else.
-    pub const VOLUME_NOT_OURS: &str = "VolumeNotOurs";
-    /// The VM uses its disks on another node.
-    pub const IN_USE_ELSEWHERE: &str = "InUseElsewhere";
-    /// The anchor pod does not run.
-    pub const ANCHOR_NOT_RUNNING: &str = "AnchorNotRunning";
-}
-
-/// What placement looks at.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Observed {
-    /// The resource, as it is now.
-    pub resource: DRBDResource,
-    /// Name of this cluster in its zone.
-    pub cluster: String,
-    /// All nodes while none is bound; else the bound one, if it exists.
-    #[serde(default)]
-    pub nodes: Vec<Node>,
-    /// The VMs of the other resources that are bound; read while any node may be chosen.
-    #[serde(default)]
-    pub placed: Vec<Placed>,
-    /// Where the PVCs and their classes allow the disks to be; read while no node is bound.
-    #[serde(default)]
-    pub topologies: Vec<Topology>,
-    /// The classes that provision a volume without waiting for a pod; read while a PVC is missing.
-    #[serde(default)]
-    pub immediate_classes: BTreeSet<String>,
-    /// Node where the VM runs.
-    #[serde(default)]
-    pub vm_node: Option<String>,
-    /// Node of a pod other than the anchor that uses one of the PVCs.
-    #[serde(default)]
-    pub consumer_node: Option<String>,
-    /// The PVCs of each volume, in the order of `spec.volumes` and `spec.joining`.
-    #[serde(default)]
-    pub volumes: Vec<VolumeClaims>,
-    /// The anchor pod.
-    #[serde(default)]
-    pub anchor: Option<Anchor>,
-    /// The anchor pods of single volumes that were added later, by index.
-    #[serde(default)]
-    pub added: BTreeMap<i32, Anchor>,
-    /// The one of a disk that was taken out again before it had joined the others.
-    #[serde(default)]
-    pub left: Option<Anchor>,
-}
-
-impl Observed {
-    /// The index that the next disk gets.
-    pub fn next_index(&self) -> i32 {
-        i32::try_from(self.resource.spec.volumes.len()).unwrap_or(i32::MAX)
-    }
-}
-
-/// The PVCs of one volume.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct VolumeClaims {
-    /// The PVC with the data.
-    pub backing: Option<Claim>,
-    /// The PVC with DRBD's metadata.
-    pub metadata: Option<Claim>,
-}
-
-/// A PVC.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Claim {
-    /// UID.
-    pub uid: String,
-    /// Capacity in bytes once bound, the request before.
-    pub bytes: i64,
-    /// What was asked for, in bytes.
-    #[serde(default)]
-    pub asked: i64,
-    /// Whether its volumeMode is Block.
-    pub block: bool,
-    /// Whether it is bound to a volume.
-    pub bound: bool,
-    /// Whether it is being deleted.
-    #[serde(default)]
-    pub deleting: bool,
-    /// UID of the DRBDResource that owns it.
-    #[serde(default)]
-    pub owner: Option<String>,
-}
-
-/// The anchor pod.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Anchor {
-    /// UID.
-    pub uid: String,
-    /// UID of the DRBDResource that owns it.
-    #[serde(default)]
-    pub owner: Option<String>,
-    /// Node that it was scheduled to.
-    #[serde(default)]
-    pub node: Option<String>,
-    /// The label `kubernetes.io/hostname` in its `nodeSelector`, as earlier releases wrote it.
-    #[serde(default)]
-    pub selects: Option<String>,
-    /// `status.phase`.
-    pub phase: String,
-    /// The PVCs that it attaches; none where that was not looked at.
-    #[serde(default)]
-    pub claims: Option<Vec<String>>,
-    /// Whether it is being deleted.
-    #[serde(default)]
-    pub deleting: bool,
-    /// Why it is not scheduled or does not run, in the cluster's words.
-    #[serde(default)]
-    pub message: Option<String>,
-}
-
-/// What placement does. Executed in order.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Step {
-    /// Adds placement's finalizer.
-    AddFinalizer,
-    /// Writes `spec.nodeName` (once for life), `spec.local` and, if there is one, the annotation `node-hostname`.
-    Bind {
-        node: String,
-        address: String,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        hostname: Option<String>,
-    },
-    /// Creates a PVC.
-    CreateClaim(NewClaim),
-    /// Asks for more bytes of a PVC.
-    GrowClaim { name: String, bytes: i64 },
-    /// Creates the anchor pod.
-    CreateAnchor(NewAnchor),
-    /// Deletes the anchor pod.
-    DeleteAnchor { name: String, uid: String },
-    /// Removes placement's finalizer.
-    RemoveFinalizer,
-}
-
-/// A PVC to create: Block, ReadWriteOnce.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct NewClaim {
-    /// Name.
-    pub name: String,
-    /// Storage class.
-    pub storage_class: String,
-    /// Size in bytes.
-    pub bytes: i64,
-    /// Whether the DRBDResource owns it, so that it goes with it.
-    pub owned: bool,
-    /// The node to provision it for, where its class does not wait for the scheduler to name one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub selected_node: Option<String>,
-}
-
-/// The anchor pod to create.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct NewAnchor {
-    /// Name.
-    pub name: String,
-    /// Node that it is pinned to.
-    pub node: String,
-    /// PVCs that it attaches.
-    pub claims: Vec<String>,
-}
 
 /// Placement's part of the status.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -241,7 +59,7 @@ pub struct PlacementStatus {
         skip_serializing_if = "BTreeMap::is_empty"
     )]
     pub backing_uids: BTreeMap<String, String>,
-    /// NodeBound, BackingReady, MetadataReady.
+    /// NodeBound, BackingReady, MetadataReady; while they are False, AgentReady and NodeEligible.
     pub conditions: Vec<Condition>,
 }
 
@@ -250,7 +68,7 @@ pub struct PlacementStatus {
 pub struct Decision {
     /// Steps, in order.
     pub steps: Vec<Step>,
-    /// Placement's part of the status; none while the resource is being deleted.
+    /// Placement's part of the status; none once the agent has let go of a resource that is being deleted.
     pub status: Option<PlacementStatus>,
     /// Events about the resource.
     pub notes: Vec<Note>,
@@ -258,7 +76,43 @@ pub struct Decision {
     pub requeue: Option<Duration>,
 }
 
+impl Decision {
+    /// Reports that the API server refused one of the steps, in the conditions that wait for it. Returns whether any does.
+    pub fn refused(&mut self, seen: &Observed, step: &Step, cause: &Cause, now: Timestamp) -> bool {
+        const WAITS: &[&str] = &[reasons::PROVISIONING, reasons::ANCHOR_NOT_RUNNING];
+        let limits = kubectl(seen, "describe resourcequota,limitrange");
+        let (waiting, reason, fact) = match step {
+            Step::CreateClaim(_) => (WAITS, reasons::CREATION_REFUSED, "Cannot create a volume"),
+            Step::CreateAnchor(_) => (WAITS, reasons::CREATION_REFUSED, "Cannot attach the disks"),
+            Step::GrowClaim { .. } => (
+                &[reasons::VOLUME_GROWING][..],
+                reasons::VOLUME_GROWING,
+                "Cannot expand a volume",
+            ),
+            _ => return false,
+        };
+        let fact = format!("{fact} of VM {} on {}", vm(seen), seen.cluster);
+        let message = Problem::new(fact, cause.clone()).run(limits).to_string();
+        let Some(status) = &mut self.status else {
+            return false;
+        };
+        let waits = |c: &&Condition| waiting.contains(&c.reason.as_str());
+        let waits = status.conditions.iter().filter(waits);
+        let types: Vec<String> = waits.map(|c| c.type_.clone()).collect();
+        for type_ in &types {
+            let all = &mut status.conditions;
+            conditions::set(all, type_, Truth::False, reason, &message, None, now);
+        }
+        let before = own_conditions(&seen.resource);
+        if !types.is_empty() && before.iter().all(|c| c.message != message) {
+            self.notes.push(Note::warning(reason, message));
+        }
+        !types.is_empty()
+    }
+}
+
 /// Whether and why something holds: a condition in the making.
+#[derive(Clone)]
 struct NewCondition {
     truth: Truth,
     reason: &'static str,
@@ -288,7 +142,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 
 fn place(seen: &Observed, now: Timestamp) -> Decision {
     if seen.resource.metadata.deletion_timestamp.is_some() {
-        return clean_up(seen);
+        return clean_up(seen, now);
     }
     let mut decision = Decision {
         steps: Vec::new(),
@@ -330,7 +184,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     );
 
     let (backing, metadata) = match &node {
-        Some(node) => volumes(seen, node, &mut status, &mut decision),
+        Some(node) => volumes(seen, node, &mut status, &mut decision, now),
         None => {
             let wait =
                 || NewCondition::new(Truth::False, reasons::NODE_NOT_BOUND, "Waiting for a node.");
@@ -354,6 +208,14 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
         metadata,
         now,
     );
+    if let Some(node) = &seen.resource.spec.node_name {
+        for (type_, verdict) in [
+            (condition::AGENT_READY, liveness::verdict(seen, node)),
+            (NODE_ELIGIBLE, node::ineligible(seen, node)),
+        ] {
+            conclude_while_false(&mut status, &mut decision, type_, verdict, now);
+        }
+    }
     decision.status = Some(status);
     decision
 }
@@ -364,8 +226,9 @@ fn volumes(
     node: &str,
     status: &mut PlacementStatus,
     decision: &mut Decision,
+    now: Timestamp,
 ) -> (NewCondition, NewCondition) {
-    let (mut backing, metadata, complete) = claims::provide(seen, decision);
+    let (mut backing, metadata, complete) = claims::provide(seen, decision, now);
     for step in &mut decision.steps {
         if let Step::CreateClaim(new) = step
             && seen.immediate_classes.contains(&new.storage_class)
@@ -374,51 +237,26 @@ fn volumes(
             new.selected_node = Some(node.into());
         }
     }
-    let name = names::anchor_pod(&resource_name(seen));
-    if let Some(anchor) = &seen.anchor {
-        status.anchor_pod = Some(name.clone());
-        replace_if_useless(seen, node, (&name, None), anchor, decision);
-        added(seen, node, anchor, decision);
-        if let Some(left) = seen.left.as_ref().filter(|a| !a.deleting) {
-            let name = names::added_anchor_pod(&resource_name(seen), seen.next_index());
-            let uid = left.uid.clone();
-            decision.steps.push(Step::DeleteAnchor { name, uid });
-        }
-    } else if complete {
-        if let Some(other) = seen.vm_node.as_deref().filter(|n| *n != node) {
-            let cause = Cause::from(format!("VM {} uses its disks on node {other}", vm(seen)))
-                .about(local(seen, "VMI", &seen.resource.spec.vm_ref.name));
-            let wait = Problem::new(format!("Cannot attach the disks to node {node}"), cause)
-                .advise("Stop the VM, or run it on that node");
-            return (
-                NewCondition::new(Truth::False, reasons::IN_USE_ELSEWHERE, wait.to_string()),
-                metadata,
-            );
-        }
-        status.anchor_pod = Some(name.clone());
-        decision.steps.push(Step::CreateAnchor(NewAnchor {
-            name: name.clone(),
-            node: node.into(),
-            claims: claims::names(seen),
-        }));
+    let withheld = anchor::provide(seen, node, complete, decision);
+    if seen.anchor.is_some() || (complete && withheld.is_none()) {
+        status.anchor_pod = Some(names::anchor_pod(&resource_name(seen)));
     }
-    if backing.truth == Truth::True {
-        backing = anchored(seen, node, &name, seen.anchor.as_ref());
-        let own = seen.resource.spec.volumes.iter();
-        let own = own.filter_map(|v| Some((v.index, seen.added.get(&v.index)?)));
-        for (index, anchor) in own {
-            if backing.truth == Truth::True {
-                let name = names::added_anchor_pod(&resource_name(seen), index);
-                backing = anchored(seen, node, &name, Some(anchor));
-            }
-        }
+    if backing.truth == Truth::True || backing.reason == reasons::PROVISIONING {
+        // No anchor runs without its metadata PVCs: name the cause, not the effect.
+        let pending = (metadata.reason == reasons::CLAIM_PENDING).then(|| metadata.clone());
+        let cause = users::bypass(seen).or(withheld).or(pending);
+        backing = match cause {
+            Some(cause) => cause,
+            None if backing.truth == Truth::True => anchor::verdict(seen, node),
+            None => backing,
+        };
     }
     (backing, metadata)
 }
 
 /// Takes everything back once the agent has let go. Metadata PVCs go with their owner. PVCs with
 /// data stay: whether a standby's copy is kept is said on the hub, so the hub deletes it.
-fn clean_up(seen: &Observed) -> Decision {
+fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
     let mut decision = Decision {
         steps: Vec::new(),
         status: None,
@@ -426,19 +264,54 @@ fn clean_up(seen: &Observed) -> Decision {
         requeue: None,
     };
     let resource = &seen.resource;
-    if crate::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN)
-        || !crate::has_finalizer(&resource.metadata, finalizers::PLACEMENT)
-    {
+    if crate::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN) {
+        // The deletion waits for the agent, so whether that is down still matters.
+        let node = resource.spec.node_name.as_ref();
+        if let Some((node, before)) = node
+            .zip(resource.status.as_ref())
+            .filter(|_| resource.spec.cluster == seen.cluster)
+        {
+            let mut status = PlacementStatus {
+                anchor_pod: before.anchor_pod.clone(),
+                backing_uids: before.backing_uids.clone(),
+                conditions: own_conditions(resource),
+            };
+            let verdict = liveness::verdict(seen, node);
+            conclude_while_false(
+                &mut status,
+                &mut decision,
+                condition::AGENT_READY,
+                verdict,
+                now,
+            );
+            decision.status = Some(status);
+        }
         return decision;
     }
-    if let Some(anchor) = seen.anchor.as_ref().filter(|a| !a.deleting) {
-        decision.steps.push(Step::DeleteAnchor {
-            name: names::anchor_pod(&resource_name(seen)),
-            uid: anchor.uid.clone(),
-        });
+    if !crate::has_finalizer(&resource.metadata, finalizers::PLACEMENT) {
+        return decision;
+    }
+    // Not left to the garbage collector: a VM may be waiting for a ReadWriteOncePod claim.
+    for (name, anchor) in anchor::all(seen).filter(|(_, a)| !a.deleting) {
+        let uid = anchor.uid.clone();
+        decision.steps.push(Step::DeleteAnchor { name, uid });
     }
     decision.steps.push(Step::RemoveFinalizer);
     decision
+}
+
+/// Sets or removes a condition that exists only while it is False.
+fn conclude_while_false(
+    status: &mut PlacementStatus,
+    decision: &mut Decision,
+    type_: &str,
+    verdict: Option<NewCondition>,
+    now: Timestamp,
+) {
+    match verdict {
+        Some(verdict) => conclude(status, decision, type_, verdict, now),
+        None => conditions::remove(&mut status.conditions, type_),
+    }
 }
 
 /// Sets a condition and notes when something became wrong.
@@ -449,7 +322,10 @@ fn conclude(
     verdict: NewCondition,
     now: Timestamp,
 ) {
-    const ORDINARY: [&str; 4] = [
+    const ORDINARY: [&str; 7] = [
+        reasons::EXCLUSIVE_CLAIM_IN_USE,
+        reasons::NODE_DRAINED,
+        reasons::NODE_CORDONED,
         reasons::VOLUME_GROWING,
         reasons::PROVISIONING,
         reasons::NODE_NOT_BOUND,
@@ -476,7 +352,9 @@ fn conclude(
 }
 
 fn own_conditions(resource: &DRBDResource) -> Vec<Condition> {
-    const OWN: [&str; 3] = [
+    const OWN: [&str; 5] = [
+        NODE_ELIGIBLE,
+        condition::AGENT_READY,
         condition::NODE_BOUND,
         condition::BACKING_READY,
         condition::METADATA_READY,
@@ -485,6 +363,11 @@ fn own_conditions(resource: &DRBDResource) -> Vec<Condition> {
     all.filter(|c| OWN.contains(&c.type_.as_str()))
         .cloned()
         .collect()
+}
+
+/// What a condition was before this decision.
+fn previous<'a>(seen: &'a Observed, type_: &str) -> Option<&'a Condition> {
+    conditions::get(&seen.resource.status.as_ref()?.conditions, type_)
 }
 
 fn resource_name(seen: &Observed) -> String {

@@ -5,11 +5,11 @@ use std::cmp::Reverse;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::resource as condition;
-use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::meta::{annotations, taints};
 
 use super::{
-    Constraints, Decision, NewCondition, Node, Observed, Step, conflict, explain, hostname,
-    namespace, reasons, vm,
+    Constraints, Decision, HOSTNAME, Misfit, NewCondition, Node, Observed, Step, conflict, explain,
+    hostname, namespace, reasons, vm,
 };
 use farshore_common::text::shell;
 
@@ -67,14 +67,14 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
         ));
         return NewCondition::new(Truth::True, reasons::BOUND, message);
     };
-    let address = node
-        .address
-        .as_deref()
-        .or(local.map(|l| l.address.as_str()));
-    // The frontend PV holds the label for good, and the VM's selector must agree with that.
-    let status = seen.resource.status.as_ref();
-    let fixed = seen.anchor.as_ref().is_some_and(|a| a.node.is_some())
-        || status.is_some_and(|s| conditions::is_true(&s.conditions, condition::FRONTEND_READY));
+    let current = local.map(|l| &l.address);
+    // A node may have several addresses in the replication network, and each change reconnects DRBD.
+    let kept = current.filter(|a| node.network.is_some() && node.addresses.contains(a));
+    let address = kept
+        .or(node.address.as_ref())
+        .or(current)
+        .map(String::as_str);
+    let fixed = is_pinned(seen);
     let label = node.hostname();
     let label = label.filter(|label| !fixed && hostname(&seen.resource) != Some(label));
     let moved = |address: &str| local.is_none_or(|l| l.address != address || l.node_name != bound);
@@ -90,6 +90,42 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
         message.push_str(" The node is NotReady.");
     }
     NewCondition::new(Truth::True, reasons::BOUND, message)
+}
+
+/// Why the bound node would not be chosen now. That it is down or gone is reported by `AgentReady`.
+pub(super) fn ineligible(seen: &Observed, bound: &str) -> Option<NewCondition> {
+    let node = seen.nodes.iter().find(|n| n.name == bound)?;
+    let needs = Constraints::of_resource(&seen.resource).unwrap_or_default();
+    // A failover or the agent removes these taints.
+    let removed = [&taints::QUORUM[..], &[taints::NOT_READY]].concat();
+    let mut misfits = node.launcher_misfits(&needs, &removed);
+    let pinned = hostname(&seen.resource).filter(|_| is_pinned(seen));
+    let lost = pinned.filter(|label| node.hostname() != Some(label));
+    misfits.extend(lost.map(|label| Misfit::Selector(format!("{HOSTNAME}={label}"))));
+    let cannot_start = format!("VM {} cannot start on {}", vm(seen), seen.cluster);
+    let (reason, fact, misfit) = match misfits.into_iter().min_by_key(Misfit::is_temporary) {
+        Some(misfit) if !misfit.is_temporary() => (reasons::NODE_UNFIT, cannot_start, misfit),
+        _ if node.cordoned => (reasons::NODE_CORDONED, cannot_start, Misfit::Cordoned),
+        Some(misfit) if node.ready => (reasons::NODE_UNFIT, cannot_start, misfit),
+        _ => {
+            let misfit = node.address_misfit().filter(|_| node.network.is_some())?;
+            let fact = format!("VM {} still replicates over its earlier address", vm(seen));
+            (reasons::NO_REPLICATION_ADDRESS, fact, misfit)
+        }
+    };
+    let cause = Cause::of(refs::node(&seen.cluster, bound), misfit);
+    Some(NewCondition::new(
+        Truth::False,
+        reason,
+        Problem::new(fact, cause),
+    ))
+}
+
+/// Whether the node's hostname label is in use: the frontend PV holds it for good, and the VM's selector must agree.
+fn is_pinned(seen: &Observed) -> bool {
+    let status = seen.resource.status.as_ref();
+    seen.anchor.as_ref().is_some_and(|a| a.node.is_some())
+        || status.is_some_and(|s| conditions::is_true(&s.conditions, condition::FRONTEND_READY))
 }
 
 fn said(node: &str, address: &str) -> String {

@@ -58,18 +58,10 @@ fn seen(nodes: Vec<Node>, vm_node: Option<String>, hint: Option<String>) -> Obse
     }))
     .unwrap();
     Observed {
-        resource,
-        cluster: "west".into(),
         nodes,
-        placed: Vec::new(),
-        topologies: Vec::new(),
-        immediate_classes: BTreeSet::new(),
         vm_node,
-        consumer_node: None,
         volumes: vec![VolumeClaims::default()],
-        anchor: None,
-        added: BTreeMap::new(),
-        left: None,
+        ..Observed::new(resource, "west")
     }
 }
 
@@ -107,8 +99,8 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
         asked: new.bytes,
         block: true,
         bound: true,
-        deleting: false,
         owner: new.owned.then(|| "u1".to_string()),
+        ..Claim::default()
     };
     for step in &decision.steps {
         match step {
@@ -144,10 +136,10 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
                     selects: None,
                     phase: "Running".into(),
                     claims: Some(new.claims.clone()),
-                    deleting: false,
-                    message: None,
+                    ..Anchor::default()
                 });
             }
+            Step::ReplaceClaim { .. } => unreachable!("these claims bind at once"),
             Step::DeleteAnchor { .. } => after.anchor = None,
         }
     }

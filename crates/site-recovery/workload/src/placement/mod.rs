@@ -1,9 +1,15 @@
 //! The placement controller: binds this cluster's DRBDResources to nodes, and creates their claims and anchor pods.
 
 mod act;
+mod eviction;
+mod manifests;
+mod nodes;
+mod objects;
 mod observe;
+mod users;
 
-use farshore_common::Note;
+pub(crate) use eviction::evict;
+use farshore_common::{CauseKind, Note};
 use farshore_runtime::frame::Controller;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
@@ -11,6 +17,11 @@ use farshore_site_recovery_core::placement::{Constraints, decide};
 use serde_json::json;
 
 use crate::context::Context;
+
+/// Follows what no watch reports to a resource: its node, that node's agent, and other users of its PVCs. Never ends.
+pub(crate) async fn monitor(cx: &Context) {
+    futures::join!(nodes::follow(cx), users::follow(cx));
+}
 
 /// The controller of this cluster's DRBDResources.
 pub fn controller(cx: &Context) -> Controller {
@@ -27,17 +38,23 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
         }
     }
     let seen = observe::observe(cx, resource).await?;
-    let decision = decide(&seen, cx.now());
-    let acted = act::act(cx, &seen.resource, &decision.steps).await;
-    cx.publish(&seen.resource, &decision.notes).await;
-    // A conflict is retried at once, and harms nothing.
-    if let Some(error) = acted.as_ref().err().filter(|error| !error.is_conflict()) {
-        cx.publish(
-            &seen.resource,
-            &[Note::warning("PlacementFailed", error.to_string())],
-        )
-        .await;
+    let mut decision = decide(&seen, cx.now());
+    let steps = std::mem::take(&mut decision.steps);
+    let mut acted = Ok(());
+    if let Err((step, error)) = act::act(cx, &seen.resource, &steps).await {
+        let answered = matches!(error.0.kind, CauseKind::Forbidden | CauseKind::Other);
+        // What admission refuses is tried again at the pace of waiting, so that a raised quota is soon noticed.
+        if !(answered && decision.refused(&seen, step, &error.0, cx.now())) {
+            // A conflict is retried at once, and harms nothing.
+            if !error.is_conflict() {
+                decision
+                    .notes
+                    .push(Note::warning("PlacementFailed", error.to_string()));
+            }
+            acted = Err(error);
+        }
     }
+    cx.publish(&seen.resource, &decision.notes).await;
     if let Some(status) = &decision.status {
         cx.beside(&seen.resource)
             .ensure_status(&json!(seen.resource), json!(status))

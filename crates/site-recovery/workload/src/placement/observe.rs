@@ -1,146 +1,279 @@
 //! Reads what placement decides on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use farshore_common::quantity;
-use farshore_runtime::frame::Objects;
+use farshore_common::Seen;
+use farshore_runtime::frame::{Objects, lock};
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::{components, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::drbd::options::{Options, Origin};
 use farshore_site_recovery_core::kinds::INSTANCE;
 use farshore_site_recovery_core::placement::{
-    Anchor, Claim, HOSTNAME, Node, Observed, Placed, Topology, VolumeClaims,
+    Anchor, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, is_outgrown, is_stuck,
+    origin_claim,
 };
-use k8s_openapi::api::core::v1::{self as core, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{
+    self as core, Event, PersistentVolume, PersistentVolumeClaim, Pod,
+};
 use k8s_openapi::api::storage::v1::StorageClass;
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::{Resource, ResourceExt};
+use kube::api::ListParams;
+use kube::{Api, ResourceExt};
 use serde_json::Value;
 
+use super::{nodes, objects, users};
 use crate::context::Context;
+
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads the world around a DRBDResource.
 pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, ReconcileError> {
-    let (namespace, name) = (
-        resource.namespace().unwrap_or_default(),
-        resource.name_any(),
-    );
-    let mut seen = Observed {
-        resource,
-        cluster: cx.config.cluster.clone(),
-        nodes: Vec::new(),
-        placed: Vec::new(),
-        topologies: Vec::new(),
-        immediate_classes: BTreeSet::new(),
-        vm_node: None,
-        consumer_node: None,
-        volumes: Vec::new(),
-        anchor: None,
-        added: BTreeMap::new(),
-        left: None,
-    };
+    let namespace = resource.namespace().unwrap_or_default();
+    let mut seen = Observed::new(resource, &cx.config.cluster);
     if seen.resource.spec.cluster != cx.config.cluster {
         return Ok(seen);
     }
-    let spec = &seen.resource.spec;
-    let claims = cx.own::<PersistentVolumeClaim>(&namespace);
-    let mut existing = Vec::new();
-    for volume in spec.all_volumes() {
-        let backing = claims.get(&volume.pvc_name).await?;
-        let metadata = claims
-            .get(&names::metadata_pvc(&name, volume.index))
-            .await?;
-        seen.volumes.push(VolumeClaims {
-            backing: backing.as_ref().map(claim),
-            metadata: metadata.as_ref().map(claim),
-        });
-        existing.extend(backing);
-    }
-    let pods = cx.own::<Pod>(&namespace);
-    let anchor_name = names::anchor_pod(&name);
-    seen.anchor = pods.get(&anchor_name).await?.map(|p| anchor(&p));
-    let first = seen.anchor.as_ref().and_then(|a| a.claims.clone());
-    let later = |v: &&DRBDVolumeSpec| first.as_ref().is_some_and(|c| !c.contains(&v.pvc_name));
-    for volume in spec.all_volumes().filter(later) {
-        let own = names::added_anchor_pod(&name, volume.index);
-        let pod = pods.get(&own).await?;
-        seen.added.extend(pod.map(|p| (volume.index, anchor(&p))));
-    }
-    let told = seen.resource.status.as_ref();
-    if first.is_some() && spec.joining.is_none() && told.is_some_and(|s| s.joining.is_none()) {
-        let last = names::added_anchor_pod(&name, seen.next_index());
-        let pod = pods.get(&last).await?;
-        seen.left = pod.map(|p| anchor(&p));
-    }
+    seen.metadata_min_bytes = cx.config.metadata_min_bytes;
+    seen.anchor = anchor(
+        cx,
+        &namespace,
+        &names::anchor_pod(&seen.resource.name_any()),
+    )
+    .await?;
+    let existing = claims(cx, &namespace, &mut seen).await?;
+    added_anchors(cx, &namespace, &mut seen).await?;
+    bound_node(cx, &mut seen).await?;
     if seen.resource.metadata.deletion_timestamp.is_some() {
         return Ok(seen);
     }
-    if spec.node_name.is_none() || seen.anchor.is_none() {
-        seen.vm_node = vm_node(cx, &namespace, &spec.vm_ref.name).await?;
+    let unbound = seen.resource.spec.node_name.is_none();
+    if unbound || seen.anchor.is_none() || seen.is_staged_source() {
+        seen.vm_node = vm_node(cx, &namespace, &seen.resource.spec.vm_ref.name).await?;
     }
-    let incomplete = |v: &VolumeClaims| v.backing.is_none() || v.metadata.is_none();
-    let mut classes = Vec::new();
-    if spec.node_name.is_none() || seen.volumes.iter().any(incomplete) {
-        classes = classes_of(cx, &seen.resource).await?;
+    seen.users = users::observe(cx, &seen).await?;
+    let classes = classes(cx, &mut seen).await?;
+    if !unbound {
+        return Ok(seen);
     }
-    let waits = |c: &StorageClass| c.volume_binding_mode.as_deref() == Some("WaitForFirstConsumer");
-    let immediate = classes.iter().filter(|c| !waits(c));
-    seen.immediate_classes = immediate.map(ResourceExt::name_any).collect();
-    match &spec.node_name {
-        Some(bound) => {
-            let node = cx.own::<core::Node>("").get(bound).await?;
-            seen.nodes.extend(node.as_ref().map(Node::of));
-        }
-        None => {
-            // No pod uses claims that are still to be made, as those of a standby are.
-            if seen.vm_node.is_none() && seen.volumes.iter().any(|v| v.backing.is_some()) {
-                seen.consumer_node =
-                    consumer_node(&pods.unwatched(), &seen.resource, &anchor_name).await?;
-            }
-            if seen.vm_node.is_none() && seen.consumer_node.is_none() {
-                seen.placed = placed(cx).await?;
-            }
-            seen.nodes = nodes(cx, &spec.zone).await?;
-            for node in &mut seen.nodes {
-                node.bound = seen.placed.iter().filter(|p| p.node == node.name).count();
-            }
-            for claim in &existing {
-                seen.topologies.extend(topology(cx, claim).await?);
-            }
-            let allowed = classes.iter().filter_map(Topology::of_class);
-            seen.topologies.extend(allowed);
-        }
+    // No pod uses claims that are still to be made, as those of a standby are.
+    if seen.vm_node.is_none() && !existing.is_empty() {
+        let anchor = names::anchor_pod(&seen.resource.name_any());
+        let pods = cx.own::<Pod>(&namespace).unwatched();
+        seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor).await?;
     }
+    if seen.vm_node.is_none() && seen.consumer_node.is_none() {
+        seen.placed = placed(cx).await?;
+    }
+    seen.nodes = all_nodes(cx, &seen.resource.spec.zone).await?;
+    for node in &mut seen.nodes {
+        node.bound = seen.placed.iter().filter(|p| p.node == node.name).count();
+    }
+    for claim in &existing {
+        seen.topologies.extend(topology(cx, claim).await?);
+    }
+    seen.topologies
+        .extend(classes.iter().filter_map(Topology::of_class));
     Ok(seen)
 }
 
-fn claim(pvc: &PersistentVolumeClaim) -> Claim {
-    let spec = pvc.spec.clone().unwrap_or_default();
-    let status = pvc.status.clone().unwrap_or_default();
-    let bound = status.phase.as_deref() == Some("Bound");
-    let requested = spec.resources.and_then(|r| r.requests);
-    let bytes = |size: &Option<BTreeMap<String, Quantity>>| {
-        let storage = size.as_ref().and_then(|s| s.get("storage"));
-        storage.and_then(|q| quantity::bytes(&q.0)).unwrap_or(0)
-    };
-    let asked = bytes(&requested);
-    // What a bound PVC can hold is its capacity, whatever was asked for.
-    let size = if bound {
-        status.capacity.or(requested)
-    } else {
-        requested
-    };
-    Claim {
-        uid: pvc.uid().unwrap_or_default(),
-        bytes: bytes(&size),
-        asked,
-        block: spec.volume_mode.as_deref() == Some("Block"),
-        bound,
-        deleting: pvc.metadata.deletion_timestamp.is_some(),
-        owner: owner(&pvc.metadata),
+/// Reads the PVCs of each volume. Returns those that limit where the disks can be.
+async fn claims(
+    cx: &Context,
+    namespace: &str,
+    seen: &mut Observed,
+) -> Result<Vec<PersistentVolumeClaim>, ReconcileError> {
+    let (claims, options) = (
+        cx.own::<PersistentVolumeClaim>(namespace),
+        Options::of(&seen.resource),
+    );
+    let (resource, staged_source) = (&seen.resource, seen.is_staged_source());
+    let mut existing = Vec::new();
+    for volume in resource.spec.all_volumes() {
+        let backing = claims.get(&volume.pvc_name).await?;
+        let metadata = claims
+            .get(&names::metadata_pvc(&resource.name_any(), volume.index))
+            .await?;
+        let state = matches!(options.origin(&volume.pvc_name), Some(Origin::State { .. }));
+        let matters = |name: &&str| {
+            state || staged_source || seen.anchor.as_ref().is_some_and(|a| a.has(name))
+        };
+        let origin = match origin_claim(&options, volume).filter(matters) {
+            Some(name) => claims.get(name).await?,
+            None => None,
+        };
+        seen.volumes.push(VolumeClaims {
+            backing: claim(cx, resource, backing.as_ref()).await,
+            metadata: claim(cx, resource, metadata.as_ref()).await,
+            origin: claim(cx, resource, origin.as_ref()).await,
+        });
+        existing.extend(backing.into_iter().chain(origin));
     }
+    Ok(existing)
+}
+
+async fn claim(
+    cx: &Context,
+    resource: &DRBDResource,
+    pvc: Option<&PersistentVolumeClaim>,
+) -> Option<Claim> {
+    let mut claim = objects::claim(pvc?, resource);
+    if !claim.bound && is_stuck(claim.created_at, cx.now()) {
+        claim.warning = warning(cx, &resource.namespace()?, &claim.uid).await;
+    }
+    Some(claim)
+}
+
+async fn anchor(
+    cx: &Context,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<Anchor>, ReconcileError> {
+    let Some(pod) = cx.own::<Pod>(namespace).get(name).await? else {
+        return Ok(None);
+    };
+    let mut anchor = objects::anchor(&pod);
+    let waits = !anchor.runs() && !anchor.deleting && anchor.node.is_some();
+    // The kubelet reports a volume that it cannot attach or mount only in an event.
+    if waits && is_stuck(pod.creation_timestamp().map(|at| at.0), cx.now()) {
+        let warning = warning(cx, namespace, &anchor.uid).await;
+        anchor.message = warning.map(|w| w.message).or(anchor.message);
+    }
+    Ok(Some(anchor))
+}
+
+/// The latest event that explains why an object waits. Nothing depends on there being one, so an error counts as none.
+async fn warning(cx: &Context, namespace: &str, uid: &str) -> Option<Warning> {
+    let events: Api<Event> = Api::namespaced(cx.process().client.clone(), namespace);
+    let of_object = ListParams::default().fields(&format!("involvedObject.uid={uid}"));
+    let events = tokio::time::timeout(EVENTS_TIMEOUT, events.list(&of_object))
+        .await
+        .ok()?
+        .ok()?;
+    let is_warning = |event: &Event| event.type_.as_deref() == Some("Warning");
+    // A provisioner that does not run causes no warning.
+    let explains = |event: &Event| {
+        is_warning(event) || event.reason.as_deref() == Some("ExternalProvisioning")
+    };
+    let at = |event: &Event| {
+        event
+            .last_timestamp
+            .as_ref()
+            .map(|t| t.0)
+            .or(event.event_time.as_ref().map(|t| t.0))
+    };
+    let latest = events
+        .into_iter()
+        .filter(explains)
+        .max_by_key(|event| (is_warning(event), at(event)))?;
+    Some(Warning {
+        reason: latest.reason?,
+        message: latest.message?,
+    })
+}
+
+/// Reads the anchor pods of the volumes that the first one lacks, or may have to leave out.
+async fn added_anchors(
+    cx: &Context,
+    namespace: &str,
+    seen: &mut Observed,
+) -> Result<(), ReconcileError> {
+    let (name, options) = (seen.resource.name_any(), Options::of(&seen.resource));
+    for (volume, claims) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
+        let expected = match (&seen.anchor, options.origin(&volume.pvc_name)) {
+            (None, _) => claims.iter().any(Claim::is_exclusive),
+            (Some(first), Some(Origin::State { claim, .. })) if !first.has(claim) => true,
+            (Some(first), _) => !first.has(&volume.pvc_name),
+        };
+        if expected {
+            let own = anchor(cx, namespace, &names::added_anchor_pod(&name, volume.index)).await?;
+            seen.added.extend(own.map(|own| (volume.index, own)));
+        }
+    }
+    let none_joins = seen
+        .resource
+        .status
+        .as_ref()
+        .is_some_and(|s| s.joining.is_none());
+    if seen.anchor.is_some() && seen.resource.spec.joining.is_none() && none_joins {
+        seen.left = anchor(
+            cx,
+            namespace,
+            &names::added_anchor_pod(&name, seen.next_index()),
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+/// Reads the bound node live: a drain cordons it only a moment before it evicts the anchor pod.
+async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileError> {
+    let Some(name) = &seen.resource.spec.node_name else {
+        return Ok(());
+    };
+    seen.agent = lock(&cx.findings)
+        .agents
+        .get(name)
+        .copied()
+        .unwrap_or_default();
+    let Some(node) = cx.own::<core::Node>("").get(name).await? else {
+        return Ok(());
+    };
+    let mut node = Node::of(&node);
+    if let Some(network) = &cx.config.network {
+        let report = nodes::report(cx, name).await;
+        if report.present().is_none() {
+            // Only a report could show that the node has lost the address.
+            let local = seen.resource.spec.local.as_ref();
+            node.addresses.extend(local.map(|l| l.address.clone()));
+        }
+        node.inform(report.present(), Some(network));
+    }
+    seen.nodes.push(node);
+    Ok(())
+}
+
+/// Reads the storage classes, while a PVC is missing, stays Pending or may have to be recreated. They are listed because
+/// a zone's credential can grant that verb alone.
+async fn classes(cx: &Context, seen: &mut Observed) -> Result<Vec<StorageClass>, ReconcileError> {
+    let (spec, options) = (&seen.resource.spec, Options::of(&seen.resource));
+    let mut wanted: Vec<&String> = spec.all_volumes().map(|v| &v.storage_class).collect();
+    let mut needed = spec.node_name.is_none() || (seen.is_blank() && is_outgrown(seen));
+    for (volume, claims) in spec.all_volumes().zip(&seen.volumes) {
+        needed |= claims.backing.is_none() || claims.metadata.is_none();
+        needed |= claims
+            .iter()
+            .any(|c| !c.bound && is_stuck(c.created_at, cx.now()));
+        if let Some(Origin::State { storage_class, .. }) = options.origin(&volume.pvc_name) {
+            wanted.push(storage_class);
+            needed |= claims.origin.is_none();
+        }
+    }
+    if !needed {
+        return Ok(Vec::new());
+    }
+    let used = |class: StorageClass| wanted.contains(&&class.name_any()).then_some(class);
+    let classes = cx.own("").filter_map("", used).await?;
+    for class in &classes {
+        if class.volume_binding_mode.as_deref() != Some("WaitForFirstConsumer") {
+            seen.immediate_classes.insert(class.name_any());
+        }
+        if class.allow_volume_expansion != Some(true) {
+            seen.fixed_classes.insert(class.name_any());
+        }
+    }
+    // Static volumes need no class object, so this explains only a PVC that has waited.
+    if seen
+        .volumes
+        .iter()
+        .flat_map(VolumeClaims::iter)
+        .any(|c| !c.bound && is_stuck(c.created_at, cx.now()))
+    {
+        let missing = wanted
+            .into_iter()
+            .filter(|name| classes.iter().all(|c| c.name_any() != **name));
+        seen.missing_classes = missing.cloned().collect();
+    }
+    Ok(classes)
 }
 
 /// The nodes from which a claim can be used, if not all.
@@ -154,70 +287,6 @@ async fn topology(
         None => None,
     };
     Ok(Topology::of_claim(claim, volume.as_ref()))
-}
-
-/// The classes of a resource's volumes. They are listed because a zone's credential can grant that verb alone.
-async fn classes_of(
-    cx: &Context,
-    resource: &DRBDResource,
-) -> Result<Vec<StorageClass>, ReconcileError> {
-    let used = |class: StorageClass| {
-        let mut volumes = resource.spec.all_volumes();
-        let is_used = volumes.any(|v| v.storage_class == class.name_any());
-        is_used.then_some(class)
-    };
-    cx.own("").filter_map("", used).await
-}
-
-/// UID of the DRBDResource that owns an object.
-fn owner(metadata: &ObjectMeta) -> Option<String> {
-    let kind = DRBDResource::kind(&());
-    metadata
-        .owner_references
-        .iter()
-        .flatten()
-        .find(|o| o.kind == kind)
-        .map(|o| o.uid.clone())
-}
-
-fn anchor(pod: &Pod) -> Anchor {
-    let status = pod.status.clone().unwrap_or_default();
-    let scheduled = status
-        .conditions
-        .iter()
-        .flatten()
-        .find(|c| c.type_ == "PodScheduled" && c.status == "False");
-    let waiting = status
-        .container_statuses
-        .iter()
-        .flatten()
-        .find_map(|c| c.state.as_ref()?.waiting.clone());
-    let message = scheduled
-        .and_then(|c| c.message.clone())
-        .or(waiting.and_then(|w| w.message.or(w.reason)))
-        .or(status.message);
-    Anchor {
-        uid: pod.uid().unwrap_or_default(),
-        owner: owner(&pod.metadata),
-        node: pod
-            .spec
-            .as_ref()
-            .and_then(|s| s.node_name.clone())
-            .filter(|n| !n.is_empty()),
-        selects: pod
-            .spec
-            .as_ref()
-            .and_then(|s| s.node_selector.as_ref()?.get(HOSTNAME).cloned()),
-        claims: pod.spec.as_ref().map(|s| {
-            let volumes = s.volumes.iter().flatten();
-            let claim =
-                |v: &core::Volume| Some(v.persistent_volume_claim.as_ref()?.claim_name.clone());
-            volumes.filter_map(claim).collect()
-        }),
-        phase: status.phase.unwrap_or_else(|| "Pending".into()),
-        deleting: pod.metadata.deletion_timestamp.is_some(),
-        message,
-    }
 }
 
 /// Node where the VM runs, if it does. Without KubeVirt there is no such kind, and no VM.
@@ -261,17 +330,25 @@ async fn consumer_node(
     Ok(nodes.into_iter().find(|n| !n.is_empty()))
 }
 
-async fn nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError> {
+async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError> {
     let of_agents = format!(
         "{}={},{}={zone}",
         labels::COMPONENT,
         components::DRBD_NODE_AGENT,
         labels::ZONE
     );
-    Ok(Node::all(
+    let mut all = Node::all(
         &cx.own("").list("").await?,
         &cx.own("").unwatched().list(&of_agents).await?,
-    ))
+    );
+    for node in &mut all {
+        // The binding is permanent, so it is not made without knowing.
+        match nodes::report(cx, &node.name).await {
+            Seen::Unknown(cause) => return Err(cause.into()),
+            report => node.inform(report.present(), cx.config.network.as_ref()),
+        }
+    }
+    Ok(all)
 }
 
 /// The VMs of all DRBDResources that are bound.

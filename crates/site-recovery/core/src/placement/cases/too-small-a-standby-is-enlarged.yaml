@@ -18,9 +18,9 @@ resource:
       - { index: 1, name: data, pvcName: db01-data, storageClass: lab-block, sizeBytes: 107374182400, port: 7001 }
 cluster: east
 nodes:
-  - { name: n1, address: 10.0.0.1, ready: true, bound: 2 }
-  - { name: n2, address: 10.0.0.2, ready: true, bound: 1 }
-  - { name: n3, address: 10.0.0.3, ready: true, bound: 1 }
+  - { name: n1, labels: { kubernetes.io/hostname: n1, kubevirt.io/schedulable: "true" }, address: 10.0.0.1, ready: true, bound: 2 }
+  - { name: n2, labels: { kubernetes.io/hostname: n2, kubevirt.io/schedulable: "true" }, address: 10.0.0.2, ready: true, bound: 1 }
+  - { name: n3, labels: { kubernetes.io/hostname: n3, kubevirt.io/schedulable: "true" }, address: 10.0.0.3, ready: true, bound: 1 }
 volumes:
   - backing: { uid: b0, bytes: 10737418240, block: true, bound: true }
   - backing: { uid: b1, bytes: 10737418240, block: true, bound: true }

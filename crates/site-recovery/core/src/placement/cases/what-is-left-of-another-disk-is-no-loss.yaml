@@ -19,9 +19,9 @@ resource:
     joining: { index: 2, name: extra, pvcName: db01-extra, storageClass: lab-block, sizeBytes: 10737418240, port: 7002 }
 cluster: east
 nodes:
-  - { name: n1, address: 10.0.0.1, ready: true, bound: 2 }
-  - { name: n2, address: 10.0.0.2, ready: true, bound: 1 }
-  - { name: n3, address: 10.0.0.3, ready: true, bound: 1 }
+  - { name: n1, labels: { kubernetes.io/hostname: n1, kubevirt.io/schedulable: "true" }, address: 10.0.0.1, ready: true, bound: 2 }
+  - { name: n2, labels: { kubernetes.io/hostname: n2, kubevirt.io/schedulable: "true" }, address: 10.0.0.2, ready: true, bound: 1 }
+  - { name: n3, labels: { kubernetes.io/hostname: n3, kubevirt.io/schedulable: "true" }, address: 10.0.0.3, ready: true, bound: 1 }
 volumes:
   - backing: { uid: b0, bytes: 10737418240, block: true, bound: true }
     metadata: { uid: m0, bytes: 1048576, block: true, bound: true, owner: u1 }

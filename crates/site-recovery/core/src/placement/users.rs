@@ -1,0 +1,131 @@
+//! Pods and VM instances that use a resource's PVCs directly, below DRBD.
+
+use std::fmt;
+
+use farshore_common::conditions::Truth;
+use farshore_common::object::{self, items, text};
+use farshore_common::{Cause, Problem};
+use farshore_site_recovery_api::conditions::resource::BACKING_READY;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{NewCondition, Observed, local, previous, reasons, vm};
+
+/// The kind of a [`User`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum UserKind {
+    /// A VirtualMachineInstance.
+    Instance,
+    /// A pod.
+    Pod,
+    /// A launcher or hotplug pod, which uses the PVC for an instance.
+    KubeVirtPod,
+}
+
+/// One use of a PVC.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct User {
+    /// Name of the PVC.
+    pub claim: String,
+    /// What uses it.
+    pub kind: UserKind,
+    /// Name of that, in the PVC's namespace.
+    pub name: String,
+    /// Its node, once it has one.
+    #[serde(default)]
+    pub node: Option<String>,
+    /// Whether it can write to the PVC.
+    pub writes: bool,
+}
+
+impl User {
+    /// The uses by a pod.
+    pub fn of_pod(pod: &Value) -> Vec<Self> {
+        let kind = match object::label(pod, "kubevirt.io") {
+            "virt-launcher" | "hotplug-disk" => UserKind::KubeVirtPod,
+            _ => UserKind::Pod,
+        };
+        Self::all(pod, kind, &pod["spec"]["nodeName"])
+    }
+
+    /// The uses by a VirtualMachineInstance.
+    pub fn of_instance(instance: &Value) -> Vec<Self> {
+        Self::all(
+            instance,
+            UserKind::Instance,
+            &instance["status"]["nodeName"],
+        )
+    }
+
+    fn all(user: &Value, kind: UserKind, node: &Value) -> Vec<Self> {
+        let volumes = items(&user["spec"]["volumes"]).filter(|_| !object::has_finished(user));
+        let of = |volume: &Value| {
+            let source = &volume["persistentVolumeClaim"];
+            let claim = source["claimName"].as_str();
+            Some(Self {
+                claim: claim.or(volume["dataVolume"]["name"].as_str())?.into(),
+                kind,
+                name: object::name(user).into(),
+                node: Some(text(node)).filter(|n| !n.is_empty()).map(Into::into),
+                writes: source["readOnly"] != true,
+            })
+        };
+        volumes.filter_map(of).collect()
+    }
+
+    fn kind_name(&self) -> &'static str {
+        match self.kind {
+            UserKind::Instance => "VMI",
+            UserKind::Pod | UserKind::KubeVirtPod => "Pod",
+        }
+    }
+}
+
+impl fmt::Display for User {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind_name(), self.name)
+    }
+}
+
+/// Name of the VM that a launcher pod runs. The label `vm.kubevirt.io/name` is the guest's host name, which can differ.
+pub fn vm_of_launcher(pod: &ObjectMeta) -> Option<&str> {
+    let mut owners = pod.owner_references.iter().flatten();
+    let owner = owners.find(|o| o.kind == "VirtualMachineInstance");
+    let annotated = || pod.annotations.as_ref()?.get("kubevirt.io/domain");
+    owner
+        .map(|o| &o.name)
+        .or_else(annotated)
+        .map(String::as_str)
+}
+
+/// The verdict on the data PVCs, if something can write to one without DRBD.
+pub(super) fn bypass(seen: &Observed) -> Option<NewCondition> {
+    let in_use = |message: String| NewCondition::new(Truth::False, reasons::VOLUME_IN_USE, message);
+    if seen.users.is_none() {
+        let before = previous(seen, BACKING_READY).filter(|c| c.reason == reasons::VOLUME_IN_USE);
+        return before.map(|c| in_use(c.message.clone()));
+    }
+    let spec = &seen.resource.spec;
+    let bypasses = |user: &&User| match user.kind {
+        UserKind::Instance => user.name != spec.vm_ref.name || !seen.is_staged_source(),
+        UserKind::Pod => true,
+        UserKind::KubeVirtPod => false,
+    };
+    let users = spec.volumes.iter().flat_map(|v| seen.users_of(&v.pvc_name));
+    let user = users.filter(|u| u.writes).find(bypasses)?;
+    let cause = Cause::of(
+        local(seen, user.kind_name(), &user.name),
+        format!("uses PVC {} directly, bypassing DRBD", user.claim),
+    );
+    let problem = match seen.is_blank() {
+        true => Problem::new(
+            format!("A disk of VM {} cannot be replicated", vm(seen)),
+            cause,
+        )
+        .advise("Stop it"),
+        false => Problem::new(format!("The replicas of VM {} may differ", vm(seen)), cause)
+            .advise("Stop it. If it has written to the PVC, unprotect the VM and protect it again"),
+    };
+    Some(in_use(problem.into()))
+}

@@ -1,0 +1,178 @@
+//! Finds the pods and instances that use the PVCs of resources. One task looks for all resources at once: if each resource
+//! listed its namespace at each change of a pod, the work would grow with the square of their number.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use farshore_common::kind::POD;
+use farshore_runtime::frame::{Frame, Objects, lock};
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::drbd::options::Options;
+use farshore_site_recovery_core::kinds::INSTANCE;
+use farshore_site_recovery_core::placement::{Observed, User, UserKind, origin_claim};
+use kube::ResourceExt;
+use serde_json::Value;
+use tokio::time::sleep;
+
+use crate::context::Context;
+use crate::findings::Key;
+
+/// Shortest time between two surveys.
+const REST: Duration = Duration::from_secs(1);
+const RETRY: Duration = Duration::from_secs(10);
+
+type Candidates = BTreeSet<(UserKind, String)>;
+
+/// Wakes a resource whenever the users of its PVCs change. Never ends.
+pub async fn follow(cx: &Context) {
+    loop {
+        let (frame, changed) = cx.following("users of claims");
+        match survey(&frame.cached()).await {
+            Ok(found) => {
+                let before = std::mem::replace(&mut lock(&cx.findings).users, found.clone());
+                for ((namespace, name), _) in found
+                    .iter()
+                    .filter(|(key, users)| before.get(*key) != Some(*users))
+                {
+                    cx.wake("DRBDResource", namespace, name);
+                }
+                changed.await;
+                sleep(REST).await;
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot check what uses the backing PVCs");
+                sleep(RETRY).await;
+            }
+        }
+    }
+}
+
+async fn survey(frame: &Frame) -> Result<BTreeMap<Key, Candidates>, ReconcileError> {
+    let resources = frame.own("").wake_on(&["/spec/volumes", "/spec/joining"]);
+    let of = |r: DRBDResource| Some(((r.namespace()?, r.name_any()), claims(&r)));
+    let resources: BTreeMap<Key, Vec<String>> =
+        resources.filter_map("", of).await?.into_iter().collect();
+    let mut found = BTreeMap::new();
+    let (mut listed, mut uses) = (None, BTreeMap::new());
+    for (key, claims) in &resources {
+        if listed.replace(&key.0) != Some(&key.0) {
+            uses = uses_in(frame, &key.0).await?;
+        }
+        found.insert(key.clone(), candidates(&uses, &key.1, claims));
+    }
+    Ok(found)
+}
+
+/// The PVCs of a resource that something else could use.
+fn claims(resource: &DRBDResource) -> Vec<String> {
+    let options = Options::of(resource);
+    let volumes = resource.spec.all_volumes();
+    // Any number of VMs may use a read-only origin; it matters only until it is copied.
+    let all = volumes.flat_map(|v| {
+        [
+            Some(v.pvc_name.as_str()),
+            origin_claim(&options, v).filter(|_| options.staged),
+        ]
+    });
+    all.flatten().map(Into::into).collect()
+}
+
+fn pods(frame: &Frame, namespace: &str) -> Objects<Value> {
+    frame
+        .local(POD, namespace)
+        .wake_on(&["/status/phase", "/spec/nodeName"])
+}
+
+fn instances(frame: &Frame, namespace: &str) -> Objects<Value> {
+    let fields = &["/status/phase", "/status/nodeName", "/spec/volumes"];
+    frame.local(INSTANCE, namespace).wake_on(fields)
+}
+
+/// The users of each PVC in a namespace.
+async fn uses_in(
+    frame: &Frame,
+    namespace: &str,
+) -> Result<BTreeMap<String, Candidates>, ReconcileError> {
+    let of_pods = pods(frame, namespace)
+        .filter_map("", |pod| Some(User::of_pod(&pod)))
+        .await?;
+    let of_instances = instances(frame, namespace)
+        .filter_map_if_served("", |vmi| Some(User::of_instance(&vmi)))
+        .await?;
+    let mut all: BTreeMap<String, Candidates> = BTreeMap::new();
+    for user in of_pods.into_iter().chain(of_instances).flatten() {
+        all.entry(user.claim)
+            .or_default()
+            .insert((user.kind, user.name));
+    }
+    Ok(all)
+}
+
+fn candidates(
+    uses: &BTreeMap<String, Candidates>,
+    resource: &str,
+    claims: &[String],
+) -> Candidates {
+    let anchor = names::anchor_pod(resource);
+    let all = claims.iter().filter_map(|claim| uses.get(claim)).flatten();
+    all.filter(|(kind, name)| *kind != UserKind::Pod || !name.starts_with(&anchor))
+        .cloned()
+        .collect()
+}
+
+/// What uses the PVCs of a resource now; none before the first survey. A survey only names the objects to read.
+pub async fn observe(cx: &Context, seen: &Observed) -> Result<Option<Vec<User>>, ReconcileError> {
+    let key = (
+        seen.resource.namespace().unwrap_or_default(),
+        seen.resource.name_any(),
+    );
+    let (namespace, mut found) = (&key.0, lock(&cx.findings).users.get(&key).cloned());
+    let mut claims = claims(&seen.resource);
+    let (options, anchors) = (Options::of(&seen.resource), || {
+        seen.anchor.iter().chain(seen.added.values())
+    });
+    let mut contested = Vec::new();
+    for (volume, existing) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
+        let names = [
+            Some(volume.pvc_name.as_str()),
+            origin_claim(&options, volume),
+        ];
+        for (name, claim) in names.into_iter().zip([&existing.backing, &existing.origin]) {
+            let exclusive = name.filter(|_| claim.as_ref().is_some_and(|c| c.is_exclusive()));
+            contested.extend(
+                exclusive
+                    .filter(|name| !anchors().any(|a| a.has(name)))
+                    .map(String::from),
+            );
+        }
+    }
+    if !contested.is_empty() {
+        // An anchor pod is about to take a claim that only one pod can have, so a survey may be too old.
+        let uses = uses_in(&cx.unwatched(), namespace).await?;
+        claims.extend(contested);
+        found = Some(candidates(&uses, &key.1, &claims));
+    }
+    let Some(found) = found else {
+        return Ok(None);
+    };
+    let mut users = Vec::new();
+    for (kind, name) in found {
+        let uses = match kind {
+            UserKind::Instance => instances(cx, namespace)
+                .get_if_served(&name)
+                .await?
+                .map(|i| User::of_instance(&i)),
+            _ => pods(cx, namespace)
+                .get(&name)
+                .await?
+                .map(|pod| User::of_pod(&pod)),
+        };
+        users.extend(
+            uses.into_iter()
+                .flatten()
+                .filter(|u| claims.contains(&u.claim)),
+        );
+    }
+    Ok(Some(users))
+}
