@@ -46,6 +46,10 @@ pub mod annotations {
     pub const HOOK_DEADLINE: &str = "siterecovery.trilio.io/hook-deadline";
     /// On a standby VirtualMachine: hash of the source VM's template that it was made from.
     pub const SOURCE_HASH: &str = "siterecovery.trilio.io/source-hash";
+    /// On a standby VirtualMachine that its cluster's admission has changed: hash of what it made of it.
+    pub const STANDBY_HASH: &str = "siterecovery.trilio.io/standby-hash";
+    /// On a VirtualMachine: JSON of the firmware UUID and MAC addresses that were added to it from the other side's instance.
+    pub const PINNED_IDENTITY: &str = "siterecovery.trilio.io/pinned-identity";
     /// On a VirtualMachine that protection or unprotection has stopped for its own work: "true" until
     /// it has started the VM again.
     pub const RESTART: &str = "siterecovery.trilio.io/restart";

@@ -42,6 +42,16 @@ use crate::{LocalRef, VmRef};
         json_path = ".status.targetNode"
     ),
     printcolumn(
+        name = "Recoverable",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Recoverable\")].status"
+    ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Recoverable\")].reason"
+    ),
+    printcolumn(
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
@@ -79,9 +89,10 @@ pub struct ProtectionRequestSpec {
     /// Pauses replication. When it resumes, only changed blocks are synced.
     #[serde(default)]
     pub paused: bool,
-    /// Copies the Secrets, ConfigMaps, instance types and preferences that the VM refers to in its namespace to the
-    /// standby cluster. Objects that Farshore did not create there are never overwritten. Without it, the condition
-    /// DependenciesMissing lists what the standby lacks.
+    /// Copies the Secrets, ConfigMaps, instance types and preferences that the VM refers to in its namespace, and the
+    /// Services that select it, to the standby cluster. Later changes follow from whichever side is primary. An object
+    /// that was created or changed on the standby cluster is not overwritten, unless it is such a copy. Without it, the
+    /// condition Recoverable lists what the standby lacks.
     #[serde(default)]
     pub copy_dependencies: bool,
     /// Preferred nodes for the disks. They are used only when the disks are first placed.
@@ -166,9 +177,9 @@ pub struct ProtectionRequestStatus {
     /// A counter that increases with each role change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_epoch: Option<i64>,
-    /// Conditions: Validated, DRBDCreated, Synced, Protected, Connected, SplitBrain, StandbyInStep. Present only while
-    /// they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, NodeLost,
-    /// StandbyNodeLost, Unprotected.
+    /// Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present
+    /// only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing,
+    /// DependenciesDiffer, NodeLost, StandbyNodeLost, Strict, VMStopped, RolledBack, Unprotected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

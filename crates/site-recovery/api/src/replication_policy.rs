@@ -181,7 +181,7 @@ string_enum! {
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ResourceOptions {
-    /// I/O without quorum.
+    /// Has no effect: without its peer, a VM goes on writing on one site. `spec.strict` suspends its writes instead.
     #[serde(default = "suspend_io")]
     pub on_no_quorum: OnNoQuorum,
 }

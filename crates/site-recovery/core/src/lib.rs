@@ -5,6 +5,7 @@
 //! protection and failover work from this folder alone.
 
 pub mod admission;
+pub mod digest;
 pub mod drbd;
 pub mod explain;
 pub mod failover;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::kind::{Kind, kind};
+use farshore_common::kind::{Kind, PERSISTENT_VOLUME_CLAIM, SERVICE, kind};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const SECRET: Kind = kind("v1", "Secret", "secrets");
 const CONFIG_MAP: Kind = kind("v1", "ConfigMap", "configmaps");
 const ACCOUNT: Kind = kind("v1", "ServiceAccount", "serviceaccounts");
+const PRIORITY_CLASS: Kind = kind("scheduling.k8s.io/v1", "PriorityClass", "priorityclasses");
 const INSTANCETYPES: &str = "instancetype.kubevirt.io/v1beta1";
 const INSTANCETYPE: Kind = kind(
     INSTANCETYPES,
@@ -51,10 +52,57 @@ pub struct Need {
 }
 
 impl Need {
+    /// A Service that selects the VM.
+    pub fn service(namespace: &str, name: &str) -> Self {
+        Self {
+            kind: SERVICE,
+            namespace: namespace.into(),
+            name: name.into(),
+            optional: true,
+        }
+    }
+
+    /// Whether it is a Service.
+    pub fn is_service(&self) -> bool {
+        self.kind == SERVICE
+    }
+
+    /// The fields of such an object that a copy has. A Service goes without the addresses and ports that its cluster has
+    /// assigned, and without fixed addresses, which two sites would both announce.
+    pub fn content(&self, object: &Value) -> Value {
+        let mut content = object.clone();
+        for field in ["apiVersion", "kind", "metadata", "status"] {
+            crate::vm::remove(&mut content, &[field]);
+        }
+        if self.is_service() {
+            let spec = &mut content["spec"];
+            let headless = spec["clusterIP"] == "None";
+            for field in [
+                "clusterIP",
+                "clusterIPs",
+                "ipFamilies",
+                "ipFamilyPolicy",
+                "healthCheckNodePort",
+                "loadBalancerIP",
+                "externalIPs",
+            ] {
+                crate::vm::remove(spec, &[field]);
+            }
+            let ports = spec.get_mut("ports").and_then(Value::as_array_mut);
+            for port in ports.into_iter().flatten() {
+                crate::vm::remove(port, &["nodePort"]);
+            }
+            if headless {
+                spec["clusterIP"] = json!("None");
+            }
+        }
+        content
+    }
+
     /// Whether it means the same elsewhere, so that a copy serves a VM there. Networks, accounts with their rights and
     /// what is a whole cluster's are made by whoever looks after that cluster.
     pub fn is_portable(&self) -> bool {
-        [SECRET, CONFIG_MAP, INSTANCETYPE, PREFERENCE].contains(&self.kind)
+        [SECRET, CONFIG_MAP, INSTANCETYPE, PREFERENCE, SERVICE].contains(&self.kind)
     }
 
     /// `Kind namespace/name`.
@@ -89,6 +137,14 @@ pub fn of(vm: &Value) -> Vec<Need> {
         note(CONFIG_MAP, home, &config["name"], &config["optional"]);
         let account = &volume["serviceAccount"]["serviceAccountName"];
         note(ACCOUNT, home, account, never);
+        note(
+            SECRET,
+            home,
+            &volume["containerDisk"]["imagePullSecret"],
+            never,
+        );
+        let base = &volume["ephemeral"]["persistentVolumeClaim"]["claimName"];
+        note(PERSISTENT_VOLUME_CLAIM, home, base, never);
         let sysprep = &volume["sysprep"];
         note(SECRET, home, &sysprep["secret"]["name"], never);
         note(CONFIG_MAP, home, &sysprep["configMap"]["name"], never);
@@ -98,6 +154,9 @@ pub fn of(vm: &Value) -> Vec<Need> {
             }
         }
     }
+    let kernel = &spec["domain"]["firmware"]["kernelBoot"]["container"];
+    note(SECRET, home, &kernel["imagePullSecret"], never);
+    note(PRIORITY_CLASS, "", &spec["priorityClassName"], never);
     for access in list(&spec["accessCredentials"]) {
         for credential in ["sshPublicKey", "userPassword"] {
             let secret = &access[credential]["source"]["secret"]["secretName"];
@@ -136,6 +195,41 @@ pub fn of(vm: &Value) -> Vec<Need> {
     found.into_iter().map(need).collect()
 }
 
+/// Whether a Service's selector matches the pod of this VM.
+pub fn selects(service: &Value, vm: &Value) -> bool {
+    let (template, name) = (&vm["spec"]["template"], &vm["metadata"]["name"]);
+    let hostname = template["spec"].get("hostname").unwrap_or(name);
+    let matches = |(key, value): (&String, &Value)| match key.as_str() {
+        // KubeVirt adds these to the pod.
+        "vm.kubevirt.io/name" => {
+            value.as_str() == hostname.as_str().and_then(|h| h.split('.').next())
+        }
+        "vmi.kubevirt.io/id" => value == name,
+        "kubevirt.io" => value == "virt-launcher",
+        key => template["metadata"]["labels"][key] == *value,
+    };
+    let selector = service["spec"]["selector"].as_object();
+    selector.is_some_and(|all| !all.is_empty() && all.iter().all(matches))
+}
+
+/// The labels of a VM's namespace that a namespace for its standby or a test VM gets: all but those that name the
+/// namespace itself, or the tool that owns it there.
+pub fn namespace_labels(all: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    const LOCAL: [&str; 8] = [
+        "kubernetes.io/metadata.name",
+        "siterecovery.trilio.io/",
+        "olm.operatorgroup.uid/",
+        "argocd.argoproj.io/instance",
+        "app.kubernetes.io/instance",
+        "app.kubernetes.io/managed-by",
+        "kustomize.toolkit.fluxcd.io/",
+        "helm.toolkit.fluxcd.io/",
+    ];
+    let mut copied = all.clone();
+    copied.retain(|key, _| !LOCAL.iter().any(|local| key.starts_with(local)));
+    copied
+}
+
 fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
@@ -143,6 +237,30 @@ fn list(value: &Value) -> &[Value] {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+
+    #[test]
+    fn a_service_selects_by_the_template_or_by_kubevirts_labels() {
+        let vm = json!({"metadata": {"name": "db.a"}, "spec": {"template": {"metadata": {"labels": {"app": "db"}}}}});
+        for (selector, selects) in [
+            (json!({"app": "db"}), true),
+            (json!({"vm.kubevirt.io/name": "db"}), true),
+            (json!({"app": "db", "tier": "x"}), false),
+            (json!({}), false),
+        ] {
+            let service = json!({"spec": {"selector": selector}});
+            assert_eq!(super::selects(&service, &vm), selects, "{selector}");
+        }
+    }
+
+    #[test]
+    fn a_service_is_copied_without_its_addresses() {
+        let service = json!({"metadata": {"name": "a"}, "spec": {"type": "NodePort", "clusterIP": "10.0.0.1",
+            "externalIPs": ["192.0.2.1"], "ports": [{"port": 22, "nodePort": 30022}]}});
+        assert_eq!(
+            super::Need::service("shop", "a").content(&service),
+            json!({"spec": {"type": "NodePort", "ports": [{"port": 22}]}})
+        );
+    }
 
     #[test]
     fn what_a_vm_refers_to_is_named_once() {
@@ -158,7 +276,10 @@ mod tests {
                     {"name": "c", "secret": {"secretName": "init", "optional": true}},
                     {"name": "d", "persistentVolumeClaim": {"claimName": "disk"}},
                     {"name": "e", "serviceAccount": {"serviceAccountName": "db"}},
+                    {"name": "f", "containerDisk": {"imagePullSecret": "pull"}},
+                    {"name": "g", "ephemeral": {"persistentVolumeClaim": {"claimName": "golden"}}},
                 ],
+                "priorityClassName": "high",
                 "accessCredentials": [{"sshPublicKey": {"source": {"secret": {"secretName": "keys"}}}}],
             }},
         }});
@@ -176,9 +297,12 @@ mod tests {
                 "ConfigMap shop/conf (optional)",
                 "NetworkAttachmentDefinition nets/vlan8",
                 "NetworkAttachmentDefinition shop/vlan7",
+                "PersistentVolumeClaim shop/golden",
+                "PriorityClass high",
                 "Secret shop/init",
                 "Secret shop/keys",
                 "Secret shop/net",
+                "Secret shop/pull",
                 "ServiceAccount shop/db",
                 "VirtualMachineClusterInstancetype large",
                 "VirtualMachinePreference shop/linux",

@@ -1,29 +1,84 @@
 //! What VMs refer to beside their disks: read, and copied to where they shall run.
 
 use farshore_common::Seen;
+use farshore_common::object::text;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_core::needs::Need;
 use farshore_site_recovery_core::protection::Found;
+use farshore_site_recovery_core::{digest, vm};
 use serde_json::{Value, json};
 
-/// Reads an object without its content. A cluster that does not serve the kind has none.
+/// Reads an object, and keeps only a hash of its content. A cluster that does not serve the kind has none.
 pub async fn look_at(cluster: &ClusterClient, need: &Need) -> Seen<Found> {
-    let found = cluster
-        .json(need.kind, &need.namespace)
-        .look_metadata(&need.name)
-        .await;
-    found.map_into(|metadata| Found {
-        copied_from: metadata
-            .annotations
-            .and_then(|mut all| all.remove(annotations::COPIED_FROM)),
-        version: format!(
-            "{}/{}",
-            metadata.uid.unwrap_or_default(),
-            metadata.resource_version.unwrap_or_default()
-        ),
-    })
+    let objects = cluster.json(need.kind, &need.namespace);
+    let found = |metadata: &Value, digest| Found {
+        version: version(metadata),
+        copied_from: metadata["annotations"][annotations::COPIED_FROM]
+            .as_str()
+            .map(Into::into),
+        digest,
+    };
+    if !need.is_portable() {
+        return objects
+            .look_metadata(&need.name)
+            .await
+            .map(|metadata| found(&json!(metadata), None));
+    }
+    match objects.get_if_served(&need.name).await {
+        Ok(Some(object)) => Seen::Present(found(
+            &object["metadata"],
+            Some(digest::of(&need.content(&object))),
+        )),
+        Ok(None) => Seen::Absent,
+        Err(error) => Seen::Unknown(error.0),
+    }
+}
+
+fn version(metadata: &Value) -> String {
+    format!(
+        "{}/{}",
+        text(&metadata["uid"]),
+        text(&metadata["resourceVersion"])
+    )
+}
+
+/// Gives the object on `to` the content of the one on `from`, unless it has changed since it was `seen`. With an
+/// `origin`, it is marked as a copy. The content goes nowhere else.
+pub async fn follow(
+    from: &ClusterClient,
+    need: &Need,
+    to: &ClusterClient,
+    seen: Option<&Found>,
+    origin: Option<&str>,
+    zone: &str,
+) -> Result<(), ReconcileError> {
+    let [originals, copies] = [from, to].map(|cluster| cluster.json(need.kind, &need.namespace));
+    let Some(original) = originals.get_if_served(&need.name).await? else {
+        return Ok(());
+    };
+    let live = copies.get_if_served(&need.name).await?;
+    if live
+        .as_ref()
+        .map(|live| version(&live["metadata"]))
+        .as_ref()
+        != seen.map(|found| &found.version)
+    {
+        return Ok(());
+    }
+    let mut new = need.content(&original);
+    if let Some(origin) = origin {
+        new["metadata"] = json!({"labels": {labels::ZONE: zone}, "annotations": {annotations::COPIED_FROM: origin}});
+    }
+    let Some(live) = live else {
+        (new["apiVersion"], new["kind"]) = (json!(need.kind.api_version), json!(need.kind.kind));
+        new["metadata"]["name"] = json!(need.name);
+        return copies.create(&new).await.map(drop);
+    };
+    let mut patch = vm::difference(&need.content(&live), &new).unwrap_or_else(|| json!({}));
+    patch["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
+    copies.merge(&need.name, &patch).await
 }
 
 /// Copies an object, with this namespace, these labels and these annotations as its `metadata`. Its content goes

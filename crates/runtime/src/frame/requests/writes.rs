@@ -1,7 +1,7 @@
 //! Writes. Each first confirms that the reconcile has not decided on cached reads.
 
 use farshore_common::object::name as name_of;
-use farshore_common::status_differs;
+use farshore_common::{Cause, status_differs};
 use futures::future::BoxFuture;
 use kube::api::{
     DeleteParams, GetParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions,
@@ -83,6 +83,23 @@ impl Requests {
     /// Creates an object and returns it. A conflict if one of its name exists.
     pub async fn create_new(&self, object: &(impl Serialize + Sync)) -> Result<Value> {
         Ok(self.post(json!(object), &[]).await?.unwrap_or_default())
+    }
+
+    /// Whether the API server, with its admission and quotas, would create this object. Stores nothing.
+    pub async fn dry_run_create(&self, object: &Value) -> Result<(), Cause> {
+        let params = PostParams {
+            dry_run: true,
+            field_manager: Some(self.scope.manager.into()),
+        };
+        let request = self.request().create(&params, object.to_string().into_bytes());
+        self.send(request, &["AlreadyExists"]).await.map(drop)
+    }
+
+    /// Whether the API server would accept this JSON merge patch. Stores nothing.
+    pub async fn dry_run_merge(&self, name: &str, patch: &Value) -> Result<(), Cause> {
+        let params = PatchParams::apply(self.scope.manager).dry_run();
+        let request = self.request().patch(name, &params, &Patch::Merge(patch));
+        self.send(request, &[]).await.map(drop)
     }
 
     /// Replaces an object, or with `subresource` its status. A conflict if it has changed since its resourceVersion.

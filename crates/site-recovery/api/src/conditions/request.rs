@@ -59,3 +59,32 @@ pub const HUB_BEHIND: &str = "HubBehind";
 
 /// Whether a failover now would bring up the same machine with all that it needs. False names what would be missing.
 pub const RECOVERABLE: &str = "Recoverable";
+/// Reasons of `Recoverable=False`, beside `DependenciesMissing`, `NoEligibleNode` and `DependenciesDiffer`.
+pub const NOT_PROTECTED: &str = "NotProtected";
+pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
+pub const NAMESPACE_DIFFERS: &str = "NamespaceDiffers";
+pub const VOLUMES_LEFT_BEHIND: &str = "VolumesLeftBehind";
+pub const SERVICE_MISSING: &str = "ServiceMissing";
+/// There while an object that the VM refers to has other content on the standby side.
+pub const DEPENDENCIES_DIFFER: &str = "DependenciesDiffer";
+/// There while protection or unprotection keeps the VM down, with one of the next three reasons.
+pub const VM_STOPPED: &str = "VMStopped";
+pub const STOPPING: &str = "Stopping";
+pub const STOPPED: &str = "Stopped";
+pub const STARTING: &str = "Starting";
+/// Type and reason: a step failed after the VM was stopped, and the VM was started again as it was.
+pub const ROLLED_BACK: &str = "RolledBack";
+/// There while the policy asks for strict mode: whether it is in force.
+pub const STRICT: &str = "Strict";
+/// Reason of `Strict=False`: the annotation `allow-single-site` is set, and was not needed yet.
+pub const SINGLE_SITE_ALLOWED: &str = "SingleSiteAllowed";
+/// Reason of `Strict=False`: under that annotation, the VM has written without its peer.
+pub const SINGLE_SITE: &str = "SingleSite";
+/// A node agent has stopped reporting.
+pub const AGENT_NOT_READY: &str = "AgentNotReady";
+/// A claim, or the anchor that attaches it, is not as it must be.
+pub const VOLUME_NOT_READY: &str = "VolumeNotReady";
+/// The standby cluster would refuse the VM's pod, or its namespace is being deleted.
+pub const TARGET_REFUSES: &str = "TargetRefuses";
+/// Reason of `Unprotected=False`: the cluster would refuse the VM with its own disks.
+pub const RESTORE_REFUSED: &str = "RestoreRefused";

@@ -1,28 +1,27 @@
-//! CreatingDRBD and Syncing: the pair is created, the VM is moved onto its replicated disks, the
-//! standby is made.
+//! CreatingDRBD and Syncing: the pair is staged, and the VM is stopped and moved onto its replicated disks.
 //!
-//! Offline: the VM is stopped, the pair syncs in full, and only when every DRBDVolume has
-//! reported it does the VM move to its replicated disks and start again. Online: the VM is stopped
-//! only between the moment when the standby side is bound and the moment when its own device is
-//! Primary; it then runs on the replicated disks while they sync. In both the backing disks are never
-//! written beside DRBD once DRBD holds them.
+//! Offline: the VM stays stopped until every DRBDVolume has reported a full sync, or until the sync stalls. Online: it is
+//! stopped only until its own device is Primary, and runs on the replicated disks while they sync. In both, the backing
+//! disks are never written below DRBD once DRBD holds them.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Cause, Note, Problem, Seen};
-use farshore_site_recovery_api::conditions::request as condition;
+use farshore_common::{Problem, Seen};
+use farshore_site_recovery_api::conditions::{
+    request as condition, resource as resource_condition,
+};
 use farshore_site_recovery_api::drbd::{ConnectionState, Role};
-use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use serde_json::Value;
 
-use super::context::RequestContext;
-use super::drbd_volumes;
+use super::context::{RequestContext, Which};
+use super::downtime::{self, AFTER_FAULT, Stage};
 use super::health::{self, Health};
-use super::report;
-use super::resource::Which;
-use super::{Decision, MOVING, Step, disks, resource, roles};
-use crate::{refs, vm};
+use super::{
+    Decision, MOVING, dependencies, disks, drbd_volumes, recoverable, report, resource, roles,
+    rollback, staging, state,
+};
+use crate::{message, run_state};
 
 /// Reason of waits without a better one.
 const WORKING: &str = "InProgress";
@@ -42,6 +41,13 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             "SourceClusterChanged",
             message,
         );
+    }
+    let epoch = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
+    // The source alone is enough to get a stopped VM running again.
+    if let Some(machine) = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none())
+        && !move_vm(ctx, decision, machine, epoch)
+    {
+        return;
     }
     if let Some((cluster, why)) = ctx.unknown() {
         let both = conditions::get(&decision.status.conditions, condition::DRBD_CREATED)
@@ -70,185 +76,106 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             message,
         );
     };
-    let epoch = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
+    staging::create(ctx, decision, epoch);
     let volumes = decision.status.volumes.clone();
     let health = health::of(&volumes, (ctx.source, ctx.s), (ctx.target, ctx.t), epoch);
     let swapped = disks::is_swapped(machine, &volumes);
-    let online = ctx.seen.request.spec.sync_mode == SyncMode::Online;
-    let at_rest = vm::is_halted(machine) && ctx.s.vmi.is_absent();
-
-    hold_vm(
-        ctx,
-        decision,
-        machine,
-        swapped || (online && !health::bound(ctx.t)),
-    );
-    create(
-        ctx,
-        decision,
-        online || swapped || at_rest,
-        swapped || at_rest,
-        epoch,
-    );
-    decision.steps.extend(resource::changes(ctx, epoch));
-    decision.steps.extend(drbd_volumes::reports(ctx, &health));
-    report::progress(ctx, decision, &health);
-
-    let primary = roles::seen(&ctx.s.resource, Role::Primary, epoch);
-    let ready = primary && health::frontend_ready(ctx.s);
-    let gate = online || drbd_volumes::all_reported(ctx, &volumes);
-    if !swapped && at_rest && ready && gate {
-        move_vm(ctx, decision, machine);
-    }
-    let synced = health.trouble.is_none() && drbd_volumes::all_reported(ctx, &volumes);
-    let is_ours = |vm: &Value| disks::owner(vm) == Some(&ctx.owner());
-    let standby = ctx.t.vm.present().is_some_and(is_ours);
-    if synced && !standby {
-        make_standby(ctx, decision, machine);
-    }
-    let moved = swapped && vm::annotation(machine, annotations::RESTART).is_none();
-    let standby = standby && health::frontend_ready(ctx.t);
-    phase(ctx, decision, &health, synced && moved && standby, machine);
-}
-
-/// Marks the VM as protected and, unless it may run, stops it.
-fn hold_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, may_run: bool) {
-    let mut new = machine.clone();
-    disks::mark(&mut new, &ctx.owner(), &ctx.labels());
-    let stop = !may_run && !vm::is_halted(machine);
-    if stop {
-        vm::halt(&mut new);
-        vm::annotate(&mut new, annotations::RESTART, Some("true"));
-        if ctx.s.resource.present().is_some() {
-            decision.notes.push(Note::warning(
-                "VMStartedTooEarly",
-                format!(
-                    "VM {} was started on {} during the initial sync and is being stopped again. Writes that bypassed DRBD may be missing on {}. Recreate this request.",
-                    ctx.vm, ctx.source, ctx.target
-                ),
-            ));
-        }
-    }
-    if let Some(patch) = vm::patch(machine, &new) {
-        let purpose = if stop {
-            "stop it for the initial sync"
-        } else {
-            "mark it as protected"
-        };
-        decision.steps.push(Step::PatchVm {
-            cluster: ctx.source.into(),
-            purpose,
-            patch,
-        });
-    }
-}
-
-/// Creates what is missing of the pair.
-fn create(ctx: &RequestContext, decision: &mut Decision, target: bool, source: bool, epoch: i64) {
-    let volumes = decision.status.volumes.clone();
+    let prepared = staging::are_prepared(ctx);
+    // A VM that is down already does not wait for a target that has failed since.
+    let may_attach =
+        staging::is_complete(ctx) || downtime::is_held(machine) && !staging::is_staged(ctx.t);
+    let at_rest = run_state::is_at_rest(machine, ctx.guest());
     decision
         .steps
-        .extend(drbd_volumes::missing_views(ctx, &volumes));
-    if !target {
-        return;
+        .extend(resource::changes(ctx, epoch, |which, _, options| {
+            options.staged &= match which {
+                Which::Target => !prepared,
+                Which::Source => !(may_attach && (at_rest || swapped)),
+            };
+        }));
+    if !staging::is_staged(ctx.s) {
+        decision.steps.extend(drbd_volumes::reports(ctx, &health));
+        report::progress(ctx, decision, &health);
     }
-    if ctx.t.namespace.is_absent() {
-        decision.steps.push(Step::CreateNamespace {
-            cluster: ctx.target.into(),
-        });
+    let labels = state::use_replicated(ctx, ctx.target, &volumes);
+    let labelled = labels.as_ref().is_some_and(Vec::is_empty);
+    decision.steps.extend(labels.into_iter().flatten());
+    // KubeVirt before 1.6 refuses a VM whose instance type is missing, so its dependencies come first.
+    let dependencies = ctx
+        .t
+        .namespace
+        .present()
+        .and_then(|_| dependencies::decide(ctx, decision));
+    if prepared || swapped {
+        decision.steps.extend(staging::make_standby(ctx, &volumes));
     }
-    if ctx.s.secret.is_absent() || ctx.t.secret.is_absent() {
-        decision.steps.push(Step::ShareSecret);
-    }
-    for (which, cluster, side, due) in [
-        (Which::Target, ctx.target, ctx.t, true),
-        (Which::Source, ctx.source, ctx.s, source),
-    ] {
-        if due
-            && side.resource.is_absent()
-            && let Some(new) = resource::new(ctx, &volumes, which, epoch)
-        {
-            let resource = Box::new(new);
-            decision.steps.push(Step::CreateResource {
-                cluster: cluster.into(),
-                resource,
-            });
-        }
+
+    let synced = health.trouble.is_none() && drbd_volumes::all_reported(ctx, &volumes);
+    let down = conditions::is_true(&decision.status.conditions, condition::VM_STOPPED);
+    let moved = swapped && !downtime::is_held(machine) && !down;
+    let standby = ctx
+        .t
+        .vm
+        .present()
+        .is_some_and(|vm| disks::owner(vm) == Some(&ctx.owner()));
+    let standby = standby && health::frontend_ready(ctx.t) && labelled;
+    phase(ctx, decision, &health, synced && moved && standby, machine);
+    if let Some(dependencies) = dependencies {
+        recoverable::report(ctx, decision, &dependencies);
     }
 }
 
-/// Moves the VM onto its replicated disks and starts it again if it ran, in one write.
-fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value) {
-    let Some(node) = health::hostname(ctx.s) else {
-        return;
-    };
+/// Marks the VM, stops it, moves it onto its replicated disks and starts it again, each when it is due. Returns false if
+/// the protection is rolled back instead.
+fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch: i64) -> bool {
+    let volumes = decision.status.volumes.clone();
+    let down = downtime::track(ctx, decision, machine);
+    let imported = state::frontend(&volumes).is_none()
+        || state::is_copied(ctx.s, resource_condition::IMPORTED);
+    let ready = roles::seen(&ctx.s.resource, Role::Primary, epoch)
+        && health::frontend_ready(ctx.s)
+        && imported;
+    let switch = health::hostname(ctx.s)
+        .zip(state::use_replicated(ctx, ctx.source, &volumes))
+        .filter(|_| ready);
+    if let Some(cause) = rollback::due(ctx, decision, machine, down, switch.is_some()) {
+        rollback::begin(ctx, decision, cause);
+        return false;
+    }
     let mut new = machine.clone();
     disks::mark(&mut new, &ctx.owner(), &ctx.labels());
-    disks::swap(&mut new, &decision.status.volumes, node);
-    if vm::annotation(machine, annotations::RESTART).is_some() {
-        vm::resume(&mut new);
-        vm::annotate(&mut new, annotations::RESTART, None);
-    }
-    if let Some(patch) = vm::patch(machine, &new) {
-        // One write for the VM: a patch that only marks it would make this one stale.
-        decision
-            .steps
-            .retain(|s| !matches!(s, Step::PatchVm { .. }));
-        let purpose = "switch it to its replicated disks";
-        decision.steps.push(Step::PatchVm {
-            cluster: ctx.source.into(),
-            purpose,
-            patch,
+    let may_switch = ctx.seen.request.spec.sync_mode == SyncMode::Online
+        || drbd_volumes::all_reported(ctx, &volumes)
+        || down.is_some_and(|(stage, lasted)| {
+            stage == Stage::Stopped && lasted >= AFTER_FAULT && is_stalled(ctx, decision)
         });
-    }
-}
-
-/// Creates the standby VM, or makes it of the old copy that a person has named.
-fn make_standby(ctx: &RequestContext, decision: &mut Decision, machine: &Value) {
-    let (Some(here), Some(there)) = (health::hostname(ctx.s), health::hostname(ctx.t)) else {
-        return;
-    };
-    let volumes = &decision.status.volumes;
-    let mut source = machine.clone();
-    disks::swap(&mut source, volumes, here);
-    let (owner, marks, cluster) = (ctx.owner(), ctx.labels(), ctx.target.into());
-    let Some(old) = ctx.t.vm.present() else {
-        let vm = disks::standby(&source, volumes, there, &owner, &marks);
-        return decision.steps.push(Step::CreateVm { cluster, vm });
-    };
-    let rests = ctx.reuses_standby() && vm::is_halted(old) && ctx.t.vmi.is_absent();
-    let new = disks::adopted(old, &source, volumes, there, &owner, &marks);
-    if let Some(patch) = vm::patch(old, &new).filter(|_| rests) {
-        let purpose = "make it the standby";
-        decision.steps.push(Step::PatchVm {
-            cluster,
-            purpose,
-            patch,
-        });
-    }
-}
-
-/// A VM that has the standby's name, and may not become the standby.
-fn name_conflict(ctx: &RequestContext) -> Option<Problem> {
-    let there = ctx.t.vm.present()?;
-    let ours = disks::owner(there) == Some(&ctx.owner());
-    if ours || ctx.reuses_standby() && vm::is_halted(there) {
-        return None;
-    }
-    let state = if vm::is_halted(there) {
-        "exists"
+    let purpose = if disks::is_swapped(machine, &volumes) {
+        downtime::release(&mut new, ctx.guest());
+        "start it on its replicated disks"
+    } else if let Some((node, labels)) = switch.filter(|_| may_switch) {
+        decision.steps.extend(labels);
+        disks::swap(&mut new, &volumes, node);
+        downtime::release(&mut new, ctx.guest());
+        "switch it to its replicated disks"
+    } else if staging::is_staged(ctx.s) && ctx.unknown().is_none() && staging::is_complete(ctx) {
+        downtime::hold(&mut new, ctx.guest());
+        "stop it for the initial sync"
     } else {
-        "is running"
+        "mark it as protected"
     };
-    let cause = Cause::of(
-        refs::vm(ctx.target, &ctx.vm),
-        format!("{state} and was not created by this request"),
-    );
-    Some(
-        Problem::new("Cannot create the standby", cause)
-            .advise("Delete that VM if you do not need it. If it is an old standby of this VM, you can stop it and reuse it, which overwrites it")
-            .run(ctx.annotate_command(annotations::REUSE_STANDBY, "true")),
-    )
+    decision
+        .steps
+        .extend(ctx.patch_vm(ctx.source, machine, &new, purpose));
+    true
+}
+
+/// Whether the initial sync cannot end as things are. The VM then does not wait for it.
+fn is_stalled(ctx: &RequestContext, decision: &Decision) -> bool {
+    let all = &decision.status.conditions;
+    let apart = message::since(all, condition::CONNECTED, Truth::False, ctx.now);
+    ctx.t.unknown().is_some()
+        || health::fault(ctx.target, ctx.t).is_some()
+        || ctx.now.duration_since(apart) >= AFTER_FAULT
 }
 
 /// Where the protection stands, and what it waits for.
@@ -263,12 +190,8 @@ fn phase(
     match (s, t) {
         (Some(_), Some(_)) => report::created(ctx, decision),
         _ => {
-            let told = waiting_to_create(ctx, machine);
-            ctx.progress(
-                decision,
-                (condition::DRBD_CREATED, Truth::False, WORKING),
-                told,
-            );
+            let truth = (condition::DRBD_CREATED, Truth::False, WORKING);
+            ctx.progress(decision, truth, staging::progress(ctx));
         }
     }
     let both_connected = [s, t].into_iter().all(|r| {
@@ -284,6 +207,22 @@ fn phase(
         return report::in_sync(ctx, decision, None);
     }
 
+    if staging::is_staged(ctx.s) {
+        let truth = (condition::PROTECTED, Truth::False, WORKING);
+        return match staging::failed_check(ctx).or_else(|| staging::name_conflict(ctx)) {
+            Some(problem) => ctx.wait(decision, truth, problem),
+            None if staging::is_complete(ctx) || downtime::is_held(machine) => {
+                let cause =
+                    ctx.about_vm(ctx.source, "it is still running, and DRBD needs its disks");
+                ctx.progress(
+                    decision,
+                    truth,
+                    Problem::new(format!("Stopping the VM on {}", ctx.source), cause),
+                )
+            }
+            None => ctx.progress(decision, truth, staging::progress(ctx)),
+        };
+    }
     let trouble = health.trouble.as_ref().map(|t| t.reason);
     let reason = match trouble.filter(|r| *r == health::BEING_DELETED) {
         _ if s.is_none() || t.is_none() => WORKING,
@@ -315,7 +254,7 @@ fn phase(
                 Problem::new("The VM is not protected", &t.cause).advise(&t.advice),
             )
         }
-        _ => match name_conflict(ctx).filter(|_| health.trouble.is_none()) {
+        _ => match staging::name_conflict(ctx).filter(|_| health.trouble.is_none()) {
             Some(problem) => ctx.wait(decision, truth, problem),
             None => ctx.progress(
                 decision,
@@ -326,20 +265,6 @@ fn phase(
     }
 }
 
-fn waiting_to_create(ctx: &RequestContext, machine: &Value) -> Problem {
-    let source = ctx.source;
-    if !vm::is_halted(machine) || !ctx.s.vmi.is_absent() {
-        return Problem::new(
-            format!("Stopping the VM on {source}"),
-            ctx.about_vm(source, "it is still running, and DRBD needs its disks"),
-        );
-    }
-    Problem::new(
-        "Creating the DRBDResources",
-        ctx.about_vm(source, "they do not exist yet"),
-    )
-}
-
 fn waiting_to_protect(
     ctx: &RequestContext,
     decision: &Decision,
@@ -348,7 +273,7 @@ fn waiting_to_protect(
 ) -> Problem {
     for (cluster, side) in [(ctx.target, ctx.t), (ctx.source, ctx.s)] {
         if side.resource.present().is_none() {
-            return waiting_to_create(ctx, machine);
+            return staging::progress(ctx);
         }
         if !health::bound(side) {
             return Problem::new(
@@ -377,6 +302,15 @@ fn waiting_to_protect(
                 ctx.about_resource(cluster, cause),
             );
         }
+    }
+    if conditions::get(&decision.status.conditions, condition::VM_STOPPED)
+        .is_some_and(|c| c.reason == condition::STARTING)
+    {
+        let state = machine["status"]["printableStatus"]
+            .as_str()
+            .unwrap_or("not running");
+        let cause = ctx.about_vm(ctx.source, format!("it is {state}"));
+        return Problem::new(format!("Starting the VM on {}", ctx.source), cause);
     }
     Problem::new(
         "Switching the VM to its replicated disks",

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::Step;
 use super::{Decision, Observed, SETTLED, Side, WAITING, policy, zone_refusal};
+use crate::run_state::{self, Guest};
 use crate::{message, refs, vm};
 use serde_json::Value;
 
@@ -32,6 +33,13 @@ pub(crate) struct RequestContext<'a> {
     pub s: &'a Side,
     pub t: &'a Side,
     pub policy: Option<&'a DRBDReplicationPolicy>,
+}
+
+/// A side of a pair, named from the request's source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Which {
+    Source,
+    Target,
 }
 
 /// Why nothing can be decided.
@@ -112,6 +120,44 @@ impl<'a> RequestContext<'a> {
             t,
             policy: policy::governing(&seen.policies, zone, &seen.request),
         })
+    }
+
+    /// The side of this cluster.
+    pub fn side(&self, cluster: &str) -> &'a Side {
+        if cluster == self.source {
+            self.s
+        } else {
+            self.t
+        }
+    }
+
+    /// What the source's instance is doing. Use it only where that is known.
+    pub fn guest(&self) -> Guest {
+        Guest::of(self.s.vmi.present())
+    }
+
+    /// The step that turns a VM into `new`, if they differ.
+    pub fn patch_vm(
+        &self,
+        cluster: &str,
+        old: &Value,
+        new: &Value,
+        purpose: &'static str,
+    ) -> Option<Step> {
+        Some(Step::PatchVm {
+            cluster: cluster.into(),
+            purpose,
+            patch: vm::patch(old, new)?,
+        })
+    }
+
+    /// The step that halts the VM on the standby cluster.
+    pub fn halt_standby(&self) -> Option<Step> {
+        let machine = self.t.vm.present().filter(|vm| !vm::is_halted(vm))?;
+        let mut new = machine.clone();
+        run_state::hold(&mut new, Guest::of(self.t.vmi.present()));
+        vm::annotate(&mut new, annotations::RESTART, None);
+        self.patch_vm(self.target, machine, &new, "stop it on the standby cluster")
     }
 
     /// Value of the annotation `protected-by` on the VMs of this request.
@@ -199,6 +245,11 @@ impl<'a> RequestContext<'a> {
     /// Whether what stands on the standby side is an old copy of the VM, which becomes the standby.
     pub fn reuses_standby(&self) -> bool {
         self.is_told(annotations::REUSE_STANDBY)
+    }
+
+    /// Whether strict mode is lifted for now.
+    pub fn allows_single_site(&self) -> bool {
+        self.is_told(annotations::ALLOW_SINGLE_SITE)
     }
 
     fn is_told(&self, annotation: &str) -> bool {
@@ -393,25 +444,4 @@ pub(crate) fn not_protected(decision: &mut Decision, generation: Option<i64>, no
         generation,
         now,
     );
-}
-
-/// Stops a VM; `restart` tells the end of the removal to start it again.
-pub(crate) fn stop_vm(
-    cluster: &str,
-    machine: &Value,
-    restart: Option<&str>,
-    purpose: &'static str,
-) -> Vec<Step> {
-    let mut new = machine.clone();
-    vm::halt(&mut new);
-    vm::annotate(&mut new, annotations::RESTART, restart);
-    let patch = vm::patch(machine, &new);
-    patch
-        .map(|patch| Step::PatchVm {
-            cluster: cluster.into(),
-            purpose,
-            patch,
-        })
-        .into_iter()
-        .collect()
 }

@@ -1,55 +1,66 @@
-//! The objects that a VM refers to besides its disks. Without them the standby cannot start.
+//! The objects that a VM refers to besides its disks, and the Services that select it.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::words::{self};
-use farshore_common::{Cause, Note, ObjectRef, Problem, Seen};
+use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
-use serde::{Deserialize, Serialize};
 
 use super::context::RequestContext;
-use super::{Decision, MOVING, Step, WAITING};
+use super::{Decision, Found, MOVING, Step, WAITING};
 use crate::needs::{self, Need};
 
-/// An object that the VM refers to, as a cluster has it. Its content is never observed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Found {
-    /// Which object in which state: its uid and resourceVersion.
-    pub version: String,
-    /// The cluster and the version that it was copied from; none for one that somebody else made.
-    pub copied_from: Option<String>,
+/// What is wrong, by the objects' titles.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// The standby cannot start without these.
+    pub missing: Vec<String>,
+    pub missing_services: Vec<String>,
+    pub differing: Vec<String>,
+    /// What the zone's credential may not read.
+    pub unchecked: Vec<String>,
 }
 
-/// Tells what the standby lacks, and has copied what the request wants copied. What somebody else made is never
-/// written.
-pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
-    let Some(vm) = ctx.s.vm.present() else {
-        return;
-    };
-    let (mut lacks, mut copies) = (Vec::new(), Vec::new());
-    for need in needs::of(vm) {
-        let title = need.title();
-        let absent = match ctx.t.needs.get(&title) {
-            // Not known: what was said before stays.
-            None | Some(Seen::Unknown(_)) => return,
-            Some(Seen::Absent) => true,
-            Some(Seen::Present(found)) if found.copied_from.is_some() => false,
-            Some(Seen::Present(_)) => continue,
-        };
-        let original = ctx.s.needs.get(&title).and_then(Seen::present);
-        let origin = original.map(|found| format!("{}/{}", ctx.source, found.version));
-        if let Some(origin) = origin.filter(|_| is_copied(ctx, &need)) {
-            let there = ctx.t.needs.get(&title).and_then(Seen::present);
-            if there.and_then(|found| found.copied_from.as_ref()) != Some(&origin) {
-                copies.push(Step::CopyNeed {
-                    cluster: ctx.target.into(),
-                    need: need.clone(),
-                    origin,
-                });
-            }
+/// Reports what the standby lacks or has differently, and copies what the request wants copied. None while that is
+/// not known: what was reported before stays.
+pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Findings> {
+    let mut all = needs::of(ctx.s.vm.present()?);
+    let mut found = Findings::default();
+    match &ctx.s.services {
+        Seen::Unknown(cause) if cause.kind == CauseKind::Forbidden => {
+            found.unchecked.push("Services".into())
         }
-        if absent && !need.optional {
-            lacks.push(need);
+        Seen::Unknown(_) => return None,
+        services => all.extend(
+            services
+                .present()
+                .into_iter()
+                .flatten()
+                .map(|name| Need::service(&ctx.vm.namespace, name)),
+        ),
+    }
+    let (mut lacks, mut copies) = (Vec::new(), Vec::new());
+    for need in all {
+        let title = need.title();
+        let there = match ctx.t.needs.get(&title)? {
+            Seen::Unknown(cause) if cause.kind == CauseKind::Forbidden => {
+                found.unchecked.push(title);
+                continue;
+            }
+            Seen::Unknown(_) => return None,
+            there => there.present(),
+        };
+        let here = ctx.s.needs.get(&title).and_then(Seen::present);
+        let copy = here
+            .filter(|_| is_copied(ctx, &need))
+            .and_then(|here| follow(ctx, &need, here, there));
+        let fixed = copy.is_some() && ctx.seen.trouble.is_none();
+        copies.extend(copy);
+        match there {
+            Some(there) if here.is_some_and(|here| here.digest != there.digest) && !fixed => {
+                found.differing.push(title)
+            }
+            None if need.is_service() && !fixed => found.missing_services.push(title),
+            None if !need.optional => lacks.push(need),
+            _ => {}
         }
     }
     let due = match (copies.is_empty(), lacks.is_empty()) {
@@ -58,8 +69,40 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         (true, true) => None,
     };
     decision.requeue = decision.requeue.into_iter().chain(due).min();
-    report(ctx, decision, &lacks, !copies.is_empty());
+    found.missing = lacks.iter().map(Need::title).collect();
+    report_missing(ctx, decision, &lacks, !copies.is_empty());
+    report_differing(ctx, decision, &found.differing);
     decision.steps.extend(copies);
+    Some(found)
+}
+
+/// The step that makes the standby's object follow the primary's. A copy always follows. The original of the primary's
+/// copy follows only if it has not changed since that was made. Any other object is never written.
+fn follow(ctx: &RequestContext, need: &Need, here: &Found, there: Option<&Found>) -> Option<Step> {
+    let origin = |cluster: &str, found: &Found| Some(format!("{cluster}/{}", found.version));
+    let copy = |cluster: &str, origin: Option<String>| {
+        let (cluster, need) = (cluster.into(), need.clone());
+        Some(Step::CopyNeed {
+            cluster,
+            need,
+            origin,
+        })
+    };
+    let Some(there) = there.filter(|there| there.copied_from.is_none()) else {
+        let current = there
+            .is_some_and(|t| t.digest == here.digest && t.copied_from == origin(ctx.source, here));
+        return copy(ctx.target, origin(ctx.source, here)).filter(|_| !current);
+    };
+    here.copied_from.as_ref()?;
+    match (
+        here.digest == there.digest,
+        here.copied_from == origin(ctx.target, there),
+    ) {
+        (false, true) => copy(ctx.target, None),
+        // The primary's copy notes which version of the original it equals.
+        (true, false) => copy(ctx.source, origin(ctx.target, there)),
+        _ => None,
+    }
 }
 
 /// Whether the request wants copies of such an object.
@@ -67,7 +110,23 @@ fn is_copied(ctx: &RequestContext, need: &Need) -> bool {
     ctx.seen.request.spec.copy_dependencies && need.is_portable()
 }
 
-fn report(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need], copying: bool) {
+fn report_differing(ctx: &RequestContext, decision: &mut Decision, titles: &[String]) {
+    let type_ = condition::DEPENDENCIES_DIFFER;
+    if titles.is_empty() {
+        return conditions::remove(&mut decision.status.conditions, type_);
+    }
+    let cause = format!("cluster {} has another {}", ctx.target, titles.join(", "));
+    let advice = match ctx.seen.request.spec.copy_dependencies {
+        true => {
+            "An object that was created or changed there is not overwritten. Delete it there to have it copied"
+        }
+        false => "Update it there, unless the sites are meant to differ",
+    };
+    let problem = Problem::new("The standby would start with other content", cause).advise(advice);
+    ctx.wait(decision, (type_, Truth::True, "ContentDiffers"), problem);
+}
+
+fn report_missing(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need], copying: bool) {
     let type_ = condition::DEPENDENCIES_MISSING;
     let Some(first) = lacks.first() else {
         return conditions::remove(&mut decision.status.conditions, type_);
@@ -77,7 +136,7 @@ fn report(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need], copying
     let object = ObjectRef::new(first.kind.plural, &first.namespace, &first.name).on(source);
     let cause = Cause::from(format!(
         "cluster {target} has no {}",
-        words::list_by(lacks, Need::title)
+        Vec::from_iter(lacks.iter().map(Need::title)).join(", ")
     ))
     .about(object);
     let mut problem = Problem::new("The standby cannot start", cause).advise(if copying {
@@ -88,7 +147,7 @@ fn report(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need], copying
     if lacks.iter().any(|n| n.is_portable() && !is_copied(ctx, n)) {
         problem = problem
             .advise(format!(
-                "Create it, or have Secrets, ConfigMaps, instance types and preferences kept in sync with {source}"
+                "Create it, or have Secrets, ConfigMaps, Services, instance types and preferences kept in sync with {source}"
             ))
             .run(format!(
                 "kubectl -n {} patch protectionrequest {} --type merge -p '{{\"spec\":{{\"copyDependencies\":true}}}}'",

@@ -1,11 +1,13 @@
 //! How well a pair replicates, read from the DRBDResources of both sides.
 
 use farshore_common::words::{self, moment};
-use farshore_common::{Cause, CauseKind};
+use farshore_common::{Cause, CauseKind, conditions};
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::conditions::{
+    request as condition, resource as resource_condition,
+};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDVolumeStatusEntry};
 use farshore_site_recovery_api::protection_request::{DiskStates, ProtectedVolume};
 
 use super::{Side, roles};
@@ -73,6 +75,17 @@ const STANDBY_GONE: &str =
 const NEVER_RECREATED: &str = "Failover is blocked, and it is never recreated automatically";
 
 impl Degradation {
+    /// From a message of the side's DRBDResource.
+    pub(super) fn quoting(reason: &'static str, cluster: &str, side: &Side, message: &str) -> Self {
+        let message = crate::message::without_command(message).trim_end_matches('.');
+        Self::new(
+            reason,
+            format!("cluster {cluster} reports: {message}"),
+            side,
+            "",
+        )
+    }
+
     /// `side` has the DRBDResource to inspect.
     fn new(reason: &'static str, cause: String, side: &Side, advice: impl Into<String>) -> Self {
         let mut cause = Cause::from(cause);
@@ -151,7 +164,13 @@ pub fn of(
         percent = percent.min(progress.unwrap_or(0));
         seen.push(ProtectedVolume {
             sync_percent: progress,
-            out_of_sync_bytes: either.map(|e| e.out_of_sync_bytes),
+            out_of_sync_bytes: match either.map(|e| e.out_of_sync_bytes) {
+                // Only the primary counts what its peer misses. What it last reported is still missing.
+                reported if (here.is_none() || is_agent_down(s)) && up != Some(true) => {
+                    reported.max(volume.out_of_sync_bytes)
+                }
+                reported => reported,
+            },
             connection_state: connection,
             disk_state: either.map(|_| DiskStates {
                 source: here
@@ -177,8 +196,68 @@ pub fn of(
         needs_resync: false,
         trouble: None,
     };
+    // The VM would write to whatever has taken the name of its disk.
+    let frontend = conditions::get(s.conditions(), resource_condition::FRONTEND_READY);
+    let replaced = frontend.filter(|c| c.reason == resource_condition::FRONTEND_REPLACED);
     health.trouble = trouble(&health, (source, s), (target, t), epoch);
+    if let Some(replaced) = replaced.filter(|_| health.in_sync) {
+        health.bypassed(
+            Degradation::quoting(condition::UNREPLICATED_VOLUME, source, s, &replaced.message)
+                .cause,
+        );
+    }
     health
+}
+
+/// Whether the side's agent has stopped reporting, so that the status of its DRBDResource may be stale.
+pub(super) fn is_agent_down(side: &Side) -> bool {
+    conditions::get(side.conditions(), resource_condition::AGENT_READY)
+        .is_some_and(|c| c.status == "False")
+}
+
+/// What is broken between a side's VM and its disks: the agent, a claim, the anchor. Steps in progress are no fault.
+pub(super) fn fault(cluster: &str, side: &Side) -> Option<Degradation> {
+    const IN_PROGRESS: [&str; 5] = [
+        reasons::VOLUME_GROWING,
+        reasons::PROVISIONING,
+        reasons::NODE_NOT_BOUND,
+        resource_condition::EXCLUSIVE_CLAIM_IN_USE,
+        "DeviceNotUp",
+    ];
+    let path = [
+        (resource_condition::AGENT_READY, condition::AGENT_NOT_READY),
+        (resource_condition::NODE_BOUND, condition::NODE_NOT_READY),
+        (
+            resource_condition::BACKING_READY,
+            condition::VOLUME_NOT_READY,
+        ),
+        (
+            resource_condition::METADATA_READY,
+            condition::VOLUME_NOT_READY,
+        ),
+        (
+            resource_condition::FRONTEND_READY,
+            condition::VOLUME_NOT_READY,
+        ),
+    ];
+    let broken = path.into_iter().find_map(|(type_, reason)| {
+        let found = conditions::get(side.conditions(), type_)?;
+        let broken = found.status == "False" && !IN_PROGRESS.contains(&found.reason.as_str());
+        broken.then(|| Degradation::quoting(reason, cluster, side, &found.message))
+    });
+    broken.or_else(|| {
+        let status = side.resource.present()?.status.as_ref()?;
+        let message = status
+            .message
+            .as_ref()
+            .filter(|_| status.phase == Some(DRBDResourcePhase::Failed))?;
+        Some(Degradation::quoting(
+            condition::VOLUME_NOT_READY,
+            cluster,
+            side,
+            message,
+        ))
+    })
 }
 
 fn trouble(
@@ -299,7 +378,10 @@ fn trouble(
                 advice,
             ));
         }
-        let cause = format!("DRBD on {source} is not connected to its peer on {target}");
+        let mut cause = format!("DRBD on {source} is not connected to its peer on {target}");
+        if let Some(fault) = fault(target, t).or_else(|| fault(source, s)) {
+            cause = format!("{cause}; {}", fault.cause);
+        }
         return Some(Degradation::new(
             condition::PEER_DISCONNECTED,
             cause,
@@ -308,7 +390,7 @@ fn trouble(
         ));
     }
     if health.in_sync {
-        return None;
+        return fault(source, s).or_else(|| fault(target, t));
     }
     let volume = health.volumes.iter().find(|v| v.sync_percent != Some(100));
     let cause = volume.map_or("no volume is reported".into(), |v| {

@@ -20,7 +20,7 @@ use serde_json::Value;
 use super::context::RequestContext;
 use super::health::{self, Health};
 use super::join_checks::{in_use, is_free, names_replicated};
-use super::{Decision, Side, Step, disks, resource, validate};
+use super::{Decision, Side, Step, backing, disks, validate};
 use crate::vm::{self, Source};
 
 /// Takes the next step. Says, as a clause, how far the disk is or why it cannot join.
@@ -107,6 +107,11 @@ fn begin(
     for (name, pvc) in new {
         let why = if !ctx.s.pvcs.contains_key(&pvc) {
             "its PVC has not been read yet".into()
+        } else if in_use(ctx, &pvc)
+            && disks::is_hotpluggable(&super::originals::volumes(machine), &name)
+        {
+            // KubeVirt would unplug it from the guest as soon as the manifest names the replicated disk.
+            "it is hotplugged; its sync starts when the VM is stopped".into()
         } else if remove_copy(ctx, decision, &pvc) {
             "an old replica of it is being removed first".into()
         } else {
@@ -130,7 +135,7 @@ fn side_has(side: &Side, what: impl Fn(&DRBDResourceSpec) -> bool) -> bool {
 /// Deletes what was copied of a disk that did not join. Whether there is any.
 fn remove_copy(ctx: &RequestContext, decision: &mut Decision, pvc: &str) -> bool {
     let copy = ctx.t.pvcs.get(pvc).and_then(Seen::present);
-    let ours = copy.filter(|claim| resource::made(ctx, claim));
+    let ours = copy.filter(|claim| backing::made(ctx, claim));
     if ours.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()) {
         let (cluster, name) = (ctx.target.into(), pvc.into());
         decision.steps.push(Step::DeletePvc { cluster, name });
@@ -163,7 +168,7 @@ fn candidates(ctx: &RequestContext, machine: &Value) -> Vec<(String, String)> {
     let new = new.filter(|v| !known(&v.name, &v.source));
     new.filter_map(|v| match v.source {
         Source::Claim(pvc) => Some((v.name, pvc)),
-        Source::Hotplugged | Source::Other(_) => None,
+        _ => None,
     })
     .collect()
 }

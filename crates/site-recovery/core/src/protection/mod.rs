@@ -1,5 +1,7 @@
 //! Protecting one VM: from a ProtectionRequest to a replicated VM with a standby copy, and back.
 //!
+//! The VM is stopped last (`staging`), and runs again if a later step fails (`rollback`).
+//!
 //! Order of a protection: Pending → Validating → CreatingDRBD → Syncing → Protected. Each
 //! phase is written before anything is done in it, and what must not be lost (ports, role epoch) is
 //! decided in one reconcile and used in the next: the process may be killed between any two writes.
@@ -7,35 +9,54 @@
 //! The status of a decision speaks only of what was observed, so `act` writes it first and carries
 //! out the steps after it.
 
+mod adopt;
+mod backing;
+pub mod blueprint;
 mod bring_up;
+mod claim_checks;
 mod context;
 mod dependencies;
 pub mod disks;
+mod downtime;
 mod drbd_volumes;
 pub mod health;
+mod identity;
 mod join;
 mod join_checks;
 mod lost_node;
+mod namespace;
 mod nodes;
+mod originals;
 pub mod policy;
 pub mod ports;
+mod recoverable;
 mod report;
 pub mod resource;
+pub mod restore;
+pub mod revisions;
 pub mod roles;
+mod rollback;
 mod settled;
+mod side;
+mod staging;
 mod standby;
+mod standby_vm;
+mod state;
+mod strict;
 #[cfg(test)]
 mod tests;
 mod unprotect;
 mod validate;
+mod verdict;
+pub mod volumes;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub use backing::STATE_LABEL;
 use context::RequestContext;
-pub use dependencies::Found;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Cause, Note, Seen, meta};
+use farshore_common::{Note, meta};
 use farshore_site_recovery_api::conditions::{request as condition, zone as zone_condition};
 use farshore_site_recovery_api::drbd_volume::DRBDVolumeStatus;
 use farshore_site_recovery_api::meta::finalizers;
@@ -44,10 +65,9 @@ use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionRequest, ProtectionZone,
 };
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-pub use nodes::Site;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
 
 use crate::needs::Need;
 
@@ -90,107 +110,12 @@ pub struct Observed {
     pub sides: BTreeMap<String, Side>,
     /// Why a step of the last attempt failed, if one did.
     pub trouble: Option<String>,
-}
-
-/// What one workload cluster shows of the VM.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Side {
-    /// The VirtualMachine.
-    pub vm: Seen<Value>,
-    /// Its VirtualMachineInstance: there while the VM runs.
-    pub vmi: Seen<Value>,
-    /// Names of unfinished migrations of the VM; read only while validating.
-    pub migrations: Seen<Vec<String>>,
-    /// The DRBDResource.
-    pub resource: Seen<DRBDResource>,
-    /// The PVCs that back its disks, by name.
-    pub pvcs: BTreeMap<String, Seen<PersistentVolumeClaim>>,
-    /// Names of the storage classes; read only while validating.
-    pub storage_classes: Seen<Vec<String>>,
-    /// Its nodes and the topology of its storage; read only while validating.
+    /// Whether the governing policy asks for strict mode.
     #[serde(default)]
-    pub site: Option<Seen<Site>>,
-    /// Ports of the zone's other DRBDResources, with `namespace/name` of who holds each; read only
-    /// while ports are chosen.
-    pub ports: Seen<Vec<(String, i32)>>,
-    /// The VM's namespace.
-    pub namespace: Seen<()>,
-    /// The Secret of the peers. Its content is never observed.
-    pub secret: Seen<()>,
-    /// Whether the node of the DRBDResource does not report; looked at only where an unplanned failover answers
-    /// for the roles.
+    pub strict: bool,
+    /// Whether the request's namespace or CRD is being deleted; read only while the request is.
     #[serde(default)]
-    pub node_lost: bool,
-    /// Whether a mirror of a group still lists the VM; read only while unprotecting, and where the VM runs on the other
-    /// side than its source.
-    pub mirrored: Seen<bool>,
-    /// What the VM refers to beside its disks, by kind and name; read while the pair is settled, on the source only
-    /// what is copied from there.
-    #[serde(default)]
-    pub needs: BTreeMap<String, Seen<Found>>,
-}
-
-impl Side {
-    /// A side of which nothing is there yet.
-    pub fn empty() -> Self {
-        Self {
-            vm: Seen::Absent,
-            vmi: Seen::Absent,
-            migrations: Seen::Present(Vec::new()),
-            resource: Seen::Absent,
-            pvcs: BTreeMap::new(),
-            storage_classes: Seen::Present(Vec::new()),
-            ports: Seen::Present(Vec::new()),
-            namespace: Seen::Absent,
-            secret: Seen::Absent,
-            site: None,
-            node_lost: false,
-            mirrored: Seen::Present(false),
-            needs: BTreeMap::new(),
-        }
-    }
-
-    /// A side that does not answer.
-    pub fn unreachable(why: impl Into<Cause>) -> Self {
-        let why = &why.into();
-        Self {
-            vm: Seen::Unknown(why.into()),
-            vmi: Seen::Unknown(why.into()),
-            migrations: Seen::Unknown(why.into()),
-            resource: Seen::Unknown(why.into()),
-            pvcs: BTreeMap::new(),
-            storage_classes: Seen::Unknown(why.into()),
-            ports: Seen::Unknown(why.into()),
-            namespace: Seen::Unknown(why.into()),
-            secret: Seen::Unknown(why.into()),
-            site: None,
-            node_lost: false,
-            mirrored: Seen::Unknown(why.into()),
-            needs: BTreeMap::new(),
-        }
-    }
-
-    /// Why a part of this side is not known, if one is not.
-    pub fn unknown(&self) -> Option<&Cause> {
-        let parts = [
-            self.vm.unknown(),
-            self.vmi.unknown(),
-            self.migrations.unknown(),
-            self.resource.unknown(),
-            self.storage_classes.unknown(),
-            self.site.as_ref().and_then(Seen::unknown),
-            self.ports.unknown(),
-            self.namespace.unknown(),
-            self.secret.unknown(),
-            self.mirrored.unknown(),
-        ];
-        parts
-            .into_iter()
-            .flatten()
-            .next()
-            .or_else(|| self.pvcs.values().find_map(Seen::unknown))
-    }
+    pub swept: bool,
 }
 
 /// One write. VMs and DRBDResources are those of the request's VM.
@@ -212,10 +137,42 @@ pub enum Step {
         /// Where.
         cluster: String,
     },
-    /// Makes the VM's namespace.
+    /// Removes the finalizer and the frontend PVs of a deleted DRBDResource whose agent is down.
+    Release {
+        /// Where.
+        cluster: String,
+    },
+    /// Creates the VM's namespace.
     CreateNamespace {
         /// Where.
         cluster: String,
+        /// Its labels.
+        labels: BTreeMap<String, String>,
+    },
+    /// Sets labels of the VM's namespace.
+    LabelNamespace {
+        /// Where.
+        cluster: String,
+        /// The labels to set.
+        labels: BTreeMap<String, String>,
+    },
+    /// Changes labels of a PVC.
+    LabelPvc {
+        /// Where.
+        cluster: String,
+        /// Its name.
+        name: String,
+        /// A merge patch of its labels.
+        labels: Value,
+    },
+    /// Copies a ControllerRevision of the primary VM for the standby VM, which owns the copy.
+    CopyRevision {
+        /// Where to.
+        cluster: String,
+        /// Its name on the other side.
+        original: String,
+        /// The name of the copy.
+        name: String,
     },
     /// Makes sure that both clusters hold the same shared secret; generates it when neither does.
     ShareSecret,
@@ -279,8 +236,8 @@ pub enum Step {
         cluster: String,
         /// The object.
         need: Need,
-        /// The cluster and the version that it is copied from: noted on the copy.
-        origin: String,
+        /// The cluster and the version that it is copied from: noted on the copy. None where the original is updated.
+        origin: Option<String>,
     },
     /// Removes KubeVirt's pending requests to start the standby VM, provided that the VM is as it was read.
     CancelStart {
@@ -341,7 +298,10 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     if !deleting && !has_finalizer(&seen.request) {
         decision.steps.push(Step::AddFinalizer);
     }
-    if deleting && old.volumes.is_empty() {
+    if deleting && seen.swept && old.phase.is_some_and(unprotect::has_not_begun) {
+        // Nobody asked to unprotect this VM. It replicates on, and a request that is created again adopts the pair.
+        decision.steps.push(Step::RemoveFinalizer);
+    } else if deleting && old.volumes.is_empty() {
         // Nothing was created: ports come first.
         decision.status.phase = Some(ProtectionPhase::Unprotecting);
         conditions::set(
@@ -375,6 +335,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     } else {
         decision.status.phase = Some(ProtectionPhase::Pending);
     }
+    recoverable::not_protected(&mut decision);
     note_phase(&seen.request, &old, &mut decision);
     decision
 }
@@ -382,7 +343,14 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decision) {
     match phase {
         ProtectionPhase::Pending => decision.status.phase = Some(ProtectionPhase::Validating),
-        ProtectionPhase::Validating | ProtectionPhase::Failed => validate::decide(ctx, decision),
+        ProtectionPhase::Failed if is_rolled_back(&ctx.seen.request) => {
+            rollback::decide(ctx, decision)
+        }
+        ProtectionPhase::Validating | ProtectionPhase::Failed => {
+            if !adopt::decide(ctx, decision) {
+                validate::decide(ctx, decision);
+            }
+        }
         ProtectionPhase::CreatingDRBD | ProtectionPhase::Syncing => {
             bring_up::decide(ctx, decision);
         }
@@ -391,6 +359,12 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
         | ProtectionPhase::FailingOver
         | ProtectionPhase::Unprotecting => settled::decide(ctx, decision),
     }
+}
+
+/// Whether the request has given up a protection that failed after it had stopped the VM.
+pub fn is_rolled_back(request: &ProtectionRequest) -> bool {
+    let status = request.status.as_ref();
+    status.is_some_and(|s| conditions::is_true(&s.conditions, condition::ROLLED_BACK))
 }
 
 /// Whether the pair changes roles, or is to: a failover waits for each look at the request then.

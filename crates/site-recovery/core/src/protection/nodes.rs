@@ -1,29 +1,12 @@
 //! Whether both clusters have a node for the VM. Checked during validation, before the VM is stopped.
 
-use std::collections::BTreeMap;
-
 use farshore_common::Seen;
 use farshore_site_recovery_api::VmRef;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::context::RequestContext;
-use super::resource::{self, Which};
-use crate::placement::{self, Constraints, Misfit, Node, Placed, Topology};
-
-/// The nodes of a cluster, and where its storage is.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Site {
-    /// All nodes.
-    pub nodes: Vec<Node>,
-    /// The other protected VMs that are bound to one of them.
-    #[serde(default)]
-    pub placed: Vec<Placed>,
-    /// The topologies of the VM's claims that have one, by name.
-    pub claims: BTreeMap<String, Topology>,
-    /// The topologies of the storage classes that have one, by name.
-    pub classes: BTreeMap<String, Topology>,
-}
+use super::context::{RequestContext, Which};
+use super::{Site, backing, resource};
+use crate::placement::{self, Constraints, Misfit, Node, Topology};
 
 /// The outcome of the check.
 #[derive(Debug, Default)]
@@ -176,10 +159,10 @@ fn unplaced<'a>(ctx: &'a RequestContext, site: &Site, needs: &Constraints) -> Op
 fn topologies(ctx: &RequestContext, site: &Site, which: Which, claims: &[&str]) -> Vec<Topology> {
     let mut all = Vec::new();
     for claim in claims {
-        let class = resource::class_of(ctx.s, claim).and_then(|class| match which {
-            Which::Source => Some(class),
-            Which::Target => resource::mapped_class(ctx, &class),
-        });
+        let class = ctx
+            .s
+            .claim(claim)
+            .and_then(|claim| backing::class_on(ctx, claim, which));
         all.extend(site.claims.get(*claim).cloned());
         all.extend(class.and_then(|class| site.classes.get(&class).cloned()));
     }

@@ -30,7 +30,7 @@ pub fn default_of<'a>(
 }
 
 /// The policy whose parameters a request gets.
-pub(crate) fn governing<'a>(
+pub fn governing<'a>(
     policies: &'a [DRBDReplicationPolicy],
     zone: &ProtectionZone,
     of: &ProtectionRequest,

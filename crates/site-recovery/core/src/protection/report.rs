@@ -89,7 +89,9 @@ pub(crate) fn progress(ctx: &RequestContext, decision: &mut Decision, health: &H
     }
 
     // 100 % is a promise that both sides make; 99 % with nothing left to copy needs a word.
-    let nothing_differs = !health.volumes.is_empty()
+    let nothing_differs = ctx.s.resource.present().is_some()
+        && !health::is_agent_down(ctx.s)
+        && !health.volumes.is_empty()
         && health
             .volumes
             .iter()
@@ -339,6 +341,9 @@ fn at_stake(ctx: &RequestContext, health: &Health) -> String {
     });
     if behind.next().is_some() {
         return format!("The disks on {source} lack data that only {target} has");
+    }
+    if health.in_sync {
+        return "A failover may not work".into();
     }
     format!("The replica on {target} may be behind")
 }

@@ -3,39 +3,17 @@
 use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::drbd::Role;
-use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec, VolumeMode};
+use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec};
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use farshore_site_recovery_api::{DRBDResource, LocalRef};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::context::RequestContext;
-use super::{Side, Step, join_checks, policy, roles};
+use super::context::{RequestContext, Which};
+use super::{Step, backing, join_checks, policy, roles};
+use crate::drbd::options::{Options, VolumeOptions};
 use crate::placement::Constraints;
-
-/// The storage class of a PVC.
-pub(crate) fn class_of(side: &Side, pvc: &str) -> Option<String> {
-    let pvc = side.pvcs.get(pvc)?.present()?;
-    pvc.spec
-        .as_ref()?
-        .storage_class_name
-        .clone()
-        .filter(|c| !c.is_empty())
-}
-
-/// The class on the other side: as the policy maps it; without any mapping, the class of that name.
-pub(crate) fn mapped_class(ctx: &RequestContext, class: &str) -> Option<String> {
-    let mappings = &ctx.policy?.spec.storage_class_mappings;
-    if mappings.is_empty() {
-        return Some(class.into());
-    }
-    mappings
-        .iter()
-        .find(|m| m.source == class)
-        .map(|m| m.target.clone())
-}
 
 /// A new DRBDResource for one side of a pair. `None` while the storage class is not known.
 pub(crate) fn new(
@@ -43,6 +21,7 @@ pub(crate) fn new(
     volumes: &[ProtectedVolume],
     side: Which,
     epoch: i64,
+    staged: bool,
 ) -> Option<DRBDResource> {
     let is_source = side == Which::Source;
     let (cluster, peer_cluster, peer) = match side {
@@ -50,7 +29,7 @@ pub(crate) fn new(
         Which::Target => (ctx.target, ctx.source, ctx.s),
     };
     let disks = volumes.iter().enumerate();
-    let disks = disks.map(|(index, volume)| disk(ctx, index, volume, is_source));
+    let disks = disks.map(|(index, volume)| disk(ctx, index, volume, side));
     let disks = disks.collect::<Option<Vec<_>>>()?;
     let policy = ctx.policy?;
     let primary = is_source && roles::may_promote(epoch, ctx.t, ctx.declared(epoch));
@@ -92,12 +71,25 @@ pub(crate) fn new(
             held_until: None,
         },
     );
+    let mut options = Options {
+        staged,
+        ..Options::default()
+    };
+    for volume in volumes {
+        add_options(ctx, &mut options, volume, side);
+    }
+    let notes = [
+        (annotations::NODE_CONSTRAINTS, constraints(ctx, side)),
+        (annotations::OPTIONS, options.annotation()),
+    ];
+    let notes = notes
+        .into_iter()
+        .filter_map(|(key, text)| Some((key.into(), text?)));
     resource.metadata = ObjectMeta {
         name: Some(ctx.resource.clone()),
         namespace: Some(ctx.vm.namespace.clone()),
         labels: Some(labels_of(ctx)),
-        annotations: constraints(ctx, side)
-            .map(|text| [(annotations::NODE_CONSTRAINTS.into(), text)].into()),
+        annotations: Some(notes.collect()),
         ..ObjectMeta::default()
     };
     Some(resource)
@@ -114,21 +106,63 @@ fn disk(
     ctx: &RequestContext,
     index: usize,
     volume: &ProtectedVolume,
-    is_source: bool,
+    which: Which,
 ) -> Option<DRBDVolumeSpec> {
-    let class = class_of(ctx.s, &volume.pvc)?;
+    let model = backing::model(ctx, volume)?;
     Some(DRBDVolumeSpec {
         index: i32::try_from(index).ok()?,
         name: volume.name.clone(),
         pvc_name: volume.pvc.clone(),
-        storage_class: match is_source {
-            true => class,
-            false => mapped_class(ctx, &class)?,
-        },
+        storage_class: backing::class_on(ctx, model, which)?,
         size_bytes: volume.size_bytes,
-        volume_mode: VolumeMode::Block,
+        volume_mode: backing::mode(model),
         port: volume.port,
     })
+}
+
+fn add_options(
+    ctx: &RequestContext,
+    options: &mut Options,
+    volume: &ProtectedVolume,
+    which: Which,
+) {
+    let own = backing::options(ctx, volume, which).filter(|own| *own != VolumeOptions::default());
+    options
+        .volumes
+        .extend(own.map(|own| (volume.pvc.clone(), own)));
+}
+
+/// The options of one side's volumes as the request has them: joining, and in Filesystem claims that were expanded.
+fn follow_options(ctx: &RequestContext, options: &mut Options, which: Which) {
+    let Some(status) = &ctx.seen.request.status else {
+        return;
+    };
+    if let Some(new) = status
+        .joining
+        .as_ref()
+        .filter(|v| !options.volumes.contains_key(&v.pvc))
+    {
+        add_options(ctx, options, new, which);
+    }
+    for volume in &status.volumes {
+        let own = options
+            .volumes
+            .get_mut(&volume.pvc)
+            .filter(|o| o.origin.is_none());
+        let before = ctx
+            .s
+            .options()
+            .volumes
+            .get(&volume.pvc)
+            .and_then(|o| o.claim_bytes);
+        let asked = ctx.s.claim(&volume.pvc).and_then(backing::requested);
+        let asked = asked.filter(|asked| before.is_some_and(|before| *asked > before));
+        // Only once the volume has its new size: until then the difference is what shows the expansion.
+        let followed = asked.filter(|asked| backing::image_bytes(*asked) <= volume.size_bytes);
+        if let Some(bytes) = own.and_then(|o| o.claim_bytes.as_mut()) {
+            *bytes = followed.unwrap_or(0).max(*bytes);
+        }
+    }
 }
 
 /// Labels of a DRBDResource, which the PVCs that are made for it inherit.
@@ -139,25 +173,14 @@ fn labels_of(ctx: &RequestContext) -> BTreeMap<String, String> {
     all
 }
 
-/// Whether this very request had the PVC made. Its name alone says nothing: what an earlier request of
-/// the name made as a standby disk may have become the disk of the VM since.
-pub(crate) fn made(ctx: &RequestContext, claim: &PersistentVolumeClaim) -> bool {
-    let labels = claim.metadata.labels.as_ref();
-    let uid = labels.and_then(|l| l.get(labels::PROTECTION_REQUEST_UID));
-    uid.is_some() && uid == ctx.seen.request.metadata.uid.as_ref()
-}
-
-/// A side of a pair, named from the request's source.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Which {
-    Source,
-    Target,
-}
-
 /// The changes of both DRBDResources that are due: roles, the peer's address, what the policy and the
 /// request say, and whose data is kept after a split brain. A side that is not known or not there is left
-/// alone.
-pub(crate) fn changes(ctx: &RequestContext, epoch: i64) -> Vec<Step> {
+/// alone. `adjust` changes a side's options.
+pub(crate) fn changes(
+    ctx: &RequestContext,
+    epoch: i64,
+    adjust: impl Fn(Which, &DRBDResource, &mut Options),
+) -> Vec<Step> {
     let declared = ctx.declared(epoch);
     let roles = roles::wanted(epoch, ctx.t, declared);
     let mut steps = Vec::new();
@@ -184,7 +207,15 @@ pub(crate) fn changes(ctx: &RequestContext, epoch: i64) -> Vec<Step> {
         if let Some(local) = peer.resource.present().and_then(|p| p.spec.local.clone()) {
             spec.peer = Some(local);
         }
-        follow_disks(ctx, &mut spec, cluster == ctx.source);
+        let which = if cluster == ctx.source {
+            Which::Source
+        } else {
+            Which::Target
+        };
+        let mut options = Options::of(live);
+        follow_disks(ctx, &mut spec, which, options.staged);
+        follow_options(ctx, &mut options, which);
+        adjust(which, live, &mut options);
         spec.paused = ctx.seen.request.spec.paused;
         if let Some(policy) = ctx.policy {
             spec.net = policy.spec.net.clone();
@@ -194,6 +225,7 @@ pub(crate) fn changes(ctx: &RequestContext, epoch: i64) -> Vec<Step> {
         let mut notes = vec![
             (annotations::FORCE_PRIMARY, forced),
             (annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps()),
+            (annotations::OPTIONS, options.annotation()),
         ];
         // Until a node is bound, a change of the VM can make one eligible. Afterwards other VMs' anti-affinity is checked
         // against it; without the pinned host name, it is the same before and after a failover.
@@ -214,19 +246,36 @@ pub(crate) fn changes(ctx: &RequestContext, epoch: i64) -> Vec<Step> {
     steps
 }
 
+/// The step that changes the options of one side alone.
+pub(super) fn set_options(
+    ctx: &RequestContext,
+    cluster: &str,
+    change: impl FnOnce(&mut Options),
+) -> Option<Step> {
+    let live = ctx.side(cluster).resource.present()?;
+    let mut options = Options::of(live);
+    change(&mut options);
+    let notes = vec![(annotations::OPTIONS, options.annotation())];
+    Some(Step::PatchResource {
+        cluster: cluster.into(),
+        patch: patch(live, &live.spec, BTreeMap::new(), notes)?,
+    })
+}
+
 /// The disks of one side as the request has them: grown, joined, joining.
-fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, is_source: bool) {
+fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, which: Which, staged: bool) {
     let Some(status) = &ctx.seen.request.status else {
         return;
     };
     let before = spec.joining.take();
     for (index, volume) in status.volumes.iter().enumerate() {
         match spec.volumes.iter_mut().find(|v| v.name == volume.name) {
+            Some(live) if staged => live.size_bytes = volume.size_bytes,
             // DRBD does not shrink.
             Some(live) => live.size_bytes = live.size_bytes.max(volume.size_bytes),
             None => {
                 let same = before.clone().filter(|b| b.pvc_name == volume.pvc);
-                let new = same.or_else(|| disk(ctx, index, volume, is_source));
+                let new = same.or_else(|| disk(ctx, index, volume, which));
                 spec.volumes.extend(new);
             }
         }
@@ -237,7 +286,7 @@ fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, is_source: bo
         None => same,
         Some(true) => same.or_else(|| {
             let index = status.volumes.len();
-            disk(ctx, index, new, is_source).filter(|_| join_checks::is_free(ctx, new))
+            disk(ctx, index, new, which).filter(|_| join_checks::is_free(ctx, new))
         }),
         Some(false) => None,
     };

@@ -1,28 +1,24 @@
 //! The phases Protected, Degraded and FailingOver: keeps the DRBD pair in line with its request, and the standby VM with
 //! its source.
 
-use std::collections::BTreeMap;
-
 use farshore_common::conditions::{self, Truth};
 use farshore_common::words::{self};
-use farshore_common::{Cause, Note, Problem, Seen, quantity};
+use farshore_common::{Cause, Note, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::context::{self, RequestContext};
+use super::context::{RequestContext, Which};
 use super::drbd_volumes;
 use super::health::{self, Health};
 use super::report;
-use super::resource::Which;
 use super::{
-    Decision, MOVING, Side, Step, WAITING, dependencies, disks, join, lost_node, resource, roles,
-    standby, validate,
+    Decision, MOVING, Side, Step, WAITING, backing, dependencies, disks, join, lost_node,
+    namespace, recoverable, resource, roles, standby, state, strict, validate,
 };
-use crate::{refs, vm};
+use crate::{refs, run_state, vm};
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
@@ -69,6 +65,15 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         // Nothing is said of a VM that nobody sees: the copy may be all that is left.
         None => {}
     }
+    let replicates_state = state::frontend(&decision.status.volumes).is_some();
+    if let Some(claim) =
+        state::unreplicated(ctx, &decision.status.volumes).filter(|_| replicates_state && !flips)
+    {
+        let cause = format!(
+            "the VM keeps its TPM and EFI state in PersistentVolumeClaim {claim}, which is not the replicated one"
+        );
+        health.bypassed(ctx.about_vm(ctx.source, cause));
+    }
     let mut joins = None;
     if flips {
         join::leave_behind(ctx, decision, &mut health);
@@ -76,6 +81,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         decision.status.role_epoch = Some(epoch);
         decision.status.phase = Some(ProtectionPhase::FailingOver);
         standby::change_sides(ctx, decision);
+        decision.steps.extend(standby::hand_over(ctx));
     } else {
         if ctx.t.secret.is_absent() || ctx.s.secret.is_absent() {
             // Deleted by hand: nobody notices until a node must configure DRBD anew, and then it is too late.
@@ -86,7 +92,15 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         decision.steps.extend(views);
         let grown = drbd_volumes::grown_views(ctx, &decision.status.volumes);
         decision.steps.extend(grown);
-        decision.steps.extend(resource::changes(ctx, epoch));
+        decision
+            .steps
+            .extend(resource::changes(ctx, epoch, |which, live, options| {
+                options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
+            }));
+        for cluster in [ctx.source, ctx.target] {
+            let labels = state::use_replicated(ctx, cluster, &decision.status.volumes);
+            decision.steps.extend(labels.into_iter().flatten());
+        }
         decision.steps.extend(drbd_volumes::reports(ctx, &health));
         if ctx.keeps().is_some() && !health.split_brain && health.connected == Some(true) {
             let annotation = annotations::RESOLVE_SPLIT_BRAIN;
@@ -117,7 +131,13 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     report::created(ctx, decision);
     report::phase(ctx, decision, &health, epoch, joins.as_deref());
     if !flips {
-        dependencies::decide(ctx, decision);
+        strict::report(ctx, decision, &health);
+        if let Some(dependencies) = dependencies::decide(ctx, decision) {
+            recoverable::report(ctx, decision, &dependencies);
+        }
+        if ctx.t.resource.present().is_some() {
+            decision.steps.extend(namespace::follow(ctx));
+        }
         // Last: a credential of release 0.1.0 lacks the permission, and that must hold up no other step.
         decision.steps.extend(standby::cancel_start(ctx));
     }
@@ -137,6 +157,9 @@ fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
     let mut new = machine.clone();
     disks::complete_originals(&mut new, &decision.status.volumes);
     disks::mark(&mut new, &owner, &ctx.labels());
+    if ctx.s.vmi.present().is_some() {
+        run_state::finish_start(&mut new, ctx.guest());
+    }
     let cluster: String = ctx.source.into();
     let is_written = |s: &Step| matches!(s, Step::PatchVm { cluster: of, .. } if *of == cluster);
     if let Some(patch) = vm::patch(machine, &new).filter(|_| !decision.steps.iter().any(is_written))
@@ -254,12 +277,8 @@ fn replace_target(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     if !ctx.t.resource.is_absent() || !roles::seen(&ctx.s.resource, Role::Primary, epoch) {
         return;
     }
-    if ctx.t.namespace.is_absent() {
-        decision.steps.push(Step::CreateNamespace {
-            cluster: ctx.target.into(),
-        });
-    }
-    if let Some(new) = resource::new(ctx, &decision.status.volumes, Which::Target, epoch) {
+    decision.steps.extend(namespace::follow(ctx));
+    if let Some(new) = resource::new(ctx, &decision.status.volumes, Which::Target, epoch, false) {
         let resource = Box::new(new);
         decision.steps.push(Step::CreateResource {
             cluster: ctx.target.into(),
@@ -275,19 +294,10 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     let mut waits = Vec::new();
     let told = ctx.s.resource.present().and_then(|r| r.status.as_ref());
     for (index, volume) in health.volumes.iter_mut().enumerate() {
-        let Some(Seen::Present(claim)) = ctx.s.pvcs.get(&volume.pvc) else {
+        if ctx.s.claim(&volume.pvc).is_none() {
             return;
-        };
-        let asked = claim
-            .spec
-            .as_ref()
-            .and_then(|s| s.resources.as_ref()?.requests.as_ref());
-        let capacity = claim.status.as_ref().and_then(|s| s.capacity.as_ref());
-        let bytes =
-            |all: Option<&BTreeMap<String, Quantity>>| quantity::bytes(&all?.get("storage")?.0);
-        // Storage may give more than was asked for: only who asks for more wants more.
-        let wanted = bytes(capacity).filter(|_| bytes(asked) > Some(volume.size_bytes));
-        let wanted = wanted.map_or(volume.size_bytes, |b| b.max(volume.size_bytes));
+        }
+        let wanted = backing::expanded(ctx, volume).unwrap_or(volume.size_bytes);
         if health.trouble.is_none() {
             volume.size_bytes = wanted;
         }
@@ -338,14 +348,7 @@ fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i6
         return;
     }
     let alone = ctx.t.mirrored.present() == Some(&false);
-    if let Seen::Present(other) = &ctx.t.vm
-        && alone
-        && !vm::is_halted(other)
-    {
-        let purpose = "stop it on the standby cluster";
-        let steps = context::stop_vm(ctx.target, other, None, purpose);
-        decision.steps.extend(steps);
-    }
+    decision.steps.extend(ctx.halt_standby().filter(|_| alone));
     // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
     let status = ctx.t.resource.present().and_then(|r| r.status.as_ref());
     let lived_on = !ctx.t.node_lost

@@ -4,10 +4,46 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::words;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
 
 use super::context::RequestContext;
-use super::{Decision, Step, disks, health, roles};
+use super::standby_vm::{self, Model};
+use super::{Decision, Step, disks, health, revisions, roles};
 use crate::vm;
+
+/// What the standby is made from, once both sides have a node.
+pub(super) fn model<'a>(
+    ctx: &RequestContext<'a>,
+    replicated: &'a [ProtectedVolume],
+) -> Option<Model<'a>> {
+    let mut primary = ctx
+        .s
+        .vm
+        .present()
+        .filter(|_| ctx.s.vmi.unknown().is_none())?
+        .clone();
+    disks::swap(&mut primary, replicated, health::hostname(ctx.s)?);
+    Some(Model {
+        primary,
+        instance: ctx.s.vmi.present(),
+        replicated,
+        node: health::hostname(ctx.t)?,
+        owner: ctx.owner(),
+        marks: ctx.labels(),
+    })
+}
+
+/// Passes the owner's last choice of a run state to the VM that is about to run. Its other side has stopped by now.
+pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
+    let (next, last) = (ctx.s.vm.present()?, ctx.t.vm.present()?);
+    let known = ctx.t.vmi.unknown().is_none() && vm::is_halted(next);
+    let mut new = next.clone();
+    standby_vm::follow_run_state(&mut new, last, ctx.t.vmi.present());
+    let stated = vm::annotation(last, annotations::RUN_STRATEGY).is_some();
+    ctx.patch_vm(ctx.source, next, &new, "give it its run strategy")
+        .filter(|_| known && stated)
+}
 
 /// Keeps the VM of the standby side in step with the source's. It is written only while it cannot
 /// run: roles are settled and it is halted without an instance.
@@ -27,11 +63,8 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     }
     let settled = roles::seen(&ctx.s.resource, Role::Primary, epoch)
         && roles::seen(&ctx.t.resource, Role::Secondary, epoch);
-    let (Some(source), Some(here), Some(there)) = (
-        ctx.s.vm.present(),
-        health::hostname(ctx.s),
-        health::hostname(ctx.t),
-    ) else {
+    let volumes = decision.status.volumes.clone();
+    let (Some(source), Some(model)) = (ctx.s.vm.present(), model(ctx, &volumes)) else {
         return;
     };
     if !settled || ctx.t.vm.unknown().is_some() {
@@ -52,6 +85,13 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
     }
     let added = disks::unreplicated(source, ctx.s.vmi.present(), &decision.status.volumes);
     if !added.is_empty() {
+        if let Some(standby) = ctx.t.vm.present().filter(|vm| vm::is_halted(vm)) {
+            let mut new = standby.clone();
+            standby_vm::follow_run_state(&mut new, source, model.instance);
+            decision
+                .steps
+                .extend(ctx.patch_vm(ctx.target, standby, &new, "update the standby"));
+        }
         // Its claim is on one side only: a standby that named it could not start.
         let message = format!(
             "The standby of VM {} on {} is not updated: {} is not replicated.",
@@ -68,15 +108,7 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
         );
     }
     let Some(standby) = ctx.t.vm.present() else {
-        let mut model = source.clone();
-        disks::swap(&mut model, &decision.status.volumes, here);
-        let vm = disks::standby(
-            &model,
-            &decision.status.volumes,
-            there,
-            &ctx.owner(),
-            &ctx.labels(),
-        );
+        let vm = model.create();
         decision.steps.push(Step::CreateVm {
             cluster: ctx.target.into(),
             vm,
@@ -103,22 +135,36 @@ pub(crate) fn keep(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
             message,
         );
     }
-    let Some(patch) = disks::in_step(standby, source, there) else {
-        let message = "The standby VM matches its source.";
+    let (mut new, differs) = model.update(standby);
+    let copies = revisions::follow(ctx, &mut new);
+    let patch = ctx.patch_vm(ctx.target, standby, &new, "update the standby");
+    let type_ = condition::STANDBY_IN_STEP;
+    if !differs.is_empty() {
+        let message = format!(
+            "Cluster {} changes these fields of the standby VM: {}.",
+            ctx.target,
+            differs.join(", ")
+        );
+        decision.steps.extend(patch);
         return ctx.set(
             decision,
-            condition::STANDBY_IN_STEP,
-            Truth::True,
-            "InStep",
+            type_,
+            Truth::False,
+            condition::STANDBY_DIFFERS,
             message,
         );
-    };
-    let purpose = "update the standby";
-    decision.steps.push(Step::PatchVm {
-        cluster: ctx.target.into(),
-        purpose,
-        patch,
-    });
+    }
+    if patch.is_none() && copies.is_empty() {
+        return ctx.set(
+            decision,
+            type_,
+            Truth::True,
+            "InStep",
+            "The standby VM matches its source.",
+        );
+    }
+    decision.steps.extend(copies);
+    decision.steps.extend(patch);
     match &ctx.seen.trouble {
         // It is in step a moment from now.
         None => still_in_step(ctx, decision),

@@ -2,18 +2,26 @@
 //! Nothing is taken for gone on a cluster that does not answer: while a peer is unreachable the
 //! deletion waits, since an orphaned standby could be started by hand.
 
-use farshore_common::conditions::Truth;
-use farshore_common::{Cause, ObjectRef, Problem, Seen};
-use farshore_site_recovery_api::conditions::request as condition;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Cause, Note, ObjectRef, Problem, Seen};
+use farshore_site_recovery_api::conditions::{
+    request as condition, resource as resource_condition,
+};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::meta::{annotations, finalizers};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use jiff::SignedDuration;
 use serde_json::Value;
 
-use super::context::{RequestContext, stop_vm};
-use super::report;
-use super::{Decision, MOVING, Side, Step, disks, health, resource, roles, settled, standby};
-use crate::{refs, vm};
+use super::context::RequestContext;
+use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
+use super::restore::restored;
+use super::{
+    Decision, DryRun, MOVING, Side, Step, backing, disks, health, report, resource, roles,
+    rollback, settled, standby, state, volumes,
+};
+use crate::drbd::node::was_up_to_date;
+use crate::{refs, run_state, vm};
 
 const BLOCKED: &str = "The request cannot be deleted yet";
 
@@ -42,7 +50,19 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     let begins = phase != Some(ProtectionPhase::Unprotecting);
     // Written first: groups let go of the VM when they see it.
     decision.status.phase = Some(ProtectionPhase::Unprotecting);
+    if begins {
+        conditions::remove(&mut decision.status.conditions, condition::ROLLED_BACK);
+        conditions::remove(&mut decision.status.conditions, condition::STRICT);
+    }
     keep_current(ctx, decision);
+    let machine = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none());
+    let down = machine.and_then(|machine| downtime::track(ctx, decision, machine));
+    // A VM that never left its own disks waits for nothing.
+    let untouched = machine
+        .filter(|vm| !has_replica(ctx) && !disks::is_swapped_in_part(vm, &decision.status.volumes));
+    let at_once = untouched.map_or_else(Vec::new, |machine| {
+        rollback::give_back(ctx, decision, machine)
+    });
     let (reason, wait) = if begins {
         (
             "Unprotecting",
@@ -50,6 +70,13 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
                 Problem::new("Unprotecting the VM", "it leaves its groups first")
                     .advise("Then it is restarted on its own disks"),
             ),
+        )
+    } else if !at_once.is_empty() {
+        decision.steps.extend(at_once);
+        let cause = ctx.about_vm(ctx.source, "this has not finished");
+        (
+            "Unprotecting",
+            Wait::Step(Problem::new("Giving the VM back to its owner", cause)),
         )
     } else if let Some((cluster, why)) = ctx.unknown() {
         (
@@ -71,6 +98,9 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             Err(wait) => ("Unprotecting", *wait),
         }
     };
+    if let Some(machine) = machine.filter(|_| !begins) {
+        end_downtime(ctx, decision, machine, down, &wait);
+    }
     for type_ in [condition::PROTECTED, condition::UNPROTECTED] {
         match &wait {
             Wait::Step(step) => ctx.progress(decision, (type_, Truth::False, reason), step.clone()),
@@ -79,6 +109,81 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             }
         }
     }
+}
+
+/// Whether the other side has ever held all of the VM's data. If not, deleting it loses nothing.
+fn has_replica(ctx: &RequestContext) -> bool {
+    let synced = ctx
+        .seen
+        .request
+        .status
+        .as_ref()
+        .is_some_and(|s| s.last_in_sync_time.is_some());
+    let first_source = ctx
+        .s
+        .resource
+        .present()
+        .is_none_or(|r| r.spec.initial_source);
+    synced || !first_source || ctx.t.resource.present().is_some_and(was_up_to_date)
+}
+
+/// Starts a VM that was stopped for a removal which does not go on, on whichever disks it has now.
+fn end_downtime(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    machine: &Value,
+    down: Option<(Stage, SignedDuration)>,
+    wait: &Wait,
+) {
+    let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
+    let stalls = swapped && matches!(wait, Wait::Step(_));
+    let due = match down {
+        Some((Stage::Stopped, lasted)) => lasted >= if stalls { TIMEOUT } else { AFTER_FAULT },
+        // The second write of a start.
+        _ => !vm::is_halted(machine) && downtime::is_held(machine),
+    };
+    let written =
+        |step: &Step| matches!(step, Step::PatchVm { cluster, .. } if cluster == ctx.source);
+    if !due || decision.steps.iter().any(written) && !stalls {
+        return;
+    }
+    if let (true, true, Wait::Step(step)) = (stalls, vm::is_halted(machine), wait) {
+        // Or the VM would be stopped again at once.
+        ctx.wait(
+            decision,
+            (condition::ROLLED_BACK, Truth::True, condition::ROLLED_BACK),
+            step.clone(),
+        );
+    } else if stalls {
+        return;
+    }
+    let mut new = machine.clone();
+    downtime::release(&mut new, ctx.guest());
+    let mut steps = Vec::from_iter(
+        resource::set_options(ctx, ctx.source, |o| o.export_state = false).filter(|_| swapped),
+    );
+    steps.extend(ctx.patch_vm(ctx.source, machine, &new, "start it again"));
+    if !stalls {
+        steps.append(&mut decision.steps);
+    }
+    decision.steps = steps;
+}
+
+/// What would keep the VM from running on its own disks, and can be known before it is stopped.
+fn obstacle(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
+    if let DryRun::Refused(cause) = &ctx.s.restore {
+        let cause = format!(
+            "cluster {} would refuse the VM with its own disks: {cause}",
+            ctx.source
+        );
+        let problem = Problem::new(BLOCKED, ctx.about_vm(ctx.source, cause))
+            .advise("The VM is not stopped for it");
+        return Some((condition::RESTORE_REFUSED, problem));
+    }
+    let fault = health::fault(ctx.source, ctx.s).filter(|_| health::is_agent_down(ctx.s))?;
+    let problem = Problem::new(BLOCKED, fault.cause)
+        .advise("The VM is not stopped until its node agent is back");
+    Some((condition::AGENT_NOT_READY, problem))
 }
 
 /// Whether the VM still runs from its replicated disks, in its group.
@@ -126,7 +231,9 @@ pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Proble
             )),
         ));
     }
-    let node = health::node(ctx.s).filter(|_| ctx.s.node_lost)?;
+    let Some(node) = health::node(ctx.s).filter(|_| ctx.s.node_lost) else {
+        return obstacle(ctx);
+    };
     let cause = Cause::of(refs::node(source, node), "is not reporting");
     Some((
         condition::NODE_LOST,
@@ -185,7 +292,11 @@ fn doing(ctx: &RequestContext, step: &Step) -> Option<Problem> {
         )
         .advise("It needs the permissions of the current charts/zone-access.yaml"),
         Step::DeleteVm { cluster } => vm(format!("Deleting the standby VM on {cluster}"), cluster),
-        Step::DeleteResource { cluster } => tearing_down(ctx, cluster),
+        Step::DeleteResource { cluster } | Step::Release { cluster } => tearing_down(ctx, cluster),
+        Step::PatchResource { cluster, .. } | Step::LabelPvc { cluster, .. } => vm(
+            format!("Releasing the replicated disks on {cluster}"),
+            cluster,
+        ),
         Step::DeletePvc { cluster, .. } | Step::DeleteSecret { cluster } => Problem::new(
             format!("Deleting the PVCs and Secrets of this request on {cluster}"),
             "they still exist",
@@ -226,7 +337,7 @@ fn blocked<T>(cause: Cause, advice: String) -> Result<T, Box<Wait>> {
 }
 
 /// The next steps, from what is left.
-fn next(ctx: &RequestContext, decision: &Decision) -> Next {
+fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
     let (source, target) = (ctx.source, ctx.target);
     let keep_or_discard = format!(
         "Nothing is deleted. To keep the data on {target}, set spec.sourceCluster to {target}, then start the VM there. To discard it permanently, set the annotation {} to \"true\"",
@@ -250,16 +361,10 @@ fn next(ctx: &RequestContext, decision: &Decision) -> Next {
     // its data, or while the side that is to keep its data does not have the newest.
     if ctx.s.vmi.present().is_some()
         && ctx.t.vmi.present().is_some()
-        && let Seen::Present(other) = &ctx.t.vm
-        && !vm::is_halted(other)
+        && let Some(step) = ctx.halt_standby()
     {
         // It was left by an unplanned failover and lives on. Nobody else stops it any more.
-        return Ok(stop_vm(
-            ctx.target,
-            other,
-            None,
-            "stop it on the standby cluster",
-        ));
+        return Ok(vec![step]);
     }
     if !ctx.t.vmi.is_absent() {
         return blocked(
@@ -273,7 +378,7 @@ fn next(ctx: &RequestContext, decision: &Decision) -> Next {
     if let Some(step) = standby::cancel_start(ctx) {
         return Ok(vec![step]);
     }
-    let gone = lost(decision, ctx.s, ctx.t).filter(|_| !ctx.discards_replica());
+    let gone = lost(decision, ctx.s, ctx.t).filter(|_| !ctx.discards_replica() && has_replica(ctx));
     if let Some(gone) = gone {
         return blocked(
             ctx.about_resource(
@@ -283,7 +388,7 @@ fn next(ctx: &RequestContext, decision: &Decision) -> Next {
             keep_or_discard,
         );
     }
-    if let Some(state) = not_current(ctx, decision) {
+    if let Some(state) = not_current(ctx, decision).filter(|_| has_replica(ctx)) {
         let cause = format!(
             "the disks on {source} are {state}, so data that only {target} has would be lost"
         );
@@ -293,37 +398,91 @@ fn next(ctx: &RequestContext, decision: &Decision) -> Next {
         );
     }
     if let Seen::Present(machine) = &ctx.s.vm {
-        let volumes = &decision.status.volumes;
-        let swapped = disks::is_swapped_in_part(machine, volumes);
-        if swapped {
-            if !vm::is_halted(machine) {
-                let purpose = "stop it to restore its own disks";
-                return Ok(stop_vm(ctx.source, machine, Some("true"), purpose));
-            }
-            if !ctx.s.vmi.is_absent() {
-                return in_progress(
-                    Problem::new(
-                        format!("Stopping the VM on {source}"),
-                        ctx.about_vm(source, "it is still running"),
-                    )
-                    .advise("It is started again on its own disks"),
-                );
-            }
-        }
-        let restored = restored(ctx, machine);
-        if let Some(patch) = vm::patch(machine, &restored) {
-            let purpose = "restore its own disks";
-            return Ok(vec![Step::PatchVm {
-                cluster: ctx.source.into(),
-                purpose,
-                patch,
-            }]);
+        let steps = restore_source(ctx, decision, machine)?;
+        if !steps.is_empty() {
+            return Ok(steps);
         }
     }
     if let Some(steps) = release_standby_vm(ctx)? {
         return Ok(steps);
     }
-    tear_down(ctx)
+    tear_down(ctx, decision)
+}
+
+/// Stops the VM, copies its persistent state back and gives it its own disks. No steps once it has them.
+fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> Next {
+    let (source, volumes) = (ctx.source, &decision.status.volumes);
+    if disks::is_swapped_in_part(machine, volumes) {
+        if let Some((_, problem)) = obstacle(ctx) {
+            return Err(Box::new(Wait::Blocked(problem)));
+        }
+        let at_rest = run_state::is_at_rest(machine, ctx.guest());
+        let exports = state::frontend(volumes).is_some()
+            && !ctx.discards_replica()
+            && ctx.s.resource.present().is_some();
+        // In strict mode, a guest without its peer could not even shut down.
+        let options = resource::set_options(ctx, source, |o| {
+            (o.strict, o.export_state) = (false, exports && at_rest)
+        });
+        if let Some(step) = options {
+            return Ok(vec![step]);
+        }
+        let failed = conditions::get(&decision.status.conditions, condition::ROLLED_BACK);
+        if failed.is_some() && !at_rest && !ctx.discards_replica() {
+            return blocked(
+                ctx.about_resource(source, "the last attempt timed out, and the VM was started again (see the condition RolledBack)"),
+                format!(
+                    "Stop the VM to try again. To go on without its newest TPM and EFI state, set the annotation {} to \"true\"",
+                    annotations::GIVE_UP_COPY
+                ),
+            );
+        }
+        if !at_rest {
+            let mut new = machine.clone();
+            downtime::hold(&mut new, ctx.guest());
+            return match ctx.patch_vm(source, machine, &new, "stop it to restore its own disks") {
+                Some(step) => Ok(vec![step]),
+                None => in_progress(
+                    Problem::new(
+                        format!("Stopping the VM on {source}"),
+                        ctx.about_vm(source, "it is still running"),
+                    )
+                    .advise("It is started again on its own disks"),
+                ),
+            };
+        }
+        if exports && !state::is_copied(ctx.s, resource_condition::EXPORTED) {
+            let cause = ctx.about_resource(source, "its node agent has not finished that");
+            return in_progress(Problem::new(
+                format!("Copying the TPM and EFI state back on {source}"),
+                cause,
+            ));
+        }
+        if let DryRun::WithoutTemplates(cause) = &ctx.s.restore {
+            let message = format!(
+                "The VM keeps its DataVolumes, but not their dataVolumeTemplates, which {source} refuses: {cause}"
+            );
+            decision
+                .notes
+                .push(Note::warning("TemplatesDropped", message));
+        }
+        if let Some(strategy) = run_state::withheld_strategy(machine) {
+            let message = format!(
+                "The VM is off and stays Halted, because its run strategy {strategy} would start it. Set that when you start the VM."
+            );
+            decision
+                .notes
+                .push(Note::warning("RunStrategyWithheld", message));
+        }
+    }
+    let mut steps = state::use_plain(ctx, source, volumes);
+    steps.extend(ctx.patch_vm(
+        source,
+        machine,
+        &restored(ctx, source, machine),
+        "restore its own disks",
+    ));
+    Ok(steps)
 }
 
 /// Which disk this side has lost, or is about to, while the other still has its copy.
@@ -388,18 +547,6 @@ fn not_current(ctx: &RequestContext, decision: &Decision) -> Option<String> {
     cut_off().filter(|_| status.connection_state != Some(ConnectionState::Connected))
 }
 
-/// The VM without protection. One that is halted remembers how it ran: nothing else knows it.
-fn restored(ctx: &RequestContext, machine: &Value) -> Value {
-    let mut new = machine.clone();
-    let status = ctx.seen.request.status.as_ref();
-    disks::complete_originals(&mut new, status.map_or(&[], |s| &s.volumes));
-    disks::restore(&mut new);
-    if !vm::is_halted(&new) {
-        vm::annotate(&mut new, annotations::RUN_STRATEGY, None);
-    }
-    new
-}
-
 /// Deletes the standby VM if the product made it; else gives it back its own disks.
 fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wait>> {
     let Seen::Present(standby) = &ctx.t.vm else {
@@ -430,19 +577,24 @@ fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wai
         ));
     }
     let protected = disks::owner(standby) == Some(&ctx.owner());
-    let patch = vm::patch(standby, &restored(ctx, standby)).filter(|_| protected);
-    let purpose = "restore its own disks";
-    Ok(patch.map(|patch| {
-        vec![Step::PatchVm {
-            cluster: ctx.target.into(),
-            purpose,
-            patch,
-        }]
-    }))
+    let replicated = ctx
+        .seen
+        .request
+        .status
+        .as_ref()
+        .map_or(&[][..], |s| &s.volumes);
+    let mut steps = state::use_plain(ctx, ctx.target, replicated);
+    steps.extend(ctx.patch_vm(
+        ctx.target,
+        standby,
+        &restored(ctx, ctx.target, standby),
+        "restore its own disks",
+    ));
+    Ok(Some(steps).filter(|steps| protected && !steps.is_empty()))
 }
 
 /// Removes the pair, then what stood behind it, then starts the VM and lets the request go.
-fn tear_down(ctx: &RequestContext) -> Next {
+fn tear_down(ctx: &RequestContext, decision: &Decision) -> Next {
     let mut steps = Vec::new();
     let mut left = Vec::new();
     // The target's first: `not_current` goes by that.
@@ -454,26 +606,30 @@ fn tear_down(ctx: &RequestContext) -> Next {
                 });
                 left.push(cluster);
             }
-            Some(_) => left.push(cluster),
+            Some(resource) => {
+                // What a returning agent finds in its kernel without a DRBDResource, it takes down.
+                let expendable = side.options().staged || cluster == ctx.target;
+                let held = crate::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN);
+                if held && expendable && health::is_agent_down(side) {
+                    steps.push(Step::Release {
+                        cluster: cluster.into(),
+                    });
+                }
+                left.push(cluster);
+            }
             None => {}
         }
     }
     // The VM can have its disks as soon as its own side let go of them.
-    if !left.contains(&ctx.source)
-        && let Seen::Present(machine) = &ctx.s.vm
-        && vm::annotation(machine, annotations::RESTART).is_some()
-    {
+    let held = ctx
+        .s
+        .vm
+        .present()
+        .filter(|machine| downtime::is_held(machine));
+    if let Some(machine) = held.filter(|_| !left.contains(&ctx.source)) {
         let mut new = machine.clone();
-        vm::resume(&mut new);
-        vm::annotate(&mut new, annotations::RESTART, None);
-        if let Some(patch) = vm::patch(machine, &new) {
-            let purpose = "start it from its own disks";
-            steps.push(Step::PatchVm {
-                cluster: ctx.source.into(),
-                purpose,
-                patch,
-            });
-        }
+        downtime::release(&mut new, ctx.guest());
+        steps.extend(ctx.patch_vm(ctx.source, machine, &new, "start it from its own disks"));
     }
     if !steps.is_empty() {
         return Ok(steps);
@@ -481,10 +637,42 @@ fn tear_down(ctx: &RequestContext) -> Next {
     if let Some(cluster) = left.first() {
         return in_progress(tearing_down(ctx, cluster));
     }
+    if held.is_some() {
+        let cause = ctx.about_vm(
+            ctx.source,
+            "it gets its run strategy back when its instance exists",
+        );
+        return in_progress(Problem::new(
+            format!("Starting the VM on {}", ctx.source),
+            cause,
+        ));
+    }
+    for volume in &decision.status.volumes {
+        // The VM is back on the claims that these were copies of.
+        let copy = ctx
+            .s
+            .vm
+            .present()
+            .is_some_and(|vm| backing::original(ctx, vm, volume).is_some());
+        let claim = ctx
+            .s
+            .claim(&volume.pvc)
+            .filter(|c| backing::made(ctx, c) && c.metadata.deletion_timestamp.is_none());
+        if claim.is_some() && (copy || volumes::is_state(volume) && ctx.s.vm.present().is_some()) {
+            let (cluster, name) = (ctx.source.into(), volume.pvc.clone());
+            steps.push(Step::DeletePvc { cluster, name });
+        }
+    }
     if !ctx.keeps_standby() {
         for (name, claim) in &ctx.t.pvcs {
-            let ours = claim.present().filter(|claim| resource::made(ctx, claim));
-            if ours.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()) {
+            let ours = claim.present().filter(|claim| backing::made(ctx, claim));
+            // The owner's VM on this side has a use for its copy of a claim that is gone.
+            let named = ctx.t.vm.present().is_some_and(|vm| {
+                volumes::plan(vm)
+                    .iter()
+                    .any(|p| p.claim.as_ref() == Some(name) && p.fate == volumes::Fate::Copied)
+            });
+            if !named && ours.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()) {
                 steps.push(Step::DeletePvc {
                     cluster: ctx.target.into(),
                     name: name.clone(),

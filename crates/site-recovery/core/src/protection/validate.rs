@@ -1,38 +1,28 @@
 //! Whether a request can be carried out, from what stands on both clusters. What is wrong ends in the condition
 //! `Validated`. A request that failed is looked at again when the world changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use farshore_common::conditions::Truth;
 use farshore_common::words::{self};
-use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, quantity};
+use farshore_common::{Note, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use serde_json::Value;
 
 use super::context::{RequestContext, not_protected};
 use super::nodes::{self, Eligible, Ineligible};
-use super::{Decision, MOST_DISKS, MOVING, SETTLED, disks, ports, resource, roles};
+use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
+use super::{
+    Decision, MOST_DISKS, MOVING, SETTLED, backing, claim_checks, disks, ports, resource, roles,
+    state, volumes,
+};
 use crate::vm;
-use crate::vm::{Source, Volume};
-
-/// Where CDI notes on a claim how far the pod is that fills it: DRBD would not see what that writes.
-const IMPORT_PHASE: &str = "cdi.kubevirt.io/storage.pod.phase";
 
 /// Reason of a standby that is called old and was seen running.
 const STANDBY_RUNS: &str = "StandbyRuns";
-
-enum Verdict {
-    /// Not now.
-    Wait(&'static str, Box<Problem>),
-    /// Not like this.
-    Refuse(&'static str, Box<Problem>),
-    /// Refused in the exact words of admission.
-    Invalid(&'static str, String),
-}
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     remember(ctx, decision);
@@ -115,22 +105,6 @@ fn fail(ctx: &RequestContext, decision: &mut Decision, reason: &str, message: St
     decision.requeue = Some(SETTLED);
 }
 
-fn refuse<T>(reason: &'static str, problem: Problem) -> Result<T, Verdict> {
-    Err(Verdict::Refuse(reason, Box::new(problem)))
-}
-
-fn cannot(cause: impl Into<Cause>) -> Problem {
-    Problem::new("The VM cannot be protected", cause)
-}
-
-fn wait<T>(reason: &'static str, problem: Problem) -> Result<T, Verdict> {
-    Err(Verdict::Wait(reason, Box::new(problem)))
-}
-
-fn not_yet(cause: impl Into<Cause>) -> Problem {
-    Problem::new("Protection is waiting", cause)
-}
-
 /// Whether a further disk can join those that replicate already; else why not, as a clause.
 pub(crate) fn added_disk(
     ctx: &RequestContext,
@@ -141,11 +115,9 @@ pub(crate) fn added_disk(
     if held >= MOST_DISKS {
         return Err(format!("a VM can have {MOST_DISKS} replicated disks"));
     }
-    let disk = vec![(name.to_owned(), pvc.to_owned())];
-    let found = usable(ctx, &disk).and_then(|()| {
-        let sizes = sizes(ctx, &disk)?;
+    let found = claim_checks::added(ctx, name).and_then(|mut new| {
         let foreign = ctx.t.pvcs.get(pvc).and_then(Seen::present);
-        if foreign.is_some_and(|claim| !resource::made(ctx, claim)) {
+        if foreign.is_some_and(|claim| !backing::made(ctx, claim)) {
             let cause = format!(
                 "PersistentVolumeClaim {}/{pvc} already exists on {}",
                 ctx.vm.namespace, ctx.target
@@ -156,11 +128,11 @@ pub(crate) fn added_disk(
                     .advise("A failover may have left this very disk there, with its data. Check before you delete it, or use another PVC name"),
             );
         }
-        let port = free_ports(ctx, 1)?;
-        Ok((sizes, port))
+        new.port = free_ports(ctx, 1)?[0];
+        Ok(new)
     });
     match found {
-        Ok((sizes, ports)) => Ok(volume(disk[0].clone(), sizes[0], ports[0])),
+        Ok(new) => Ok(new),
         Err(Verdict::Invalid(_, why)) => Err(why),
         Err(Verdict::Refuse(_, problem) | Verdict::Wait(_, problem)) => {
             Err(match &problem.advice {
@@ -168,19 +140,6 @@ pub(crate) fn added_disk(
                 None => problem.cause.into(),
             })
         }
-    }
-}
-
-fn volume((name, pvc): (String, String), size_bytes: i64, port: i32) -> ProtectedVolume {
-    ProtectedVolume {
-        name,
-        pvc,
-        size_bytes,
-        port,
-        sync_percent: None,
-        out_of_sync_bytes: None,
-        connection_state: None,
-        disk_state: None,
     }
 }
 
@@ -196,16 +155,44 @@ fn check(
         );
     }
     let vm = machine(ctx)?;
-    let replicated = disks(ctx, vm)?;
+    let mut replicated = claim_checks::all(ctx, vm)?;
     at_rest(ctx, vm)?;
-    let sizes = sizes(ctx, &replicated)?;
     standby_side(ctx, &replicated, ran_on)?;
-    let claims: Vec<&str> = replicated.iter().map(|(_, pvc)| pvc.as_str()).collect();
+    let planned = volumes::plan(vm);
+    let claims: Vec<&str> = planned.iter().filter_map(|p| p.claim.as_deref()).collect();
     let eligible = nodes::check(ctx, vm, &claims).or_else(no_node)?;
+    admitted(ctx)?;
     let ports = choose_ports(ctx, replicated.len())?;
-    let volumes = replicated.into_iter().zip(sizes).zip(ports);
-    let volumes = volumes.map(|((disk, size), port)| volume(disk, size, port));
-    Ok((volumes.collect(), eligible))
+    for (volume, port) in replicated.iter_mut().zip(ports) {
+        volume.port = port;
+    }
+    Ok((replicated, eligible))
+}
+
+/// Whether the target would run the VM. What is created before the VM stops shows its refusals by itself; the VM's pod is not.
+fn admitted(ctx: &RequestContext) -> Result<(), Verdict> {
+    let (namespace, target) = (&ctx.vm.namespace, ctx.target);
+    if ctx.t.namespace.present().is_some_and(|n| n.terminating) {
+        let problem = not_yet(format!(
+            "namespace {namespace} on {target} is being deleted"
+        ))
+        .advise("The VM was not changed")
+        .run(format!(
+            "kubectl --context {target} describe namespace {namespace}"
+        ));
+        return wait(condition::TARGET_REFUSES, problem);
+    }
+    match &ctx.t.pod_refusal {
+        None => Ok(()),
+        Some(cause) => refuse(
+            condition::TARGET_REFUSES,
+            cannot(format!("cluster {target} would refuse its pod: {cause}"))
+                .advise("The VM was not changed. This is checked again within 60 s")
+                .run(format!(
+                    "kubectl --context {target} -n {namespace} describe resourcequota,limitrange"
+                )),
+        ),
+    }
 }
 
 fn no_node<T>(why: Ineligible) -> Result<T, Verdict> {
@@ -298,77 +285,6 @@ fn protected_by_another(ctx: &RequestContext, vm: &Value) -> Option<String> {
         .map(Into::into)
 }
 
-/// The disks to replicate: volume name and PVC.
-fn disks(ctx: &RequestContext, vm: &Value) -> Result<Vec<(String, String)>, Verdict> {
-    let mut replicated = Vec::new();
-    for Volume { name, source } in disks::unprotected_volumes(vm) {
-        match source {
-            Source::Claim(pvc) => replicated.push((name, pvc)),
-            Source::Hotplugged => {
-                return refuse(
-                    condition::UNSUPPORTED_VOLUME_TYPE,
-                    cannot(format!("volume {name} is hotplugged"))
-                        .advise("Unplug it, or make it a permanent disk"),
-                );
-            }
-            // Stays as it is on each side.
-            Source::Other(_) => {}
-        }
-    }
-    let mut used = BTreeMap::new();
-    for (name, pvc) in &replicated {
-        if let Some(first) = used.insert(pvc.as_str(), name.as_str()) {
-            return refuse(
-                condition::UNSUPPORTED_VOLUME_TYPE,
-                cannot(format!(
-                    "volumes {first} and {name} use the same PersistentVolumeClaim {pvc}"
-                ))
-                .advise("Give each its own"),
-            );
-        }
-    }
-    usable(ctx, &replicated)?;
-    match replicated.len() {
-        0 => refuse(
-            condition::NO_REPLICATED_DISKS,
-            cannot("it has no disk to replicate")
-                .advise("Add a persistentVolumeClaim or dataVolume volume"),
-        ),
-        n if n > MOST_DISKS => refuse(
-            condition::TOO_MANY_DISKS,
-            cannot(ctx.about_vm(
-                ctx.source,
-                format!(
-                    "VirtualMachine {} has {n} disks; at most {MOST_DISKS} are supported",
-                    ctx.vm
-                ),
-            ))
-            .advise(format!(
-                "Nothing was changed. Detach {}, or put their data on fewer disks",
-                n - MOST_DISKS
-            )),
-        ),
-        _ => Ok(replicated),
-    }
-}
-
-/// Whether a replicated disk can be named after each claim.
-fn usable(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<(), Verdict> {
-    match replicated.iter().find(|(_, p)| !names::has_frontend(p)) {
-        None => Ok(()),
-        Some((name, pvc)) => refuse(
-            condition::NAME_TOO_LONG,
-            cannot(format!(
-                "the name of PersistentVolumeClaim {}/{pvc} (volume {name}) has {} characters, too many to append {} for the replicated disk",
-                ctx.vm.namespace,
-                pvc.len(),
-                names::frontend_pvc("")
-            ))
-            .advise("Move the disk to a PVC with a shorter name"),
-        ),
-    }
-}
-
 /// A VM in the middle of something is not touched.
 fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
     let busy = |cause: String| wait("VMNotReady", not_yet(ctx.about_vm(ctx.source, cause)));
@@ -412,99 +328,21 @@ fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
     Ok(())
 }
 
-/// Sizes of the PVCs on the source; their volume mode and class are checked too.
-fn sizes(ctx: &RequestContext, replicated: &[(String, String)]) -> Result<Vec<i64>, Verdict> {
-    let mut sizes = Vec::new();
-    for (name, pvc) in replicated {
-        let object = ObjectRef::new("PersistentVolumeClaim", &ctx.vm.namespace, pvc).on(ctx.source);
-        let about = |state: &str| Cause::of(object.clone(), format!("of volume {name} {state}"));
-        let Some(Seen::Present(claim)) = ctx.s.pvcs.get(pvc) else {
-            return wait("VolumeNotReady", not_yet(about("does not exist")));
-        };
-        let notes = claim.metadata.annotations.as_ref();
-        let import = notes.and_then(|a| a.get(IMPORT_PHASE));
-        if import.is_some_and(|phase| phase != "Succeeded") {
-            return wait("VolumeNotReady", not_yet(about("is still being imported")));
-        }
-        let spec = claim.spec.clone().unwrap_or_default();
-        if spec.volume_mode.as_deref() != Some("Block") {
-            return refuse(
-                condition::UNSUPPORTED_VOLUME_TYPE,
-                cannot(about(&format!(
-                    "has volumeMode {}",
-                    spec.volume_mode.as_deref().unwrap_or("Filesystem")
-                )))
-                .advise("Only Block is replicated. Move the disk to a Block PVC"),
-            );
-        }
-        let class = spec.storage_class_name.clone().unwrap_or_default();
-        let Some(target_class) = Some(&class)
-            .filter(|c| !c.is_empty())
-            .and_then(|c| resource::mapped_class(ctx, c))
-        else {
-            let policy = ctx
-                .policy
-                .and_then(|p| p.metadata.name.as_deref())
-                .unwrap_or_default();
-            return refuse(
-                condition::STORAGE_CLASS_NOT_MAPPED,
-                cannot(format!(
-                    "StorageClass \"{class}\" of {object} is not mapped"
-                ))
-                .advise("Add it to spec.storageClassMappings")
-                .run(format!(
-                    "kubectl -n {} edit drbdreplicationpolicy {policy}",
-                    ctx.namespace()
-                )),
-            );
-        };
-        let known = ctx
-            .t
-            .storage_classes
-            .present()
-            .map_or(&[][..], Vec::as_slice);
-        if !known.contains(&target_class) {
-            return refuse(
-                condition::STORAGE_CLASS_NOT_MAPPED,
-                cannot(format!(
-                    "StorageClass \"{class}\" of {object} maps to \"{target_class}\", which does not exist on cluster {}",
-                    ctx.target
-                ))
-                .advise("Create it, or map the class to another")
-                .run(format!("kubectl --context {} get storageclass", ctx.target)),
-            );
-        }
-        let capacity = claim
-            .status
-            .as_ref()
-            .and_then(|s| s.capacity.as_ref()?.get("storage").cloned());
-        let asked = spec
-            .resources
-            .and_then(|r| r.requests?.get("storage").cloned());
-        match capacity
-            .or(asked)
-            .and_then(|q| quantity::bytes(&q.0))
-            .filter(|b| *b > 0)
-        {
-            Some(bytes) => sizes.push(bytes),
-            None => {
-                return wait(
-                    "VolumeNotReady",
-                    not_yet(about("has no size until it is bound")),
-                );
-            }
-        }
-    }
-    Ok(sizes)
-}
-
 /// Says that the VM can be protected, from where its data is now.
 pub(crate) fn report_valid(ctx: &RequestContext, decision: &mut Decision) {
     let text = format!(
         "VM {} on {} can be protected: {}.",
         ctx.vm,
         ctx.source,
-        words::count(decision.status.volumes.len(), "replicated disk")
+        words::count(
+            decision
+                .status
+                .volumes
+                .iter()
+                .filter(|v| !volumes::is_state(v))
+                .count(),
+            "replicated disk"
+        )
     );
     ctx.set(decision, condition::VALIDATED, Truth::True, "Valid", text);
 }
@@ -513,15 +351,22 @@ pub(crate) fn report_valid(ctx: &RequestContext, decision: &mut Decision) {
 /// copy of this VM.
 fn standby_side(
     ctx: &RequestContext,
-    replicated: &[(String, String)],
+    replicated: &[ProtectedVolume],
     ran_on: Option<&str>,
 ) -> Result<(), Verdict> {
-    let foreign = replicated.iter().filter(|(_, pvc)| {
-        let claim = ctx.t.pvcs.get(pvc).and_then(Seen::present);
-        claim.is_some_and(|claim| !resource::made(ctx, claim))
+    let mut names: BTreeSet<String> = replicated.iter().map(|v| v.pvc.clone()).collect();
+    if let Some(frontend) = state::frontend(replicated) {
+        names.insert(backing::plain_state_claim(ctx));
+        let labelled = backing::state_claims(ctx.t, &ctx.vm.name);
+        names.extend(labelled.filter(|name| **name != frontend).cloned());
+    }
+    let foreign = names.iter().filter(|pvc| {
+        ctx.t
+            .claim(pvc)
+            .is_some_and(|claim| !backing::made(ctx, claim))
     });
     let foreign: Vec<String> = foreign
-        .map(|(_, pvc)| format!("{}/{pvc}", ctx.vm.namespace))
+        .map(|pvc| format!("{}/{pvc}", ctx.vm.namespace))
         .collect();
     let (target, namespace, name) = (ctx.target, &ctx.vm.namespace, &ctx.vm.name);
     let other = ctx.t.vm.present();

@@ -1,13 +1,14 @@
 //! Carries out the steps of a protection, in order; each may be repeated.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use farshore_common::Seen;
-use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM, POD, SECRET};
+use farshore_common::kind::{
+    Kind, NAMESPACE, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, SECRET,
+};
 use farshore_common::object::{name, text};
 use farshore_runtime::frame::Objects;
 use farshore_runtime::reconcile::{During, ReconcileError};
 use farshore_runtime::secret;
-use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
+use farshore_site_recovery_api::meta::{finalizers, labels};
 use farshore_site_recovery_api::{DRBDResource, DRBDVolume, names};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::Need;
@@ -16,6 +17,7 @@ use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 
+use super::references::REVISION;
 use crate::hub::{Clusters, Hub, named};
 use crate::needs;
 
@@ -89,9 +91,33 @@ impl Actor<'_> {
                     .await
             }
             Step::Abandon { cluster } => self.abandon(cluster).await,
-            Step::CreateNamespace { cluster } => {
-                let metadata =
-                    json!({"name": vm.namespace, "labels": {labels::ZONE: self.hub.zone}});
+            Step::Release { cluster } => self.release(cluster).await,
+            Step::LabelNamespace { cluster, labels } => {
+                let namespaces = named(self.clusters, cluster)?.json(NAMESPACE, "");
+                namespaces
+                    .merge(&vm.namespace, &json!({"metadata": {"labels": labels}}))
+                    .await
+            }
+            Step::LabelPvc {
+                cluster,
+                name,
+                labels,
+            } => {
+                let uid = self
+                    .side(cluster)
+                    .and_then(|s| s.pvcs.get(name)?.present()?.uid());
+                let patch = json!({"metadata": {"uid": uid, "labels": labels}});
+                self.json(cluster, PERSISTENT_VOLUME_CLAIM)?
+                    .merge(name, &patch)
+                    .await
+            }
+            Step::CopyRevision {
+                cluster,
+                original,
+                name,
+            } => self.copy_revision(cluster, original, name).await,
+            Step::CreateNamespace { cluster, labels } => {
+                let metadata = json!({"name": vm.namespace, "labels": labels});
                 let namespace =
                     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
                 named(self.clusters, cluster)?
@@ -158,7 +184,7 @@ impl Actor<'_> {
                 cluster,
                 need,
                 origin,
-            } => self.copy(cluster, need, origin).await,
+            } => self.copy(cluster, need, origin.as_deref()).await,
             Step::CancelStart { cluster, patch } => self
                 .json(cluster, VM)?
                 .merge_status(&vm.name, patch)
@@ -188,27 +214,66 @@ impl Actor<'_> {
         }
     }
 
-    /// Copies what the VM refers to, unless another owner has created it there meanwhile.
-    async fn copy(&self, to: &str, need: &Need, origin: &str) -> Result<(), ReconcileError> {
-        let from = self
-            .clusters
-            .keys()
-            .find(|cluster| *cluster != to)
-            .map_or("", String::as_str);
-        let (from, to) = (named(self.clusters, from)?, named(self.clusters, to)?);
-        match needs::look_at(to, need).await {
-            Seen::Present(found) if found.copied_from.is_none() => return Ok(()),
-            Seen::Unknown(cause) => {
-                return Err(cause).during(format!(
-                    "reading {} on cluster {}",
-                    need.title(),
-                    to.name
-                ));
-            }
-            Seen::Present(_) | Seen::Absent => {}
+    /// The cluster that is not this one.
+    fn other(&self, cluster: &str) -> &str {
+        let mut all = self.clusters.keys();
+        all.find(|other| *other != cluster)
+            .map_or("", String::as_str)
+    }
+
+    async fn copy(
+        &self,
+        to: &str,
+        need: &Need,
+        origin: Option<&str>,
+    ) -> Result<(), ReconcileError> {
+        let seen = self
+            .side(to)
+            .and_then(|side| side.needs.get(&need.title())?.present());
+        let (from, to) = (
+            named(self.clusters, self.other(to))?,
+            named(self.clusters, to)?,
+        );
+        needs::follow(from, need, to, seen, origin, &self.hub.zone).await
+    }
+
+    async fn copy_revision(
+        &self,
+        to: &str,
+        original: &str,
+        name: &str,
+    ) -> Result<(), ReconcileError> {
+        let Some(standby) = self.side(to).and_then(|side| side.vm.present()) else {
+            return Ok(());
+        };
+        let mut copy = self
+            .json(self.other(to), REVISION)?
+            .require(original)
+            .await?;
+        let owner = json!({
+            "apiVersion": VM.api_version, "kind": VM.kind,
+            "name": standby["metadata"]["name"], "uid": standby["metadata"]["uid"],
+        });
+        copy["metadata"] =
+            json!({"name": name, "labels": copy["metadata"]["labels"], "ownerReferences": [owner]});
+        self.json(to, REVISION)?.create(&copy).await.map(drop)
+    }
+
+    /// Does for a deleted DRBDResource what its agent would do in the API.
+    async fn release(&self, cluster: &str) -> Result<(), ReconcileError> {
+        let Some(seen) = self.side(cluster).and_then(|s| s.resource.present()) else {
+            return Ok(());
+        };
+        let volumes = named(self.clusters, cluster)?.json(PERSISTENT_VOLUME, "");
+        for volume in seen.spec.all_volumes() {
+            volumes
+                .delete(&names::frontend_pv(&self.resource, volume.index))
+                .await?;
         }
-        let metadata = json!({"namespace": need.namespace, "labels": {labels::ZONE: self.hub.zone}, "annotations": {annotations::COPIED_FROM: origin}});
-        needs::copy(from, need, to, metadata).await
+        let mut metadata = seen.metadata.clone();
+        self.resources(cluster)?
+            .set_finalizer(&mut metadata, finalizers::DRBD_TEARDOWN, false)
+            .await
     }
 
     /// Removes what a lost node holds of the pair, and what only that node could release.

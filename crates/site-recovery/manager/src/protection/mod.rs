@@ -1,21 +1,29 @@
 //! The protection-controller: carries out ProtectionRequests.
 
 mod act;
+mod claim_index;
+mod claims;
+mod dry_runs;
 mod observe;
+mod references;
 mod site;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_common::conditions;
 use farshore_runtime::frame::{Controller, Frame, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::conditions::request::VALIDATED;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
 use farshore_site_recovery_core::protection::{self, Observed, Step, roles};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::Value;
 
 use crate::hub::Hub;
+use claim_index::ClaimIndex;
 
 /// Shortest time between two reconciles of a request, unless its roles change. A VM that stops or starts changes some
 /// twenty times within seconds, and nothing waits for the request's status meanwhile.
@@ -26,6 +34,7 @@ struct Protection {
     hub: Hub,
     /// Held from the read of the ports that others have until one's own are written: no two requests get the same.
     ports: Arc<tokio::sync::Mutex<()>>,
+    claims: ClaimIndex,
 }
 
 impl AsMut<Frame> for Protection {
@@ -38,6 +47,7 @@ pub fn controller(hub: &Hub) -> Controller {
     let context = Protection {
         hub: hub.clone(),
         ports: Arc::default(),
+        claims: ClaimIndex::default(),
     };
     let pace = |request: &ProtectionRequest| Pace {
         interval: if protection::is_moving(request) {
@@ -56,7 +66,7 @@ pub fn controller(hub: &Hub) -> Controller {
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {
     let hub = &cx.hub;
-    let (mut seen, clusters) = observe::observe(hub, request).await?;
+    let (mut seen, clusters) = observe::observe(hub, &cx.claims, request).await?;
     let mut decision = protection::decide(&seen, hub.now());
     let is_new = |port| !seen.request.all_volumes().any(|v| v.port == port);
     let mut ports = None;
@@ -84,6 +94,18 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
     let acted = act::act(hub, &clusters, &seen, metadata, &decision.steps).await;
     hub.record_steps(&acted);
     acted.map(|()| decision.requeue.into())
+}
+
+/// The condition `Validated` that a request would get. Nothing is written.
+pub(crate) async fn precheck(
+    hub: &Hub,
+    request: &ProtectionRequest,
+) -> Result<Option<Condition>, ReconcileError> {
+    let mut request = request.clone();
+    request.status.get_or_insert_default().phase = Some(ProtectionPhase::Validating);
+    let (seen, _) = Box::pin(observe::observe(hub, &ClaimIndex::default(), request)).await?;
+    let status = protection::decide(&seen, hub.now()).status;
+    Ok(conditions::get(&status.conditions, VALIDATED).cloned())
 }
 
 /// Whether stale reads can only have delayed this decision. That holds for a report on an established pair, and for a

@@ -1,27 +1,30 @@
 //! Reads what a protection needs. The VM is read before its instance: "halted, and no instance"
 //! cannot be the moment before an instance appears then.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use farshore_common::kind::{NAMESPACE, SECRET, STORAGE_CLASS};
+use farshore_common::kind::{Kind, NAMESPACE, SECRET, STORAGE_CLASS, kind};
 use farshore_common::{CauseKind, Seen, conditions, object};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::policy_settings::PolicySettings;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
-    DRBDResource, DRBDVolume, ProtectionGroup, ProtectionRequest, VmRef, names,
+    DRBDResource, DRBDVolume, GROUP, ProtectionGroup, ProtectionRequest, VmRef, names,
 };
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{INSTANCE, MIGRATION, VM};
-use farshore_site_recovery_core::needs::{self, Need};
-use farshore_site_recovery_core::protection::{Observed, Side, disks, roles};
-use farshore_site_recovery_core::vm::{Source, Volume};
+use farshore_site_recovery_core::protection::{
+    self, Namespace, Observed, Side, policy, roles, volumes,
+};
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
+use serde_json::Value;
 
+use super::claim_index::ClaimIndex;
+use super::{claims, dry_runs, references};
 use crate::hub::{Clusters, Hub};
 use crate::reads;
 
@@ -34,6 +37,7 @@ struct Needs {
     deleting: bool,
     /// The pair is settled: whether the source's disks were grown is looked at.
     settled: bool,
+    changing_roles: bool,
     /// A disk was added to the settled pair.
     added: bool,
     /// Whether the nodes report: an unplanned failover answers for the roles, or a side does not replicate.
@@ -42,7 +46,9 @@ struct Needs {
 
 impl Needs {
     fn of(request: &ProtectionRequest) -> Self {
-        use ProtectionPhase::{CreatingDRBD, Degraded, Failed, Protected, Validating};
+        use ProtectionPhase::{
+            CreatingDRBD, Degraded, Failed, FailingOver, Protected, Syncing, Validating,
+        };
         let phase = request.status.as_ref().and_then(|s| s.phase);
         let deleting = request.metadata.deletion_timestamp.is_some();
         let settled = matches!(phase, Some(Protected | Degraded));
@@ -50,10 +56,12 @@ impl Needs {
         let told = request.status.as_ref().map(|s| &s.conditions);
         let added =
             told.is_some_and(|all| conditions::is_true(all, condition::UNREPLICATED_VOLUME));
+        let rolled_back = protection::is_rolled_back(request);
         Self {
             added: settled && (added || joins) && !deleting,
-            validating: !deleting && matches!(phase, Some(Validating | Failed)),
-            building: deleting || phase == Some(CreatingDRBD),
+            validating: !deleting && !rolled_back && matches!(phase, Some(Validating | Failed)),
+            building: deleting || rolled_back || matches!(phase, Some(CreatingDRBD | Syncing)),
+            changing_roles: phase == Some(FailingOver),
             deleting,
             settled,
             nodes: phase == Some(Degraded)
@@ -76,7 +84,10 @@ pub async fn others(
             return None;
         }
         ports.extend(other.all_volumes().map(|v| v.port));
-        if Needs::of(&other).building && other.metadata.deletion_timestamp.is_none() {
+        let phase = other.status.as_ref().and_then(|s| s.phase);
+        if phase == Some(ProtectionPhase::CreatingDRBD)
+            && other.metadata.deletion_timestamp.is_none()
+        {
             starting.push(other.vm());
         }
         (other.vm() == vm).then_some(other)
@@ -88,6 +99,7 @@ pub async fn others(
 /// Reads everything about a request.
 pub async fn observe(
     hub: &Hub,
+    index: &ClaimIndex,
     request: ProtectionRequest,
 ) -> Result<(Observed, Clusters), ReconcileError> {
     let zone = hub.read_zone().await?;
@@ -105,7 +117,22 @@ pub async fn observe(
         None
     };
 
+    let settings = hub.objects::<PolicySettings>().wake_on(&["/spec"]);
+    let governing = zone
+        .as_ref()
+        .and_then(|zone| policy::governing(&policies, zone, &request));
+    let strict = match governing {
+        Some(policy) => settings
+            .get(&policy.name_any())
+            .await?
+            .is_some_and(|p| p.spec.strict),
+        None => false,
+    };
+    let swept = needs.deleting && is_swept(hub).await?;
+
     let mut seen = Observed {
+        strict,
+        swept,
         zone_namespace_uid: hub.namespace_uid().await?.to_owned(),
         request,
         zone,
@@ -136,21 +163,48 @@ pub async fn observe(
     let mut reachable = clusters.clone();
     reachable.retain(|name, _| seen.sides[name].vm.unknown().is_none());
     let gone = seen.sides.values().any(|s| s.resource.is_absent());
-    if needs.validating || needs.building || needs.deleting || gone {
-        claims(&mut seen, &reachable, needs.added, |_| true).await;
-        if needs.deleting {
-            made(&mut seen, &reachable).await;
-        }
-        if needs.validating {
-            sites(hub, &mut seen, &reachable).await;
-        }
-    } else if needs.settled {
-        let source = seen.request.spec.source_cluster.clone();
-        let on = |cluster: &str| needs.added || cluster == source;
-        claims(&mut seen, &reachable, needs.added, on).await;
-        references(&mut seen, &reachable).await;
+    let source = seen.request.spec.source_cluster.clone();
+    if needs.validating || needs.building || gone {
+        claims::all(&mut seen, &reachable, needs.validating).await;
+    } else if needs.added {
+        claims::all(&mut seen, &reachable, false).await;
+    } else if needs.settled || needs.changing_roles {
+        claims::in_use(&mut seen, &reachable, needs.settled).await;
+    }
+    if needs.deleting {
+        claims::made(&mut seen, &reachable).await;
+        dry_runs::restore(hub, &mut seen, &reachable).await;
+    } else if needs.validating {
+        sites(hub, &mut seen, &reachable).await;
+        dry_runs::pod(&mut seen, &reachable).await;
+    } else if needs.settled || needs.building {
+        references::observe(&mut seen, &reachable).await;
+    }
+    if let Some(cluster) = reachable
+        .get(&source)
+        .filter(|_| needs.validating || needs.added)
+    {
+        index.add_users(hub, cluster, &mut seen).await;
     }
     Ok((seen, clusters))
+}
+
+/// Whether the zone's namespace or the CRD of requests is being deleted, which deletes every request.
+async fn is_swept(hub: &Hub) -> Result<bool, ReconcileError> {
+    const CRD: Kind = kind(
+        "apiextensions.k8s.io/v1",
+        "CustomResourceDefinition",
+        "customresourcedefinitions",
+    );
+    let crd = format!("protectionrequests.{GROUP}");
+    for (kind, name) in [(NAMESPACE, &hub.namespace), (CRD, &crd)] {
+        match hub.local::<Value>(kind, "").look_metadata(name).await {
+            Seen::Present(metadata) if metadata.deletion_timestamp.is_none() => {}
+            Seen::Unknown(cause) => return Err(ReconcileError(cause)),
+            Seen::Present(_) | Seen::Absent => return Ok(true),
+        }
+    }
+    Ok(false)
 }
 
 /// The DRBDVolumes of the request, by their names: for a list by label, an API server goes through those of all VMs.
@@ -220,26 +274,20 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     let name = names::drbd_resource(&seen.zone_namespace_uid, &vm);
     let resource: Seen<DRBDResource> = cluster.objects(&vm.namespace).look(&name).await;
     // What is not looked at counts as there and in order: nothing is done about it.
-    let building = needs.building || resource.is_absent();
     let mut side = Side {
-        pvcs: BTreeMap::new(),
-        migrations: Seen::Present(Vec::new()),
-        storage_classes: Seen::Present(Vec::new()),
-        ports: Seen::Present(Vec::new()),
-        namespace: Seen::Present(()),
+        namespace: Seen::Present(Namespace::default()),
         secret: Seen::Present(()),
-        site: None,
-        node_lost: false,
-        mirrored: Seen::Present(false),
-        needs: BTreeMap::new(),
         vm: machine,
         vmi,
         resource,
+        ..Side::empty()
     };
     if needs.validating {
         side.migrations = migrations(cluster, &vm).await;
     }
-    if needs.validating || needs.added {
+    let creates_state =
+        side.resource.is_absent() && seen.request.all_volumes().any(volumes::is_state);
+    if needs.validating || needs.added || creates_state {
         let classes = cluster.json(STORAGE_CLASS, "");
         side.storage_classes = classes
             .look_some("", |class| Some(object::name(&class).into()))
@@ -258,13 +306,17 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     if needs.deleting || strays {
         side.mirrored = mirrored(cluster, &hub.zone, &vm).await;
     }
-    if building && !needs.validating {
-        side.namespace = cluster
-            .json(NAMESPACE, "")
-            .look(&vm.namespace)
-            .await
-            .map(|_| ());
-    }
+    let namespaces = cluster
+        .json(NAMESPACE, "")
+        .wake_on(&["/metadata/labels", "/metadata/deletionTimestamp"]);
+    side.namespace = namespaces
+        .look(&vm.namespace)
+        .await
+        .map(|namespace| Namespace {
+            labels: serde_json::from_value(namespace["metadata"]["labels"].clone())
+                .unwrap_or_default(),
+            terminating: object::is_deleted(namespace),
+        });
     if !needs.validating {
         let secrets = cluster.json(SECRET, &vm.namespace);
         side.secret = secrets
@@ -275,34 +327,6 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     side
 }
 
-/// Looks at the PVCs of the disks on these sides: those that were chosen, and before that, or where a disk was `added`,
-/// those that the VM names.
-async fn claims(seen: &mut Observed, clusters: &Clusters, added: bool, on: impl Fn(&str) -> bool) {
-    let chosen = seen.request.all_volumes().map(|v| v.pvc.clone());
-    let mut names: BTreeSet<String> = chosen.collect();
-    if names.is_empty() || added {
-        let machines = seen.sides.values().filter_map(|s| s.vm.present());
-        let claim = |v: Volume| match v.source {
-            Source::Claim(claim) => Some(claim),
-            Source::Hotplugged | Source::Other(_) => None,
-        };
-        names.extend(
-            machines
-                .flat_map(disks::unprotected_volumes)
-                .filter_map(claim),
-        );
-    }
-    let namespace = seen.request.spec.vm_namespace.clone();
-    for (cluster, side) in &mut seen.sides {
-        let Some(client) = clusters.get(cluster).filter(|_| on(cluster)) else {
-            continue;
-        };
-        let claims = client.objects(&namespace);
-        let found = join_all(names.iter().map(|name| claims.look(name))).await;
-        side.pvcs.extend(names.iter().cloned().zip(found));
-    }
-}
-
 /// Looks at the nodes and the storage of both clusters.
 async fn sites(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
     let vm = seen.request.vm();
@@ -311,51 +335,6 @@ async fn sites(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
             let site = super::site::observe(hub, client, &vm, side).await;
             side.site = Some(site.map_or_else(Seen::Unknown, Seen::Present));
         }
-    }
-}
-
-/// Adds the PVCs with data that were made for the request and that it does not name any more.
-async fn made(seen: &mut Observed, clusters: &Clusters) {
-    let (meta, namespace) = (&seen.request.metadata, &seen.request.spec.vm_namespace);
-    let uid = meta.uid.as_deref().unwrap_or_default();
-    let ours = format!("{}={uid}", labels::PROTECTION_REQUEST_UID);
-    for (cluster, side) in &mut seen.sides {
-        let Some(client) = clusters.get(cluster) else {
-            continue;
-        };
-        let found = client.objects(namespace).look_all(&ours).await;
-        if let Some(why) = found.unknown() {
-            // The request must not go before what was made for it.
-            *side = Side::unreachable(why);
-            continue;
-        }
-        // What has an owner goes with it.
-        let own = |c: &&PersistentVolumeClaim| c.metadata.owner_references.is_none();
-        for claim in found.present().into_iter().flatten().filter(own) {
-            let found = Seen::Present(claim.clone());
-            side.pvcs.entry(claim.name_any()).or_insert(found);
-        }
-    }
-}
-
-/// Looks for what the VM refers to beside its disks: on the standby side, and on its own where it is copied from.
-async fn references(seen: &mut Observed, clusters: &Clusters) {
-    let (source, copies) = (
-        &seen.request.spec.source_cluster,
-        seen.request.spec.copy_dependencies,
-    );
-    let vm = seen.sides.get(source).and_then(|s| s.vm.present());
-    let all = vm.map(needs::of).unwrap_or_default();
-    for (cluster, side) in &mut seen.sides {
-        let Some(client) = clusters.get(cluster) else {
-            continue;
-        };
-        let wanted = |need: &&Need| cluster != source || (copies && need.is_portable());
-        let looks = all.iter().filter(wanted).map(|need| async {
-            let found = crate::needs::look_at(client, need).await;
-            (need.title(), found)
-        });
-        side.needs = join_all(looks).await.into_iter().collect();
     }
 }
 

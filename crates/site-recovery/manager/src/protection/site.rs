@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 
 use farshore_common::{Cause, Seen};
 use farshore_runtime::frame::ClusterClient;
-use farshore_site_recovery_api::{DRBDResource, VmRef};
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::{DRBDResource, VmRef, names};
+use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::placement::{Node, Placed, Topology};
 use farshore_site_recovery_core::protection::{Side, Site};
+use futures::future::join_all;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
 
@@ -36,10 +40,19 @@ pub async fn observe(
         reads::agents(hub, cluster),
         classes.look_some("", limited)
     );
-    let nodes = Node::all(
+    let mut nodes = Node::all(
         &known(nodes)?.unwrap_or_default(),
         &known(agents)?.unwrap_or_default(),
     );
+    let leases = cluster.live().objects::<Lease>(WORKLOAD_NAMESPACE);
+    let reports = nodes
+        .iter()
+        .map(|node| async { leases.look(&names::agent_lease(&node.name)).await });
+    let reports = join_all(reports).await;
+    for (node, lease) in nodes.iter_mut().zip(reports) {
+        // Without a report, the node is checked when its DRBDResource is staged.
+        node.inform(lease.present().and_then(NodeReport::of).as_ref(), None);
+    }
     let mut claims = BTreeMap::new();
     for claim in side.pvcs.values().filter_map(Seen::present) {
         let name = claim.spec.as_ref().and_then(|s| s.volume_name.as_deref());

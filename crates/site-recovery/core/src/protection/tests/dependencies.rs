@@ -24,6 +24,7 @@ fn refers(volumes: serde_json::Value) -> World {
         let found = Found {
             version: "a/1".into(),
             copied_from: None,
+            digest: None,
         };
         world
             .side(EAST)
@@ -37,7 +38,7 @@ fn refers(volumes: serde_json::Value) -> World {
 fn copies(world: &World) -> Vec<(String, String)> {
     let steps = decide(&world.seen, world.now).steps;
     let copied = |step| match step {
-        Step::CopyNeed { need, origin, .. } => Some((need.title(), origin)),
+        Step::CopyNeed { need, origin, .. } => Some((need.title(), origin.unwrap_or_default())),
         _ => None,
     };
     steps.into_iter().filter_map(copied).collect()
@@ -68,6 +69,7 @@ fn what_the_standby_lacks_is_told_until_it_is_there() {
     let made = Found {
         version: "b/1".into(),
         copied_from: None,
+        digest: None,
     };
     world.side(WEST).needs.insert(key, Seen::Present(made));
     world.settle();
@@ -103,10 +105,53 @@ fn copies_follow_their_original_and_what_somebody_else_made_is_left_alone() {
         Seen::Present(Found {
             version: "a/2".into(),
             copied_from,
+            digest: None,
         })
     };
     world.side(EAST).needs.insert(title.clone(), changed(None));
     assert_eq!(copies(&world), [(title.clone(), "east/a/2".into())]);
     world.side(WEST).needs.insert(title, changed(None));
     assert!(copies(&world).is_empty(), "it is somebody's own");
+}
+
+#[test]
+fn an_original_follows_its_copy_unless_it_has_changed_itself() {
+    let mut world = refers(json!([{"name": "a", "secret": {"secretName": "keys"}}]));
+    world.seen.request.spec.copy_dependencies = true;
+    let title = "Secret shop/keys".to_owned();
+    let found = |version: &str, copied_from: Option<&str>, digest: &str| {
+        Seen::Present(Found {
+            version: version.into(),
+            copied_from: copied_from.map(Into::into),
+            digest: Some(digest.into()),
+        })
+    };
+    let copy = found("c/2", Some("west/o/1"), "new");
+    world.side(EAST).needs.insert(title.clone(), copy);
+    let original = found("o/1", None, "old");
+    world.side(WEST).needs.insert(title.clone(), original);
+    assert_eq!(copies(&world), [(title.clone(), String::new())]);
+
+    let changed = found("o/2", None, "theirs");
+    world.side(WEST).needs.insert(title, changed);
+    assert!(copies(&world).is_empty());
+    world.settle();
+    let (status, reason, message) = world.says("Recoverable").unwrap();
+    assert_eq!((&*status, &*reason), ("False", "DependenciesDiffer"));
+    assert!(message.contains("Secret shop/keys"), "{message}");
+}
+
+#[test]
+fn every_missing_dependency_is_named() {
+    let secret =
+        |n: u8| json!({"name": format!("v{n}"), "secret": {"secretName": format!("s{n}")}});
+    let mut world = refers((0..5).map(secret).collect());
+    world.settle();
+    for type_ in ["DependenciesMissing", "Recoverable"] {
+        let (_, _, message) = world.says(type_).unwrap();
+        assert!(
+            (0..5).all(|n| message.contains(&format!("shop/s{n}"))),
+            "{message}"
+        );
+    }
 }

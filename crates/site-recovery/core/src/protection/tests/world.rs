@@ -19,7 +19,9 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use crate::protection::{Decision, Found, Observed, Side, Step, decide};
+use crate::drbd::options::Options;
+use crate::protection::{Decision, Found, Namespace, Observed, Side, Step, decide};
+use crate::run_state::{self, Guest};
 use crate::vm;
 
 pub const EAST: &str = "east";
@@ -94,9 +96,11 @@ pub fn side() -> Side {
 /// A request for a running VM on east.
 pub fn observed() -> Observed {
     let mut east = side();
-    east.namespace = Seen::Present(());
+    east.namespace = Seen::Present(Namespace::default());
     east.vm = Seen::Present(machine());
-    east.vmi = Seen::Present(json!({"metadata": {"name": "db01", "namespace": "shop"}}));
+    east.vmi = Seen::Present(
+        json!({"metadata": {"name": "db01", "namespace": "shop"}, "status": {"phase": "Running"}}),
+    );
     for name in ["db01-root", "db01-data"] {
         east.pvcs
             .insert(name.into(), Seen::Present(from_json(claim(name, "Block"))));
@@ -113,6 +117,8 @@ pub fn observed() -> Observed {
         locked_by: None,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
+        strict: false,
+        swept: false,
     }
 }
 
@@ -267,7 +273,29 @@ impl World {
                 side.resource = Seen::Absent;
                 side.node_lost = false;
             }
-            Step::CreateNamespace { cluster } => self.side(cluster).namespace = Seen::Present(()),
+            Step::Release { cluster } => self.side(cluster).resource = Seen::Absent,
+            Step::CreateNamespace { cluster, labels }
+            | Step::LabelNamespace { cluster, labels } => {
+                let mut namespace = self
+                    .side(cluster)
+                    .namespace
+                    .present()
+                    .cloned()
+                    .unwrap_or_default();
+                namespace.labels.extend(labels.clone());
+                self.side(cluster).namespace = Seen::Present(namespace);
+            }
+            Step::LabelPvc {
+                cluster,
+                name,
+                labels,
+            } => {
+                let live = self.side(cluster).pvcs.get_mut(name).ok_or("gone")?;
+                let mut claim = json!(live.present().ok_or("gone")?);
+                merge(&mut claim["metadata"]["labels"], labels);
+                *live = Seen::Present(from_json(claim));
+            }
+            Step::CopyRevision { .. } => {}
             Step::ShareSecret => {
                 for cluster in [EAST, WEST] {
                     self.side(cluster).secret = Seen::Present(());
@@ -330,7 +358,8 @@ impl World {
             } => {
                 let copy = Found {
                     version: "copy/1".into(),
-                    copied_from: Some(origin.clone()),
+                    copied_from: origin.clone(),
+                    digest: None,
                 };
                 let needs = &mut self.seen.sides.get_mut(cluster).unwrap().needs;
                 needs.insert(need.title(), Seen::Present(copy));
@@ -372,7 +401,7 @@ impl World {
         match (vm::is_halted(machine), side.vmi.is_absent()) {
             (true, false) => side.vmi = Seen::Absent,
             (false, true) if primary || !frontend => {
-                side.vmi = Seen::Present(json!({"metadata": {}}))
+                side.vmi = Seen::Present(json!({"metadata": {}, "status": {"phase": "Running"}}))
             }
             _ => {}
         }
@@ -386,15 +415,17 @@ impl World {
         let peer = if cluster == EAST { WEST } else { EAST };
         let peer_up = self
             .resource(peer)
-            .is_some_and(|r| r.status.is_some() && r.spec.peer.is_some());
+            .is_some_and(|r| r.status.is_some() && r.spec.peer.is_some() && !Options::of(r).staged);
         let device_open = self.runs(cluster);
+        let machine = self.seen.sides[cluster].vm.present();
+        let swapped = machine.is_none_or(|vm| vm.to_string().contains("-drbd\""));
         let now = self.now;
         let side = self.side(cluster);
         let Seen::Present(live) = &mut side.resource else {
             return;
         };
         if live.metadata.deletion_timestamp.is_some() {
-            if !device_open || live.status.is_none() {
+            if !device_open || !swapped || live.status.is_none() {
                 side.resource = Seen::Absent;
             }
             return;
@@ -417,10 +448,41 @@ impl World {
             }
             return;
         }
+        let staged = Options::of(live).staged;
+        let mut status = live.status.clone().unwrap_or_default();
+        if staged {
+            status.volumes = live.spec.volumes.iter().map(measured).collect();
+            let prepared = live.spec.peer.is_some() && link;
+            let reason = match live.spec.peer {
+                _ if prepared => "Prepared",
+                Some(_) => resource_condition::PEER_UNREACHABLE,
+                None => resource_condition::AWAITING_PEER,
+            };
+            conditions::set(
+                &mut status.conditions,
+                resource_condition::PREPARED,
+                prepared.into(),
+                reason,
+                reason,
+                None,
+                now,
+            );
+            live.status = Some(status);
+            return;
+        }
         if live.spec.peer.is_none() {
             return;
         }
-        let mut status = live.status.clone().unwrap_or_default();
+        conditions::remove(&mut status.conditions, resource_condition::PREPARED);
+        conditions::set(
+            &mut status.conditions,
+            resource_condition::UP,
+            Truth::True,
+            "Up",
+            "",
+            None,
+            now,
+        );
         let newer = status
             .role_epoch
             .is_none_or(|done| live.spec.role_epoch >= done);
@@ -539,6 +601,14 @@ fn timeless(sides: &BTreeMap<String, Side>) -> Value {
     value
 }
 
+/// A volume of a staged resource.
+fn measured(volume: &DRBDVolumeSpec) -> DRBDVolumeStatusEntry {
+    from_json(json!({
+        "index": volume.index, "minor": 0, "role": "Secondary", "connectionState": "StandAlone", "diskState": "Diskless",
+        "peerDiskState": "DUnknown", "replicationState": "Off", "outOfSyncBytes": 0, "syncPercent": 0, "sizeBytes": volume.size_bytes,
+    }))
+}
+
 fn set_frontend(status: &mut DRBDResourceStatus, now: Timestamp) {
     let type_ = resource_condition::FRONTEND_READY;
     conditions::set(
@@ -614,7 +684,7 @@ pub fn stop_both(world: &mut World) {
         let Seen::Present(machine) = &mut world.side(cluster).vm else {
             continue;
         };
-        vm::halt(machine);
+        run_state::hold(machine, Guest::Alive);
         world.kubevirt(cluster);
     }
 }

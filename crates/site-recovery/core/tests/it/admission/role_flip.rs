@@ -168,7 +168,7 @@ fn told(
 ) -> (ProtectionRequest, String) {
     let side = |resource| protection::Side {
         vm: Seen::Present(protected_machine()),
-        namespace: Seen::Present(()),
+        namespace: Seen::Present(protection::Namespace::default()),
         secret: Seen::Present(()),
         resource,
         ..protection::Side::empty()
@@ -185,6 +185,8 @@ fn told(
         locked_by: None,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
+        strict: false,
+        swept: false,
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);
     let decision = protection::decide(&seen, jiff::Timestamp::UNIX_EPOCH);

@@ -1,0 +1,167 @@
+//! A request that comes back from a backup or from Git has a new UID and no status. It takes over the pair that its
+//! predecessor left, from what the sites record. Neither the VM nor a role is touched.
+
+use farshore_common::Note;
+use farshore_common::conditions::Truth;
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use serde_json::json;
+
+use super::context::{RequestContext, not_protected};
+use super::{Decision, Side, Step, backing, disks, volumes};
+use crate::drbd::node::was_up_to_date;
+
+/// Choices that discard data. Each was made for a situation that the backup has outlived.
+const ONE_TIME: [&str; 4] = [
+    annotations::RESOLVE_SPLIT_BRAIN,
+    annotations::REPLACE_NODE,
+    annotations::GIVE_UP_COPY,
+    annotations::ALLOW_SINGLE_SITE,
+];
+
+fn label<'a>(resource: &'a DRBDResource, key: &str) -> Option<&'a str> {
+    Some(resource.metadata.labels.as_ref()?.get(key)?.as_str())
+}
+
+/// Returns whether the request was decided here. If not, it is validated as a new one.
+pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
+    let held = ctx
+        .seen
+        .others
+        .iter()
+        .any(|other| other.all_volumes().next().is_some());
+    if ctx.unknown().is_some() || held || !decision.status.volumes.is_empty() {
+        return false;
+    }
+    let left = |side: &'_ Side| {
+        let resource = side
+            .resource
+            .present()
+            .filter(|r| r.metadata.deletion_timestamp.is_none());
+        resource
+            .filter(|r| label(r, labels::PROTECTION_REQUEST) == Some(ctx.request))
+            .cloned()
+    };
+    let pair: Vec<DRBDResource> = [ctx.s, ctx.t].into_iter().filter_map(left).collect();
+    let Some(newest) = pair
+        .iter()
+        .max_by_key(|r| (r.spec.role_epoch, r.spec.role == Role::Primary))
+    else {
+        return false;
+    };
+    let spec = &newest.spec;
+    let holder = match spec.role {
+        Role::Primary => spec.cluster.as_str(),
+        _ => spec.peer_cluster.as_str(),
+    };
+    let volume =
+        |v: &DRBDVolumeSpec| volumes::protected(&v.name, &v.pvc_name, v.size_bytes, v.port);
+    let replicated: Vec<_> = spec.volumes.iter().map(volume).collect();
+    let machine = ctx.side(holder).vm.present();
+    let in_use = machine.is_some_and(|vm| {
+        disks::owner(vm) == Some(&ctx.owner()) && disks::is_swapped(vm, &replicated)
+    });
+    // A pair that the VM never came to use is set up again, and its standby's claims are overwritten.
+    let unfinished = pair
+        .iter()
+        .all(|r| r.spec.initial_source == (r.spec.cluster == ctx.source));
+    if !in_use && !(unfinished && holder == ctx.source) {
+        return false;
+    }
+
+    decision.steps.extend(relabel(ctx, &pair));
+    let notes = ctx.seen.request.metadata.annotations.as_ref();
+    let stale = ONE_TIME
+        .into_iter()
+        .filter(|key| notes.is_some_and(|all| all.contains_key(*key)));
+    decision
+        .steps
+        .extend(stale.map(|annotation| Step::Forget { annotation }));
+    if decision
+        .steps
+        .iter()
+        .any(|step| *step != Step::AddFinalizer)
+    {
+        let message = "Adopting the replicas of an earlier request of this name.";
+        decision.status.phase = Some(ProtectionPhase::Validating);
+        ctx.set(
+            decision,
+            condition::VALIDATED,
+            Truth::Unknown,
+            "Adopting",
+            message,
+        );
+        not_protected(decision, ctx.seen.request.metadata.generation, ctx.now);
+        return true;
+    }
+    if !in_use {
+        return false;
+    }
+    let syncing = holder == ctx.source && !pair.iter().all(was_up_to_date);
+    let status = &mut decision.status;
+    status.phase = Some(if syncing {
+        ProtectionPhase::Syncing
+    } else {
+        ProtectionPhase::Degraded
+    });
+    // A request that names the other cluster is behind, and is reported so instead of changing the roles.
+    status.role_epoch = Some(spec.role_epoch - i64::from(holder != ctx.source));
+    status.target_cluster = Some(ctx.target.into());
+    status.drbd_resource_name = Some(ctx.resource.clone());
+    status.volumes = replicated;
+    status.joining = spec.joining.as_ref().map(volume);
+    let message = format!(
+        "Adopted the replicas of VM {}, which is assigned to {holder}.",
+        ctx.vm
+    );
+    ctx.set(
+        decision,
+        condition::VALIDATED,
+        Truth::True,
+        "Valid",
+        &message,
+    );
+    ctx.set(
+        decision,
+        condition::PROTECTED,
+        Truth::False,
+        "Adopting",
+        &message,
+    );
+    decision.notes.push(Note::normal("Adopted", message));
+    true
+}
+
+/// Makes the claims that were created for the predecessor this request's. Those with an owner go with it anyway.
+fn relabel(ctx: &RequestContext, pair: &[DRBDResource]) -> Vec<Step> {
+    let key = labels::PROTECTION_REQUEST_UID;
+    let own = ctx.seen.request.metadata.uid.as_deref();
+    let earlier: Vec<&str> = pair
+        .iter()
+        .filter_map(|r| label(r, key))
+        .filter(|uid| Some(*uid) != own)
+        .collect();
+    let mut steps = Vec::new();
+    for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
+        for name in side.pvcs.keys() {
+            let claim = side
+                .claim(name)
+                .filter(|c| c.metadata.owner_references.is_none());
+            if claim
+                .and_then(|c| backing::label(c, key))
+                .is_some_and(|uid| earlier.contains(&uid))
+            {
+                steps.push(Step::LabelPvc {
+                    cluster: cluster.into(),
+                    name: name.clone(),
+                    labels: json!({key: own}),
+                });
+            }
+        }
+    }
+    steps
+}

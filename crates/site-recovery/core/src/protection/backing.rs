@@ -1,0 +1,211 @@
+//! The claims behind a replicated volume: their class, their mode, and what placement needs to create them.
+
+use farshore_common::quantity;
+use farshore_site_recovery_api::drbd_resource::VolumeMode;
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+
+use super::context::{RequestContext, Which};
+use super::{Side, volumes};
+use crate::drbd::options::{Origin, VolumeOptions};
+
+const MIB: i64 = 1024 * 1024;
+/// Size of the file system for TPM and EFI state. KubeVirt asks for 10 MiB.
+pub(super) const STATE_BYTES: i64 = 32 * MIB;
+/// Size of a Filesystem claim that holds it as an image.
+const STATE_CLAIM_BYTES: i64 = 128 * MIB;
+/// The label by which KubeVirt finds a VM's persistent state.
+pub const STATE_LABEL: &str = "persistent-state-for";
+
+pub(super) fn label<'a>(claim: &'a PersistentVolumeClaim, key: &str) -> Option<&'a str> {
+    Some(claim.metadata.labels.as_ref()?.get(key)?.as_str())
+}
+
+/// Whether this very request had the PVC made. Its name alone says nothing: what an earlier request of
+/// the name made as a standby disk may have become the disk of the VM since.
+pub(super) fn made(ctx: &RequestContext, claim: &PersistentVolumeClaim) -> bool {
+    let uid = label(claim, labels::PROTECTION_REQUEST_UID);
+    uid.is_some() && uid == ctx.seen.request.metadata.uid.as_deref()
+}
+
+pub(super) fn class(claim: &PersistentVolumeClaim) -> Option<&str> {
+    let class = claim.spec.as_ref()?.storage_class_name.as_deref();
+    class.filter(|class| !class.is_empty())
+}
+
+/// The class on the other side: as the policy maps it; without any mapping, the class of that name.
+pub(super) fn mapped_class(ctx: &RequestContext, class: &str) -> Option<String> {
+    let mappings = &ctx.policy?.spec.storage_class_mappings;
+    if mappings.is_empty() {
+        return Some(class.into());
+    }
+    let mapping = mappings.iter().find(|m| m.source == class);
+    mapping.map(|m| m.target.clone())
+}
+
+/// The class that a claim of the source has on one side.
+pub(super) fn class_on(
+    ctx: &RequestContext,
+    claim: &PersistentVolumeClaim,
+    which: Which,
+) -> Option<String> {
+    match which {
+        Which::Source => class(claim).map(Into::into),
+        Which::Target => mapped_class(ctx, class(claim)?),
+    }
+}
+
+pub(super) fn mode(claim: &PersistentVolumeClaim) -> VolumeMode {
+    match claim.spec.as_ref().and_then(|s| s.volume_mode.as_deref()) {
+        Some("Block") => VolumeMode::Block,
+        _ => VolumeMode::Filesystem,
+    }
+}
+
+pub(super) fn has_access_mode(claim: &PersistentVolumeClaim, mode: &str) -> bool {
+    let all = claim.spec.as_ref().and_then(|s| s.access_modes.as_ref());
+    all.is_some_and(|all| all.iter().any(|m| m == mode))
+}
+
+pub(super) fn requested(claim: &PersistentVolumeClaim) -> Option<i64> {
+    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
+    quantity::bytes(&requests.get("storage")?.0)
+}
+
+pub(super) fn capacity(claim: &PersistentVolumeClaim) -> Option<i64> {
+    quantity::bytes(&claim.status.as_ref()?.capacity.as_ref()?.get("storage")?.0)
+}
+
+/// The claim of the source whose class and mode a volume's backing claims have: the backing claim itself once it exists;
+/// before that the original of a copy, and for the persistent state the first disk.
+pub(super) fn model<'a>(
+    ctx: &RequestContext<'a>,
+    volume: &ProtectedVolume,
+) -> Option<&'a PersistentVolumeClaim> {
+    ctx.s.claim(&volume.pvc).or_else(|| {
+        let planned = volumes::plan(ctx.s.vm.present()?).into_iter();
+        let mut fitting = planned.filter(|p| volumes::is_state(volume) || p.name == volume.name);
+        ctx.s.claim(&fitting.find_map(|p| p.claim)?)
+    })
+}
+
+/// The read-only claim of which this volume is the copy.
+pub(super) fn original(
+    ctx: &RequestContext,
+    vm: &serde_json::Value,
+    volume: &ProtectedVolume,
+) -> Option<String> {
+    let planned = volumes::plan(vm)
+        .into_iter()
+        .find(|p| p.name == volume.name);
+    let is_original = |claim: &String| {
+        *claim != volume.pvc && volumes::copy_backing(&ctx.resource, claim) == volume.pvc
+    };
+    planned?.claim.filter(is_original)
+}
+
+/// The claims of a side in which KubeVirt would look for the VM's persistent state.
+pub(super) fn state_claims<'a>(side: &'a Side, vm: &'a str) -> impl Iterator<Item = &'a String> {
+    side.pvcs.keys().filter(move |name| {
+        let live = side
+            .claim(name)
+            .filter(|c| c.metadata.deletion_timestamp.is_none());
+        live.is_some_and(|claim| label(claim, STATE_LABEL) == Some(vm))
+    })
+}
+
+/// The claim that holds the persistent state without protection, on both sides.
+pub(super) fn plain_state_claim(ctx: &RequestContext) -> String {
+    let recorded = [ctx.s, ctx.t].into_iter().find_map(Side::plain_state_claim);
+    let frontend =
+        farshore_site_recovery_api::names::frontend_pvc(&volumes::state_backing(&ctx.resource));
+    let found = || {
+        state_claims(ctx.s, &ctx.vm.name)
+            .find(|name| **name != frontend)
+            .cloned()
+    };
+    let hash = farshore_site_recovery_api::names::hash_of_resource(&ctx.resource);
+    recorded
+        .or_else(found)
+        .unwrap_or_else(|| format!("{STATE_LABEL}-{hash}"))
+}
+
+/// The options of a volume for a new DRBDResource, or for a disk that joins one.
+pub(super) fn options(
+    ctx: &RequestContext,
+    volume: &ProtectedVolume,
+    which: Which,
+) -> Option<VolumeOptions> {
+    let model = model(ctx, volume)?;
+    let filesystem = mode(model) == VolumeMode::Filesystem;
+    if volumes::is_state(volume) {
+        let claim = plain_state_claim(ctx);
+        let own = ctx
+            .s
+            .claim(&claim)
+            .and_then(|plain| class_on(ctx, plain, which));
+        // KubeVirt chose that class by itself, so the other side need not have it.
+        let exists = |class: &String| {
+            which == Which::Source
+                || ctx
+                    .t
+                    .storage_classes
+                    .present()
+                    .is_some_and(|all| all.contains(class))
+        };
+        let storage_class = own.filter(exists).or_else(|| class_on(ctx, model, which))?;
+        return Some(VolumeOptions {
+            access_modes: Vec::new(),
+            claim_bytes: filesystem.then_some(STATE_CLAIM_BYTES),
+            origin: Some(Origin::State {
+                claim,
+                storage_class,
+            }),
+        });
+    }
+    let recorded = ctx.s.options().origin(&volume.pvc).cloned();
+    let found = || {
+        Some(Origin::ReadOnly {
+            claim: original(ctx, ctx.s.vm.present()?, volume)?,
+        })
+    };
+    let origin = recorded.or_else(found);
+    let shared = has_access_mode(model, "ReadWriteMany") && origin.is_none();
+    // An image can be larger than its claim asks for, where the storage does not enforce sizes.
+    let fitting = volume.size_bytes + volume.size_bytes / 20;
+    let claim_bytes = match requested(model) {
+        Some(asked) if asked >= fitting || which == Which::Source => asked,
+        _ => (fitting / MIB + 1) * MIB,
+    };
+    Some(VolumeOptions {
+        access_modes: Vec::from_iter(shared.then(|| "ReadWriteMany".into())),
+        claim_bytes: filesystem.then_some(claim_bytes),
+        origin,
+    })
+}
+
+/// The size that the owner asks for by expanding the source's claim, if that is more than the volume has.
+pub(super) fn expanded(ctx: &RequestContext, volume: &ProtectedVolume) -> Option<i64> {
+    let claim = ctx.s.claim(&volume.pvc)?;
+    let options = ctx
+        .s
+        .options()
+        .volumes
+        .remove(&volume.pvc)
+        .unwrap_or_default();
+    // Storage may give more than was asked for: only who asks for more wants more.
+    let asked = requested(claim)
+        .filter(|asked| *asked > options.claim_bytes.unwrap_or(volume.size_bytes))?;
+    let capacity = capacity(claim).filter(|_| options.origin.is_none())?;
+    let bytes = match mode(claim) {
+        VolumeMode::Block => capacity,
+        VolumeMode::Filesystem => image_bytes(asked.min(capacity)),
+    };
+    Some(bytes).filter(|bytes| *bytes > volume.size_bytes)
+}
+
+/// The size of the image that fits into a Filesystem claim.
+pub(super) fn image_bytes(claim_bytes: i64) -> i64 {
+    (claim_bytes - claim_bytes / 16) / MIB * MIB
+}

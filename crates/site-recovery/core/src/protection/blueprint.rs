@@ -1,0 +1,175 @@
+//! What the VMs of both sides share: everything but where and whether they run.
+
+use std::collections::BTreeMap;
+
+use farshore_site_recovery_api::meta::annotations;
+use serde_json::{Map, Value, json};
+
+use super::identity::{self, Identity};
+use crate::placement::HOSTNAME;
+use crate::vm;
+
+/// Annotations that describe the object on one cluster, by their beginning.
+const LOCAL_ANNOTATIONS: [&str; 9] = [
+    "kubectl.kubernetes.io/",
+    "kubevirt.io/latest-observed-api-version",
+    "kubevirt.io/storage-observed-api-version",
+    "kubevirt.io/immediate-data-volume-creation",
+    "restore.kubevirt.io/",
+    "kubemacpool.io/",
+    // With these, the other cluster's Argo CD or Helm would take the standby for its own.
+    "argocd.argoproj.io/tracking-id",
+    "meta.helm.sh/",
+    "siterecovery.trilio.io/",
+];
+const LOCAL_LABELS: [&str; 2] = ["siterecovery.trilio.io/", "argocd.argoproj.io/instance"];
+/// Fields of the spec that each side has for itself.
+const LOCAL_FIELDS: [&str; 3] = ["running", "runStrategy", "dataVolumeTemplates"];
+/// The fields that name an instance type or a preference.
+pub(super) const MATCHERS: [&str; 2] = ["instancetype", "preference"];
+
+/// The shared part of a VM that runs from its replicated disks.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Blueprint {
+    labels: Map<String, Value>,
+    annotations: Map<String, Value>,
+    spec: Map<String, Value>,
+}
+
+/// The entries of a map that are local to one cluster, or the others.
+fn entries(map: &Value, prefixes: &[&str], local: bool) -> Map<String, Value> {
+    let mut all = map.as_object().cloned().unwrap_or_default();
+    all.retain(|key, _| prefixes.iter().any(|p| key.starts_with(p)) == local);
+    all
+}
+
+impl Blueprint {
+    pub fn of(vm: &Value) -> Self {
+        let mut vm = vm.clone();
+        identity::unpin(&mut vm);
+        let spec = &mut vm["spec"];
+        for field in LOCAL_FIELDS {
+            vm::remove(spec, &[field]);
+        }
+        vm::remove(spec, &["template", "spec", "nodeSelector", HOSTNAME]);
+        for matcher in MATCHERS {
+            // Revisions are objects of one cluster.
+            vm::remove(spec, &[matcher, "revisionName"]);
+        }
+        Self {
+            spec: spec.as_object().cloned().unwrap_or_default(),
+            labels: entries(&vm["metadata"]["labels"], &LOCAL_LABELS, false),
+            annotations: entries(&vm["metadata"]["annotations"], &LOCAL_ANNOTATIONS, false),
+        }
+    }
+
+    fn as_manifest(&self) -> Value {
+        json!({"metadata": {"labels": self.labels, "annotations": self.annotations}, "spec": self.spec})
+    }
+
+    pub fn hash(&self) -> String {
+        crate::digest::of(&self.as_manifest())
+    }
+
+    /// The paths of the fields that `other` lacks, or has with another value.
+    pub fn missing_in(&self, other: &Self) -> Vec<String> {
+        let mut paths = Vec::new();
+        missing(&self.as_manifest(), &other.as_manifest(), "", &mut paths);
+        paths
+    }
+
+    /// Writes the blueprint into a VM, which keeps what is local to its cluster. `node` is a hostname label.
+    pub fn write_to(&self, vm: &mut Value, node: &str, identity: &Identity) {
+        let mut spec = Value::Object(self.spec.clone());
+        for field in LOCAL_FIELDS {
+            if let Some(own) = vm["spec"].get(field) {
+                spec[field] = own.clone();
+            }
+        }
+        for matcher in MATCHERS {
+            let own = &vm["spec"][matcher];
+            let same = ["name", "kind"].map(|key| own[key] == spec[matcher][key]) == [true; 2];
+            if let Some(revision) = own.get("revisionName").filter(|_| same) {
+                spec[matcher]["revisionName"] = revision.clone();
+            }
+        }
+        vm["spec"] = spec;
+        let mut labels = entries(&vm["metadata"]["labels"], &LOCAL_LABELS, true);
+        labels.extend(self.labels.clone());
+        vm["metadata"]["labels"] = Value::Object(labels);
+        // Annotations are never removed: the tools of that cluster keep their own there.
+        for (key, value) in &self.annotations {
+            vm["metadata"]["annotations"][key] = value.clone();
+        }
+        pin_node(vm, node);
+        identity.pin(vm);
+        vm::annotate(vm, annotations::SOURCE_HASH, Some(&self.hash()));
+    }
+}
+
+fn missing(wanted: &Value, found: &Value, path: &str, paths: &mut Vec<String>) {
+    match (wanted, found) {
+        (Value::Object(fields), Value::Object(_)) => {
+            for (key, value) in fields {
+                let dot = if path.is_empty() { "" } else { "." };
+                missing(value, &found[key], &format!("{path}{dot}{key}"), paths);
+            }
+        }
+        (Value::Array(items), Value::Array(others)) if items.len() <= others.len() => {
+            for (index, (item, other)) in items.iter().zip(others).enumerate() {
+                missing(item, other, &format!("{path}[{index}]"), paths);
+            }
+        }
+        _ if wanted == found => {}
+        _ => paths.push(path.into()),
+    }
+}
+
+/// Pins a VM to the node with this label `kubernetes.io/hostname`.
+pub(super) fn pin_node(vm: &mut Value, node: &str) {
+    let path = ["spec", "template", "spec", "nodeSelector", HOSTNAME];
+    vm::set(vm, &path, json!(node));
+}
+
+/// A volume on another claim, attached in the same way.
+pub(super) fn on_claim(volume: &Value, claim: &str) -> Value {
+    let mut source = json!({"claimName": claim});
+    for flag in ["readOnly", "hotpluggable"] {
+        if volume["persistentVolumeClaim"][flag] == true || volume["dataVolume"][flag] == true {
+            source[flag] = json!(true);
+        }
+    }
+    json!({"name": volume["name"], "persistentVolumeClaim": source})
+}
+
+/// A VM like this one that knows nothing of protection and has no run state: its volumes of these names are on these
+/// claims. It prefers its node to others: node-local storage restores a snapshot only where that was taken.
+pub fn detached(vm: &Value, claims: &BTreeMap<String, String>) -> Value {
+    let Blueprint {
+        labels,
+        annotations,
+        spec,
+    } = Blueprint::of(vm);
+    let mut copy = json!({
+        "apiVersion": vm["apiVersion"], "kind": vm["kind"],
+        "metadata": {"labels": labels, "annotations": annotations}, "spec": spec,
+    });
+    let volumes = copy
+        .pointer_mut("/spec/template/spec/volumes")
+        .and_then(Value::as_array_mut);
+    for volume in volumes.into_iter().flatten() {
+        let claim = volume["name"].as_str().and_then(|name| claims.get(name));
+        if let Some(claim) = claim {
+            *volume = on_claim(volume, claim);
+        }
+    }
+    if let Some(node) = vm["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME].as_str() {
+        let affinity = &mut copy["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
+        let preferred = &mut affinity["preferredDuringSchedulingIgnoredDuringExecution"];
+        let mut terms = preferred.as_array().cloned().unwrap_or_default();
+        let here = json!({"key": HOSTNAME, "operator": "In", "values": [node]});
+        terms.push(json!({"weight": 100, "preference": {"matchExpressions": [here]}}));
+        *preferred = Value::Array(terms);
+    }
+    copy
+}

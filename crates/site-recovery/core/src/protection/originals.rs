@@ -1,0 +1,45 @@
+//! The annotation `original-volumes`: what protection has replaced in a VM.
+
+use farshore_site_recovery_api::meta::annotations;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::vm;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Originals {
+    /// The volumes that were swapped, as they stood in the VM.
+    pub volumes: Vec<Value>,
+    /// The `dataVolumeTemplates` that were removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data_volume_templates: Vec<Value>,
+    /// The names of all templates in their order, if some were not removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub template_order: Vec<String>,
+    /// The node selector of the VM for a host name, if it had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
+}
+
+impl Originals {
+    pub fn of(vm: &Value) -> Option<Self> {
+        serde_json::from_str(vm::annotation(vm, annotations::ORIGINAL_VOLUMES)?).ok()
+    }
+
+    pub fn write_to(&self, vm: &mut Value) {
+        let text = serde_json::to_string(self).unwrap_or_default();
+        vm::annotate(vm, annotations::ORIGINAL_VOLUMES, Some(&text));
+    }
+}
+
+/// The volumes of a VM's manifest as they are without protection.
+pub(super) fn volumes(vm: &Value) -> Vec<Value> {
+    let kept = Originals::of(vm).unwrap_or_default().volumes;
+    let all = vm["spec"]["template"]["spec"]["volumes"].as_array();
+    let original = |v: &Value| {
+        let found = kept.iter().find(|k| k["name"] == v["name"]);
+        found.unwrap_or(v).clone()
+    };
+    all.into_iter().flatten().map(original).collect()
+}

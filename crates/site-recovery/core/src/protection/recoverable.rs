@@ -1,0 +1,127 @@
+//! The condition `Recoverable`: whether a failover now would bring up the same machine with all that it needs.
+
+use farshore_common::Note;
+use farshore_common::conditions::{self, Truth};
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
+
+use super::context::RequestContext;
+use super::dependencies::Findings;
+use super::volumes::{self, Fate};
+use super::{Decision, namespace, state};
+use crate::message::without_command;
+use crate::placement::NODE_ELIGIBLE;
+
+/// Sets the condition of a request whose VM is protected, and names everything that would be missing. One that is not
+/// protected is dealt with by [`not_protected`].
+pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies: &Findings) {
+    let all = &decision.status.conditions;
+    if !conditions::is_true(all, condition::PROTECTED) {
+        return;
+    }
+    let quoted = |c: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition| {
+        (c.status == "False").then(|| without_command(&c.message).trim_end_matches('.').to_owned())
+    };
+    let target = ctx.target;
+    let lacks = |titles: &[String]| {
+        (!titles.is_empty()).then(|| format!("cluster {target} has no {}", titles.join(", ")))
+    };
+    let stale = Some(&dependencies.differing)
+        .filter(|all| !all.is_empty() && ctx.seen.request.spec.copy_dependencies);
+    let found = [
+        (
+            condition::DEPENDENCIES_MISSING,
+            lacks(&dependencies.missing),
+        ),
+        (
+            condition::NO_ELIGIBLE_NODE,
+            conditions::get(ctx.t.conditions(), NODE_ELIGIBLE).and_then(quoted),
+        ),
+        (
+            condition::STANDBY_DIFFERS,
+            conditions::get(all, condition::STANDBY_IN_STEP).and_then(quoted),
+        ),
+        (condition::NAMESPACE_DIFFERS, namespace::difference(ctx)),
+        (
+            condition::VOLUMES_LEFT_BEHIND,
+            left_behind(ctx, &decision.status.volumes),
+        ),
+        (
+            condition::SERVICE_MISSING,
+            lacks(&dependencies.missing_services),
+        ),
+        (
+            condition::DEPENDENCIES_DIFFER,
+            stale.map(|all| format!("cluster {target} has another {}", all.join(", "))),
+        ),
+    ];
+    let found: Vec<(&str, String)> = found
+        .into_iter()
+        .filter_map(|(reason, text)| Some((reason, text?)))
+        .collect();
+    let type_ = condition::RECOVERABLE;
+    let Some((reason, _)) = found.first() else {
+        let mut message = format!("A failover to {target} would start the same machine.");
+        if !dependencies.unchecked.is_empty() {
+            message += &format!(
+                " Not checked, for lack of permission: {}.",
+                dependencies.unchecked.join(", ")
+            );
+        }
+        return ctx.set(decision, type_, Truth::True, type_, message);
+    };
+    let clauses: Vec<&str> = found.iter().map(|(_, text)| text.as_str()).collect();
+    let message = format!(
+        "A failover would not recover everything: {}.",
+        clauses.join("; ")
+    );
+    let told = conditions::get(all, type_).is_some_and(|c| c.reason == *reason);
+    // The condition of that name has an event of its own.
+    if !told && *reason != condition::DEPENDENCIES_MISSING {
+        decision.notes.push(Note::warning(*reason, &message));
+    }
+    ctx.set(decision, type_, Truth::False, reason, message);
+}
+
+/// Sets the condition of a request whose VM is not protected.
+pub(super) fn not_protected(decision: &mut Decision) {
+    let all = &mut decision.status.conditions;
+    let Some(protected) = conditions::get(all, condition::PROTECTED).filter(|c| c.status != "True")
+    else {
+        return;
+    };
+    let (generation, since) = (
+        protected.observed_generation,
+        protected.last_transition_time.0,
+    );
+    let message = "The VM is not protected. See the condition Protected.";
+    conditions::set(
+        all,
+        condition::RECOVERABLE,
+        Truth::False,
+        condition::NOT_PROTECTED,
+        message,
+        generation,
+        since,
+    );
+}
+
+fn left_behind(ctx: &RequestContext, replicated: &[ProtectedVolume]) -> Option<String> {
+    let machine = ctx.s.vm.present()?;
+    let named = volumes::plan(machine)
+        .into_iter()
+        .filter_map(|planned| match planned.fate {
+            // Release 0.1.0 protected what is refused now.
+            Fate::LeftBehind(why) | Fate::Refused(why) => {
+                Some(format!("volume {} {why}", planned.name))
+            }
+            Fate::Replicated | Fate::Copied | Fate::Recreated => None,
+        });
+    let mut all: Vec<String> = named.collect();
+    let has_state =
+        volumes::has_persistent_state(machine) || state::unreplicated(ctx, replicated).is_some();
+    if has_state && state::frontend(replicated).is_none() {
+        all.push("the persistent TPM and EFI state is not replicated, so the guest would get a new TPM and lose its boot entries (unprotect the VM and protect it again)".into());
+    }
+    (!all.is_empty()).then(|| all.join("; "))
+}

@@ -1,0 +1,56 @@
+//! A VM as unprotection gives it back, and the dry run that shows beforehand whether its cluster accepts that.
+
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::context::RequestContext;
+use super::{DryRun, Observed, backing, disks};
+use crate::run_state::{self, Guest};
+use crate::vm;
+
+/// The VM without protection.
+pub(super) fn restored(ctx: &RequestContext, cluster: &str, machine: &Value) -> Value {
+    let keeps_templates = !matches!(ctx.side(cluster).restore, DryRun::WithoutTemplates(_));
+    with_own_disks(ctx, cluster, machine, keeps_templates)
+}
+
+fn with_own_disks(
+    ctx: &RequestContext,
+    cluster: &str,
+    machine: &Value,
+    keeps_templates: bool,
+) -> Value {
+    let side = ctx.side(cluster);
+    let replicated: &[ProtectedVolume] =
+        ctx.seen.request.status.as_ref().map_or(&[], |s| &s.volumes);
+    let mut new = machine.clone();
+    disks::complete_originals(&mut new, replicated);
+    for volume in replicated {
+        let original = backing::original(ctx, machine, volume);
+        if original.is_some_and(|claim| side.pvcs.get(&claim).is_some_and(|seen| seen.is_absent()))
+        {
+            disks::keep_copy(&mut new, volume);
+        }
+    }
+    if !keeps_templates {
+        disks::forget_templates(&mut new);
+    }
+    disks::restore(&mut new);
+    new
+}
+
+/// The merge patches to try on a cluster's VM: with its `dataVolumeTemplates`, and without. None if it has its own disks.
+pub fn dry_run_patches(seen: &Observed, cluster: &str, now: Timestamp) -> Option<[Value; 2]> {
+    let ctx = RequestContext::new(seen, now).ok()?;
+    let machine = ctx.side(cluster).vm.present()?;
+    if !disks::is_swapped_in_part(machine, &seen.request.status.as_ref()?.volumes) {
+        return None;
+    }
+    let patch = |keeps_templates| {
+        let mut new = with_own_disks(&ctx, cluster, machine, keeps_templates);
+        run_state::stop(&mut new, Guest::of(ctx.side(cluster).vmi.present()));
+        vm::difference(machine, &new)
+    };
+    Some([patch(true)?, patch(false)?])
+}

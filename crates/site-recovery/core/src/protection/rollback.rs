@@ -1,0 +1,133 @@
+//! A protection that fails after it has stopped the VM: the VM runs on its own disks again, and the pair is deleted,
+//! because DRBD does not see what the VM writes from then on. It is not tried again by itself.
+
+use farshore_common::conditions::{self, Truth};
+use farshore_common::{Cause, Problem, Seen};
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use jiff::SignedDuration;
+use serde_json::Value;
+
+use super::context::RequestContext;
+use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
+use super::{Decision, MOVING, SETTLED, Step, disks, health, state};
+use crate::run_state;
+
+/// Why the protection is given up now, if it is. `switchable` is whether the VM can run on its replicated disks.
+pub(super) fn due(
+    ctx: &RequestContext,
+    decision: &Decision,
+    machine: &Value,
+    down: Option<(Stage, SignedDuration)>,
+    switchable: bool,
+) -> Option<Cause> {
+    let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
+    let attached = ctx.s.resource.present().is_some() && !ctx.s.options().staged;
+    if attached && !swapped && !run_state::is_at_rest(machine, ctx.guest()) {
+        let cause = "the VM was started during the initial sync, and its writes bypassed DRBD";
+        return Some(ctx.about_vm(ctx.source, cause));
+    }
+    match down? {
+        (Stage::Stopped, lasted) if !switchable => {
+            let fault = health::fault(ctx.source, ctx.s).filter(|_| lasted >= AFTER_FAULT);
+            let slow = || {
+                let status = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+                let message = status.and_then(|s| s.message.as_deref());
+                let cause = match message.map(crate::message::without_command) {
+                    Some(message) => format!("DRBD on {} did not come up: {message}", ctx.source),
+                    None => format!("DRBD on {} did not come up", ctx.source),
+                };
+                (lasted >= TIMEOUT).then(|| ctx.about_resource(ctx.source, cause))
+            };
+            fault.map(|fault| fault.cause).or_else(slow)
+        }
+        (Stage::Starting, lasted) if swapped && lasted >= TIMEOUT => {
+            let state = machine["status"]["printableStatus"]
+                .as_str()
+                .unwrap_or("no status");
+            let cause = format!("the VM did not start on its replicated disks ({state})");
+            Some(ctx.about_vm(ctx.source, cause))
+        }
+        _ => None,
+    }
+}
+
+/// Records the decision. Nothing is undone before that is written.
+pub(super) fn begin(ctx: &RequestContext, decision: &mut Decision, cause: Cause) {
+    let problem = Problem::new("Protection was rolled back", cause)
+        .advise("The VM is given back its own disks, and is not protected. To try again, delete this request and create it again")
+        .run(format!("kubectl --context {} -n {} get events", ctx.source, ctx.vm.namespace));
+    decision.status.phase = Some(ProtectionPhase::Failed);
+    for (type_, truth) in [
+        (condition::ROLLED_BACK, Truth::True),
+        (condition::VALIDATED, Truth::False),
+        (condition::PROTECTED, Truth::False),
+    ] {
+        ctx.set(
+            decision,
+            type_,
+            truth,
+            condition::ROLLED_BACK,
+            problem.clone(),
+        );
+    }
+    for type_ in [
+        condition::DRBD_CREATED,
+        condition::SYNCED,
+        condition::CONNECTED,
+        condition::SPLIT_BRAIN,
+    ] {
+        conditions::remove(&mut decision.status.conditions, type_);
+    }
+    decision.status.sync_percent = None;
+}
+
+/// Carries the rollback out.
+pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) {
+    decision.requeue = Some(MOVING);
+    if ctx.s.unknown().is_some() {
+        return;
+    }
+    if let Seen::Present(machine) = &ctx.s.vm {
+        downtime::track(ctx, decision, machine);
+        let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
+        if swapped && !run_state::is_at_rest(machine, ctx.guest()) {
+            let mut new = machine.clone();
+            downtime::hold(&mut new, ctx.guest());
+            let stop = ctx.patch_vm(
+                ctx.source,
+                machine,
+                &new,
+                "stop it to restore its own disks",
+            );
+            return decision.steps.extend(stop);
+        }
+        decision.steps.extend(give_back(ctx, decision, machine));
+    }
+    for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
+        if side
+            .resource
+            .present()
+            .is_some_and(|r| r.metadata.deletion_timestamp.is_none())
+        {
+            let cluster = cluster.into();
+            decision.steps.push(Step::DeleteResource { cluster });
+        }
+    }
+    let waits = conditions::get(&decision.status.conditions, condition::VM_STOPPED).is_some();
+    if decision.steps.is_empty() && !waits {
+        decision.requeue = Some(SETTLED);
+    }
+}
+
+/// The steps that run a VM on its own disks again, when those hold its newest data.
+pub(super) fn give_back(ctx: &RequestContext, decision: &Decision, machine: &Value) -> Vec<Step> {
+    let mut steps = state::use_plain(ctx, ctx.source, &decision.status.volumes);
+    let mut new = machine.clone();
+    if disks::owner(machine) == Some(&ctx.owner()) {
+        disks::restore(&mut new);
+    }
+    downtime::release(&mut new, ctx.guest());
+    steps.extend(ctx.patch_vm(ctx.source, machine, &new, "run it on its own disks"));
+    steps
+}

@@ -1,0 +1,226 @@
+//! What is observed on one workload cluster.
+
+use std::collections::BTreeMap;
+
+use farshore_common::{Cause, Seen};
+use farshore_site_recovery_api::DRBDResource;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::drbd::options::{Options, Origin};
+use crate::placement::{Node, Placed, Topology};
+
+/// What one workload cluster shows of the VM.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Side {
+    /// The VirtualMachine.
+    pub vm: Seen<Value>,
+    /// Its VirtualMachineInstance: there while the VM runs.
+    pub vmi: Seen<Value>,
+    /// Names of unfinished migrations of the VM; read only while validating.
+    pub migrations: Seen<Vec<String>>,
+    /// The DRBDResource.
+    pub resource: Seen<DRBDResource>,
+    /// The PVCs that back its disks, by name.
+    pub pvcs: BTreeMap<String, Seen<PersistentVolumeClaim>>,
+    /// Names of the storage classes; read only while validating.
+    pub storage_classes: Seen<Vec<String>>,
+    /// Its nodes and the topology of its storage; read only while validating.
+    #[serde(default)]
+    pub site: Option<Seen<Site>>,
+    /// Ports of the zone's other DRBDResources, with `namespace/name` of who holds each; read only
+    /// while ports are chosen.
+    pub ports: Seen<Vec<(String, i32)>>,
+    /// The VM's namespace.
+    pub namespace: Seen<Namespace>,
+    /// The Secret of the peers. Its content is never observed.
+    pub secret: Seen<()>,
+    /// Whether the node of the DRBDResource does not report; looked at only where an unplanned failover answers
+    /// for the roles.
+    #[serde(default)]
+    pub node_lost: bool,
+    /// Whether a mirror of a group still lists the VM; read only while unprotecting, and where the VM runs on the other
+    /// side than its source.
+    pub mirrored: Seen<bool>,
+    /// What the VM refers to beside its disks, by kind and name; on the source only what is portable.
+    #[serde(default)]
+    pub needs: BTreeMap<String, Seen<Found>>,
+    /// Names of the Services that select the VM; read on the source, with `needs`.
+    pub services: Seen<Vec<String>>,
+    /// The revisions of its instance type and preference, by the VM's field; read with `needs`.
+    #[serde(default)]
+    pub revisions: BTreeMap<String, Seen<Revision>>,
+    /// The other VMs of the namespace that name one of its claims; read on the source while disks are checked.
+    #[serde(default)]
+    pub claim_users: Vec<ClaimUser>,
+    /// What a dry run showed of giving the VM its own disks back; tried while unprotecting.
+    #[serde(default)]
+    pub restore: DryRun,
+    /// Why a dry run of the VM's pod was refused; tried on the target while validating.
+    #[serde(default)]
+    pub pod_refusal: Option<Cause>,
+}
+
+impl Side {
+    /// A side of which nothing is there yet.
+    pub fn empty() -> Self {
+        Self {
+            vm: Seen::Absent,
+            vmi: Seen::Absent,
+            migrations: Seen::Present(Vec::new()),
+            resource: Seen::Absent,
+            pvcs: BTreeMap::new(),
+            storage_classes: Seen::Present(Vec::new()),
+            ports: Seen::Present(Vec::new()),
+            namespace: Seen::Absent,
+            secret: Seen::Absent,
+            site: None,
+            node_lost: false,
+            mirrored: Seen::Present(false),
+            needs: BTreeMap::new(),
+            services: Seen::Present(Vec::new()),
+            revisions: BTreeMap::new(),
+            claim_users: Vec::new(),
+            restore: DryRun::Accepted,
+            pod_refusal: None,
+        }
+    }
+
+    /// A side that does not answer.
+    pub fn unreachable(why: impl Into<Cause>) -> Self {
+        let why = &why.into();
+        Self {
+            vm: Seen::Unknown(why.into()),
+            vmi: Seen::Unknown(why.into()),
+            migrations: Seen::Unknown(why.into()),
+            resource: Seen::Unknown(why.into()),
+            pvcs: BTreeMap::new(),
+            storage_classes: Seen::Unknown(why.into()),
+            ports: Seen::Unknown(why.into()),
+            namespace: Seen::Unknown(why.into()),
+            secret: Seen::Unknown(why.into()),
+            mirrored: Seen::Unknown(why.into()),
+            services: Seen::Unknown(why.into()),
+            ..Self::empty()
+        }
+    }
+
+    /// A claim that was read and exists.
+    pub(super) fn claim(&self, name: &str) -> Option<&PersistentVolumeClaim> {
+        self.pvcs.get(name)?.present()
+    }
+
+    /// The conditions of the DRBDResource.
+    pub(super) fn conditions(&self) -> &[Condition] {
+        let status = self.resource.present().and_then(|r| r.status.as_ref());
+        status.map_or(&[], |s| &s.conditions)
+    }
+
+    /// The options of the DRBDResource.
+    pub(super) fn options(&self) -> Options {
+        self.resource.present().map(Options::of).unwrap_or_default()
+    }
+
+    /// The claim that holds the VM's TPM and EFI state without protection, if the DRBDResource replicates such state.
+    pub fn plain_state_claim(&self) -> Option<String> {
+        self.options()
+            .volumes
+            .into_values()
+            .find_map(|volume| match volume.origin? {
+                Origin::State { claim, .. } => Some(claim),
+                Origin::ReadOnly { .. } => None,
+            })
+    }
+
+    /// Why a part of this side is not known, if one is not.
+    pub fn unknown(&self) -> Option<&Cause> {
+        let parts = [
+            self.vm.unknown(),
+            self.vmi.unknown(),
+            self.migrations.unknown(),
+            self.resource.unknown(),
+            self.storage_classes.unknown(),
+            self.site.as_ref().and_then(Seen::unknown),
+            self.ports.unknown(),
+            self.namespace.unknown(),
+            self.secret.unknown(),
+            self.mirrored.unknown(),
+        ];
+        parts
+            .into_iter()
+            .flatten()
+            .next()
+            .or_else(|| self.pvcs.values().find_map(Seen::unknown))
+    }
+}
+
+/// Another VM that names a claim.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimUser {
+    /// The claim.
+    pub claim: String,
+    /// The VM's name.
+    pub vm: String,
+    /// Whether it may write to the claim.
+    pub writes: bool,
+}
+
+/// What a cluster's admission says to a VM as it was before protection.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub enum DryRun {
+    /// It accepts it.
+    #[default]
+    Accepted,
+    /// It accepts it without its `dataVolumeTemplates`, whose sources KubeVirt before 1.5 checks at every update.
+    WithoutTemplates(Cause),
+    /// It refuses it.
+    Refused(Cause),
+}
+
+/// The nodes of a cluster, and where its storage is.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Site {
+    /// All nodes.
+    pub nodes: Vec<Node>,
+    /// The other protected VMs that are bound to one of them.
+    #[serde(default)]
+    pub placed: Vec<Placed>,
+    /// The topologies of the VM's claims that have one, by name.
+    pub claims: BTreeMap<String, Topology>,
+    /// The topologies of the storage classes that have one, by name.
+    pub classes: BTreeMap<String, Topology>,
+}
+
+/// An object that the VM refers to, as a cluster has it. Its content is never observed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Found {
+    /// Which object in which state: its uid and resourceVersion.
+    pub version: String,
+    /// The cluster and the version that it was copied from; none for one that somebody else made.
+    pub copied_from: Option<String>,
+    /// A hash of its content, if it is portable. It is compared, and never written anywhere.
+    #[serde(skip)]
+    pub digest: Option<String>,
+}
+
+/// A namespace.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Namespace {
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// Whether it is being deleted.
+    pub terminating: bool,
+}
+
+/// A ControllerRevision.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revision {
+    /// Its name.
+    pub name: String,
+    /// A hash of the spec in it.
+    pub digest: String,
+}

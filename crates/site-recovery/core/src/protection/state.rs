@@ -1,0 +1,74 @@
+//! Persistent TPM and EFI state. KubeVirt finds its claim by a label, so that label is what protection swaps.
+
+use farshore_common::conditions;
+use farshore_site_recovery_api::conditions::resource as resource_condition;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use serde_json::json;
+
+use super::backing::{self, STATE_LABEL};
+use super::context::RequestContext;
+use super::{Side, Step, volumes};
+
+/// The claim of the replicated state, if the VM has such state.
+pub(super) fn frontend(replicated: &[ProtectedVolume]) -> Option<String> {
+    let state = replicated.iter().find(|v| volumes::is_state(v))?;
+    Some(names::frontend_pvc(&state.pvc))
+}
+
+/// Whether the side's agent has copied the state, in the direction that this reason names.
+pub(super) fn is_copied(side: &Side, reason: &str) -> bool {
+    let copied = conditions::get(side.conditions(), resource_condition::STATE_COPIED);
+    copied.is_some_and(|c| c.status == "True" && c.reason == reason)
+}
+
+/// The steps that make KubeVirt use the replicated state on a side. None while its claim does not exist.
+pub(super) fn use_replicated(
+    ctx: &RequestContext,
+    cluster: &str,
+    replicated: &[ProtectedVolume],
+) -> Option<Vec<Step>> {
+    let Some(frontend) = frontend(replicated) else {
+        return Some(Vec::new());
+    };
+    let side = ctx.side(cluster);
+    // One without an owner is not the agent's.
+    side.claim(&frontend)?.metadata.owner_references.as_ref()?;
+    let plain = side.plain_state_claim()?;
+    Some(move_label(ctx, cluster, &plain, &frontend))
+}
+
+/// The steps that make KubeVirt use the plain claim again.
+pub(super) fn use_plain(
+    ctx: &RequestContext,
+    cluster: &str,
+    replicated: &[ProtectedVolume],
+) -> Vec<Step> {
+    match (frontend(replicated), ctx.side(cluster).plain_state_claim()) {
+        (Some(frontend), Some(plain)) => move_label(ctx, cluster, &frontend, &plain),
+        _ => Vec::new(),
+    }
+}
+
+/// The new claim is labelled first: without any, KubeVirt would create an empty one.
+fn move_label(ctx: &RequestContext, cluster: &str, from: &str, to: &str) -> Vec<Step> {
+    let step = |name: &str, value: Option<&str>| {
+        let claim = ctx.side(cluster).claim(name)?;
+        (backing::label(claim, STATE_LABEL) != value).then(|| Step::LabelPvc {
+            cluster: cluster.into(),
+            name: name.into(),
+            labels: json!({STATE_LABEL: value}),
+        })
+    };
+    let steps = [step(to, Some(&ctx.vm.name)), step(from, None)];
+    steps.into_iter().flatten().collect()
+}
+
+/// The claim in which the running VM keeps its state, if that is not the replicated one.
+pub(super) fn unreplicated<'a>(
+    ctx: &RequestContext<'a>,
+    replicated: &[ProtectedVolume],
+) -> Option<&'a str> {
+    let used = volumes::state_claim_of(ctx.s.vmi.present()?)?;
+    (frontend(replicated).as_deref() != Some(used)).then_some(used)
+}

@@ -1,0 +1,135 @@
+//! Reads the PVCs of a protection.
+
+use std::collections::BTreeSet;
+
+use farshore_common::Seen;
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_core::protection::volumes::{self, Fate};
+use farshore_site_recovery_core::protection::{Observed, STATE_LABEL, Side};
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt;
+
+use crate::hub::Clusters;
+
+/// Reads on both sides every claim that a VM, the request or a DRBDResource names, or would name.
+pub async fn all(seen: &mut Observed, clusters: &Clusters, validating: bool) {
+    let vm = seen.request.vm();
+    let resource = names::drbd_resource(&seen.zone_namespace_uid, &vm);
+    if validating || seen.request.all_volumes().any(volumes::is_state) {
+        // A longer name is no label's value, so KubeVirt has no such claim either.
+        if names::fits_label(&vm.name) {
+            labelled(
+                seen,
+                clusters,
+                &format!("{STATE_LABEL}={}", vm.name),
+                |_| true,
+            )
+            .await;
+        }
+    }
+    let mut wanted = state_claims(seen);
+    wanted.extend(seen.request.all_volumes().map(|v| v.pvc.clone()));
+    for side in seen.sides.values() {
+        for planned in side.vm.present().into_iter().flat_map(volumes::plan) {
+            let copied = planned
+                .claim
+                .as_ref()
+                .filter(|_| planned.fate == Fate::Copied);
+            wanted.extend(copied.map(|claim| volumes::copy_backing(&resource, claim)));
+            wanted.extend(planned.claim);
+        }
+        let left = side
+            .resource
+            .present()
+            .into_iter()
+            .flat_map(|r| r.spec.all_volumes());
+        wanted.extend(left.map(|v| v.pvc_name.clone()));
+        if !side.pvcs.is_empty() {
+            wanted.extend(side.pvcs.keys().cloned());
+            wanted.insert(volumes::state_backing(&resource));
+        }
+    }
+    read(seen, clusters, |_| wanted.clone()).await;
+}
+
+/// Reads the claims of the persistent state on both sides, and with `sizes` the source's disks, which may have been expanded.
+pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
+    let (state, source) = (state_claims(seen), seen.request.spec.source_cluster.clone());
+    let disks: BTreeSet<String> = seen.request.all_volumes().map(|v| v.pvc.clone()).collect();
+    let wanted = |cluster: &str| match sizes && cluster == source {
+        true => &state | &disks,
+        false => state.clone(),
+    };
+    read(seen, clusters, wanted).await;
+}
+
+/// Adds the PVCs with data that were made for the request and that it does not name any more. Those with an owner go with it.
+pub async fn made(seen: &mut Observed, clusters: &Clusters) {
+    let ours = format!(
+        "{}={}",
+        labels::PROTECTION_REQUEST_UID,
+        seen.request.uid().unwrap_or_default()
+    );
+    labelled(seen, clusters, &ours, |claim| {
+        claim.metadata.owner_references.is_none()
+    })
+    .await;
+}
+
+/// The two claims between which the label of the persistent state moves.
+fn state_claims(seen: &Observed) -> BTreeSet<String> {
+    let state = seen.request.all_volumes().filter(|v| volumes::is_state(v));
+    let plain = seen.sides.values().filter_map(Side::plain_state_claim);
+    state
+        .map(|v| names::frontend_pvc(&v.pvc))
+        .chain(plain)
+        .collect()
+}
+
+async fn read(seen: &mut Observed, clusters: &Clusters, wanted: impl Fn(&str) -> BTreeSet<String>) {
+    for (cluster, side) in &mut seen.sides {
+        let Some(client) = clusters.get(cluster) else {
+            continue;
+        };
+        let (claims, mut names) = (
+            client.objects(&seen.request.spec.vm_namespace),
+            wanted(cluster),
+        );
+        names.retain(|name| !side.pvcs.contains_key(name));
+        let found = join_all(names.iter().map(|name| claims.look(name))).await;
+        side.pvcs.extend(names.into_iter().zip(found));
+    }
+}
+
+/// A side whose claims cannot be listed counts as unreadable: what is not found must not pass for absent.
+async fn labelled(
+    seen: &mut Observed,
+    clusters: &Clusters,
+    selector: &str,
+    keep: fn(&PersistentVolumeClaim) -> bool,
+) {
+    for (cluster, side) in &mut seen.sides {
+        let Some(client) = clusters.get(cluster) else {
+            continue;
+        };
+        let found = client
+            .objects(&seen.request.spec.vm_namespace)
+            .look_all(selector)
+            .await;
+        if let Some(why) = found.unknown() {
+            *side = Side::unreachable(why);
+        }
+        for claim in found
+            .present()
+            .into_iter()
+            .flatten()
+            .filter(|claim| keep(claim))
+        {
+            side.pvcs
+                .entry(claim.name_any())
+                .or_insert_with(|| Seen::Present(claim.clone()));
+        }
+    }
+}

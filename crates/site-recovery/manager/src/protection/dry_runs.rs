@@ -1,0 +1,67 @@
+//! Asks the clusters beforehand what their admission would refuse once the VM is stopped.
+
+use std::collections::BTreeMap;
+
+use farshore_common::kind::POD;
+use farshore_common::{CauseKind, Seen};
+use farshore_site_recovery_core::failover::guest::{self, Guest};
+use farshore_site_recovery_core::kinds::VM;
+use farshore_site_recovery_core::protection::{DryRun, Observed, Side, restore};
+use farshore_site_recovery_core::vm;
+
+use crate::hub::{Clusters, Hub};
+
+/// Tries a pod of the VM's size on the target. A namespace that is yet to be created has no quota.
+pub async fn pod(seen: &mut Observed, clusters: &Clusters) {
+    let (source, name) = (&seen.request.spec.source_cluster, seen.request.vm());
+    let shape = seen.sides.get(source).and_then(|side| {
+        let template = || Some(&side.vm.present()?["spec"]["template"]);
+        side.vmi.present().or_else(template).map(Guest::of)
+    });
+    let guests = BTreeMap::from_iter(shape.map(|guest| (name.clone(), guest)));
+    for (cluster, side) in seen
+        .sides
+        .iter_mut()
+        .filter(|(cluster, _)| *cluster != source)
+    {
+        let (Some(client), Seen::Present(_)) = (clusters.get(cluster), &side.namespace) else {
+            continue;
+        };
+        for mut probe in guest::probes(&guests) {
+            // A missing class is reported as a dependency.
+            vm::remove(&mut probe.pod, &["spec", "priorityClassName"]);
+            let refusal = client
+                .json(POD, &name.namespace)
+                .dry_run_create(&probe.pod)
+                .await
+                .err();
+            side.pod_refusal = refusal.filter(|cause| cause.kind == CauseKind::Forbidden);
+        }
+    }
+}
+
+/// Tries giving the VMs their own disks back.
+pub async fn restore(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
+    let name = seen.request.vm();
+    for (cluster, client) in clusters {
+        let Some([whole, without_templates]) = restore::dry_run_patches(seen, cluster, hub.now())
+        else {
+            continue;
+        };
+        let machines = client.json(VM, &name.namespace);
+        let Err(cause) = machines.dry_run_merge(&name.name, &whole).await else {
+            continue;
+        };
+        let second = machines.dry_run_merge(&name.name, &without_templates).await;
+        let Some(side) = seen.sides.get_mut(cluster) else {
+            continue;
+        };
+        match (cause.kind, second) {
+            (CauseKind::Forbidden | CauseKind::Other, Ok(())) if whole != without_templates => {
+                side.restore = DryRun::WithoutTemplates(cause)
+            }
+            (CauseKind::Forbidden | CauseKind::Other, _) => side.restore = DryRun::Refused(cause),
+            _ => *side = Side::unreachable(cause),
+        }
+    }
+}

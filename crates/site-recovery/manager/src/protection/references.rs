@@ -1,0 +1,79 @@
+//! Reads what a VM needs beside its disks: the objects that it refers to, its Services and its revisions.
+
+use farshore_common::kind::{Kind, SERVICE, kind};
+use farshore_common::{Cause, CauseKind, Seen, conditions, object};
+use farshore_runtime::frame::ClusterClient;
+use farshore_site_recovery_api::conditions::zone::PERMISSIONS_COMPLETE;
+use farshore_site_recovery_core::digest;
+use farshore_site_recovery_core::needs::{self, Need};
+use farshore_site_recovery_core::protection::{Observed, Revision, revisions};
+use futures::future::join_all;
+use serde_json::Value;
+
+use crate::hub::Clusters;
+
+pub const REVISION: Kind = kind("apps/v1", "ControllerRevision", "controllerrevisions");
+
+/// Looks for all of it on the standby side, and on the source for what can be compared with that.
+pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
+    let (source, namespace) = (
+        &seen.request.spec.source_cluster,
+        &seen.request.spec.vm_namespace,
+    );
+    let Some((vm, client)) = seen
+        .sides
+        .get(source)
+        .and_then(|s| s.vm.present())
+        .zip(clusters.get(source))
+    else {
+        return;
+    };
+    let status = seen.zone.as_ref().and_then(|zone| zone.status.as_ref());
+    let limited =
+        status.is_some_and(|s| conditions::get(&s.conditions, PERMISSIONS_COMPLETE).is_some());
+    let services = match limited {
+        // The watch would be refused again and again.
+        true => Seen::Unknown(Cause::new(
+            CauseKind::Forbidden,
+            "the credential may not list Services",
+        )),
+        false => services(client, vm).await,
+    };
+    let mut all = needs::of(vm);
+    all.extend(
+        services
+            .present()
+            .into_iter()
+            .flatten()
+            .map(|name| Need::service(namespace, name)),
+    );
+    for (cluster, side) in &mut seen.sides {
+        let Some(client) = clusters.get(cluster) else {
+            continue;
+        };
+        let wanted = all
+            .iter()
+            .filter(|need| cluster != source || need.is_portable());
+        let looks =
+            wanted.map(|need| async { (need.title(), crate::needs::look_at(client, need).await) });
+        side.needs = join_all(looks).await.into_iter().collect();
+        side.services = services.clone();
+        for (field, name) in side.vm.present().into_iter().flat_map(revisions::names) {
+            let found = client.json(REVISION, namespace).look(name).await;
+            let revision = |found: &Value| Revision {
+                name: name.into(),
+                digest: digest::of(&found["data"]["spec"]),
+            };
+            side.revisions.insert(field.into(), found.map(revision));
+        }
+    }
+}
+
+async fn services(cluster: &ClusterClient, vm: &Value) -> Seen<Vec<String>> {
+    let selecting =
+        |service: Value| needs::selects(&service, vm).then(|| object::name(&service).into());
+    let all = cluster
+        .json(SERVICE, object::namespace(vm))
+        .wake_on(&["/spec"]);
+    all.look_some("", selecting).await
+}
