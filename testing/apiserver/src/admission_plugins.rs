@@ -56,6 +56,26 @@ impl Server {
         }
     }
 
+    /// Refuses a new pod, or a new or grown claim, that the LimitRanges or ResourceQuotas of its namespace do not allow.
+    pub fn within_allowance(
+        &self,
+        resource: &ResourceInfo,
+        new: &Value,
+        old: Option<&Value>,
+    ) -> ApiResult<()> {
+        let resized = |old: &Value| old["spec"]["resources"] != new["spec"]["resources"];
+        let counts = match resource.table.as_str() {
+            "pods" => old.is_none(),
+            "persistentvolumeclaims" => old.is_none_or(resized),
+            _ => false,
+        };
+        if !counts {
+            return Ok(());
+        }
+        self.within_limits(resource, new)?;
+        self.within_quotas(resource, new, old)
+    }
+
     /// Gives a claim that names no class the default one.
     fn default_storage_class(&self, claim: &mut Value) {
         let named = annotation(claim, "volume.beta.kubernetes.io/storage-class").is_some();

@@ -138,11 +138,12 @@ impl RequestLog {
         f(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(crate) fn push(&self, mut entry: LogEntry) {
+    /// A dry run is kept with the reads.
+    pub(crate) fn push(&self, mut entry: LogEntry, dry_run: bool) {
         self.with(|log| {
             entry.index = log.next;
             log.next += 1;
-            match entry.is_write() {
+            match entry.is_write() && !dry_run {
                 true => log.writes.push(entry),
                 false => log.reads.push(entry),
             }
@@ -209,8 +210,8 @@ mod tests {
     #[test]
     fn no_reads_push_a_write_out_of_the_log() {
         let log = RequestLog::default();
-        log.push(entry("create"));
-        (0..=READS).for_each(|_| log.push(entry("get")));
+        log.push(entry("create"), false);
+        (0..=READS).for_each(|_| log.push(entry("get"), false));
         assert_eq!(log.writes_since(0).len(), 1);
     }
 
@@ -218,7 +219,7 @@ mod tests {
     #[should_panic(expected = "has dropped entries since 0")]
     fn what_the_log_has_dropped_is_not_passed_over_in_silence() {
         let log = RequestLog::default();
-        (0..=READS).for_each(|_| log.push(entry("get")));
+        (0..=READS).for_each(|_| log.push(entry("get"), false));
         log.entries();
     }
 }

@@ -130,6 +130,16 @@ pub(crate) fn nanos(text: &str) -> Option<i128> {
     Some(if parts.negative { -nanos } else { nanos })
 }
 
+/// The quantity of so many billionths, with a binary suffix if that is asked for and fits.
+pub(crate) fn text(nanos: i128, binary: bool) -> String {
+    const KIBI: i128 = 1024 * 1_000_000_000;
+    let plain = match binary && nanos % KIBI == 0 {
+        true => format!("{}Ki", nanos / KIBI),
+        false => format!("{nanos}n"),
+    };
+    canonical(&plain, NANO).unwrap_or(plain)
+}
+
 /// The number without its factors of `base`, and how many there were.
 fn without(mut number: i128, base: i128) -> (i128, u32) {
     let mut times = 0;

@@ -71,15 +71,15 @@
 - {name: "Namespace patching", sig: api-machinery, by: ["script namespaces"]}
 - {name: "ResourceQuota, apply changes to a ResourceQuota status", sig: api-machinery, by: [every_kind_goes_through_its_life_by_every_verb]}
 - {name: "ResourceQuota, update and delete", sig: api-machinery, by: [every_kind_goes_through_its_life_by_every_verb]}
-- {name: "ResourceQuota, object count quota, configmap", sig: api-machinery, why: "Quotas are stored and not enforced."}
-- {name: "ResourceQuota, object count quota, pod", sig: api-machinery, why: "Quotas are stored and not enforced."}
-- {name: "ResourceQuota, object count quota, replicaSet", sig: api-machinery, why: "Quotas are stored and not enforced."}
-- {name: "ResourceQuota, object count quota, replicationController", sig: api-machinery, why: "Quotas are stored and not enforced."}
-- {name: "ResourceQuota, object count quota, secret", sig: api-machinery, why: "Quotas are stored and not enforced."}
-- {name: "ResourceQuota, object count quota, service", sig: api-machinery, why: "Quotas are stored and not enforced."}
-- {name: "ResourceQuota, object count quota, resourcequotas", sig: api-machinery, why: "Quotas are stored and not enforced."}
+- {name: "ResourceQuota, object count quota, configmap", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
+- {name: "ResourceQuota, object count quota, pod", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
+- {name: "ResourceQuota, object count quota, replicaSet", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
+- {name: "ResourceQuota, object count quota, replicationController", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
+- {name: "ResourceQuota, object count quota, secret", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
+- {name: "ResourceQuota, object count quota, service", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
+- {name: "ResourceQuota, object count quota, resourcequotas", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
 - {name: "ResourceQuota, manage lifecycle of a ResourceQuota", sig: api-machinery, by: [every_kind_goes_through_its_life_by_every_verb]}
-- {name: "ResourceQuota, quota scope, BestEffort and NotBestEffort scope", sig: api-machinery, why: "Quotas are stored and not enforced."}
+- {name: "ResourceQuota, quota scope, BestEffort and NotBestEffort scope", sig: api-machinery, why: "Quotas hold for pods and claims alone, and no controller here writes their status."}
 - {name: "ResourceQuota, quota scope, Terminating and NotTerminating scope", sig: api-machinery, why: "The same."}
 - {name: "API Chunking, server should return chunks of results for list calls", sig: api-machinery, by: [pages_show_the_state_of_the_first_page, "script paging"]}
 - {name: "API Chunking, server should support continue listing from the last key even if the original version has been compacted away", sig: api-machinery, by: [an_expired_page_offers_to_go_on]}
@@ -182,7 +182,7 @@
 - {name: "Secrets, with empty-key", sig: node, by: ["script builtin-keys"]}
 - {name: "Secret patching", sig: node, by: [every_kind_goes_through_its_life_by_every_verb]}
 - {name: "Sysctls, reject invalid sysctls", sig: node, by: [a_pod_sets_only_what_a_kernel_can_know]}
-- {name: "LimitRange, resources", sig: scheduling, why: "Limit ranges are stored and not enforced."}
+- {name: "LimitRange, resources", sig: scheduling, why: "Tested with the lab, which is what needs limit ranges."}
 - {name: "LimitRange, list, patch and delete a LimitRange by collection", sig: scheduling, by: [every_kind_goes_through_its_life_by_every_verb]}
 - {name: "Scheduler, Verify PriorityClass endpoints", sig: scheduling, by: [every_kind_goes_through_its_life_by_every_verb, "script builtin-priorities"]}
 - {name: "Secrets Volume, immutability", sig: storage, by: ["script immutable", "session replacing"]}

@@ -32,6 +32,12 @@ pub enum Fault {
         node: String,
         up: bool,
     },
+    /// A node's DRBD module is missing or loaded.
+    Module {
+        cluster: String,
+        node: String,
+        loaded: bool,
+    },
     /// Every process of a name is killed; it starts again by itself.
     Restart { process: String },
     /// Answers of a cluster's API server are late by so many milliseconds.
@@ -41,7 +47,7 @@ pub enum Fault {
 }
 
 /// What is accepted, for error messages.
-const GRAMMAR: &str = "`<cluster> down|up`, `link cut|heal`, `store down|up`, `node <cluster>/<node> down|up`, `restart <process>`, `slow <cluster> <ms>` or `wire <kind>`";
+const GRAMMAR: &str = "`<cluster> down|up`, `link cut|heal`, `store down|up`, `node <cluster>/<node> down|up`, `module <cluster>/<node> missing|loaded`, `restart <process>`, `slow <cluster> <ms>` or `wire <kind>`";
 
 impl std::str::FromStr for Fault {
     type Err = anyhow::Error;
@@ -77,6 +83,17 @@ impl std::str::FromStr for Fault {
                     up: power(state)?,
                 })
             }
+            ["module", place, state @ ("missing" | "loaded")] => {
+                let (name, node) = place
+                    .split_once('/')
+                    .context("expected <cluster>/<node>, such as east/east-1")?;
+                Ok(Self::Module {
+                    cluster: cluster(name)?,
+                    node: node.into(),
+                    loaded: *state == "loaded",
+                })
+            }
+            ["module", _, other] => bail!("expected missing or loaded, not {other:?}"),
             ["restart", process] => Ok(Self::Restart {
                 process: (*process).into(),
             }),
@@ -90,7 +107,10 @@ impl std::str::FromStr for Fault {
                 })
             }
             ["wire", ..] => Ok(Self::Wire(WireArgs::try_parse_from(words)?.command()?)),
-            ["link" | "store" | "node" | "restart" | "slow", ..] => {
+            [
+                "link" | "store" | "node" | "module" | "restart" | "slow",
+                ..,
+            ] => {
                 bail!("wrong number of arguments in {text:?}; expected {GRAMMAR}")
             }
             [name, state] => Ok(Self::Site {
@@ -124,6 +144,16 @@ impl Lab {
             Fault::Node { cluster, node, up } => {
                 self.set_node(cluster, node, *up).await?;
                 format!("node {cluster}/{node} is {}", state(up))
+            }
+            Fault::Module {
+                cluster,
+                node,
+                loaded,
+            } => {
+                self.require_node(cluster, node)?;
+                self.plugin().set_module(cluster, node, *loaded)?;
+                let state = if *loaded { "loaded" } else { "missing" };
+                format!("the DRBD module of {cluster}/{node} is {state}")
             }
             Fault::Store { up } => {
                 self.plugin().set_stores(*up)?;

@@ -12,14 +12,17 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 32] = [
-    ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event"),
+const KINDS: [(&str, &str, bool, &str); 35] = [
+    ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event ResourceQuota LimitRange"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
-    ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet"),
+    ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet ControllerRevision"),
     ("coordination.k8s.io", "v1", true, "Lease"),
     ("snapshot.storage.k8s.io", "v1", true, "VolumeSnapshot"),
     ("snapshot.storage.k8s.io", "v1", false, "VolumeSnapshotContent VolumeSnapshotClass"),
     ("kubevirt.io", "v1", true, "VirtualMachine VirtualMachineInstance VirtualMachineInstanceMigration"),
+    ("instancetype.kubevirt.io", "v1beta1", true, "VirtualMachineInstancetype VirtualMachinePreference"),
+    ("instancetype.kubevirt.io", "v1beta1", false, "VirtualMachineClusterInstancetype VirtualMachineClusterPreference"),
+    ("admissionregistration.k8s.io", "v1", false, "MutatingWebhookConfiguration ValidatingWebhookConfiguration"),
     ("batch", "v1", true, "Job CronJob"),
     ("autoscaling", "v2", true, "HorizontalPodAutoscaler"),
     ("networking.k8s.io", "v1", true, "Ingress NetworkPolicy"),
@@ -31,7 +34,7 @@ const KINDS: [(&str, &str, bool, &str); 32] = [
     ("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition"),
     ("lab.farshore.io", "v1", true, "Database"),
     ("siterecovery.trilio.io", "v1alpha1", true, "ProtectionZone ProtectionRequest ProtectionGroup FailoverRequest \
-        ReplicationGroupStatus TestFailover"),
+        ReplicationGroupStatus TestFailover DRBDResource DRBDVolume DRBDReplicationPolicy"),
     ("velero.io", "v1", true, "Backup Restore Schedule BackupStorageLocation PodVolumeBackup PodVolumeRestore \
         DeleteBackupRequest ServerStatusRequest BackupRepository"),
     ("velero.io", "v2alpha1", true, "DataUpload DataDownload"),
@@ -125,12 +128,24 @@ impl Objects {
     }
 
     /// Creates one; `apiVersion` and `kind` are filled in.
-    pub async fn create(&self, mut object: Value) -> kube::Result<Value> {
+    pub async fn create(&self, object: Value) -> kube::Result<Value> {
+        self.post_new(object, false).await
+    }
+
+    /// Asks whether one could be created.
+    pub async fn create_dry_run(&self, object: Value) -> kube::Result<Value> {
+        self.post_new(object, true).await
+    }
+
+    async fn post_new(&self, mut object: Value, dry_run: bool) -> kube::Result<Value> {
+        let params = kube::api::PostParams {
+            dry_run,
+            field_manager: None,
+        };
         object["apiVersion"] = json!(self.resource.api_version);
         object["kind"] = json!(self.resource.kind);
         let body = object.to_string().into_bytes();
-        self.send(self.request.create(&Default::default(), body))
-            .await
+        self.send(self.request.create(&params, body)).await
     }
 
     /// Applies a merge patch.
@@ -344,7 +359,11 @@ pub fn selects(selector: &Value, labels: &Value) -> bool {
         && items(&selector["matchExpressions"]).all(|expression| {
             let label = &labels[text(&expression["key"])];
             let listed = items(&expression["values"]).any(|value| value == label);
+            let number = |value: &Value| text(value).parse::<i64>().ok();
+            let numbers = number(label).zip(number(&expression["values"][0]));
             match text(&expression["operator"]) {
+                "Gt" => numbers.is_some_and(|(own, bound)| own > bound),
+                "Lt" => numbers.is_some_and(|(own, bound)| own < bound),
                 "In" => listed,
                 "NotIn" => !listed,
                 "Exists" => !label.is_null(),

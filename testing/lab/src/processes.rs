@@ -28,6 +28,9 @@ const LONGEST_BACKOFF: Duration = Duration::from_secs(10);
 
 type Main = dyn Fn(Process, &str) -> BoxFuture<'static, Result<(), ProcessError>> + Send + Sync;
 
+/// A function of a cluster and a node.
+pub type OnNode<T> = dyn Fn(&str, &str) -> T + Send + Sync;
+
 /// What the lab runs for a container image.
 #[derive(Clone)]
 pub struct Program {
@@ -35,6 +38,10 @@ pub struct Program {
     pub image: &'static str,
     /// Whether it needs a simulator inside the lab, and so cannot be a subprocess.
     pub in_process_only: bool,
+    /// Whether its readiness probe succeeds on a node, if its pod has one.
+    pub readiness: Option<Arc<OnNode<bool>>>,
+    /// What an init container of its pod does to the node.
+    pub init: Option<Arc<OnNode<()>>>,
     main: Arc<Main>,
 }
 
@@ -50,6 +57,8 @@ impl Program {
         Self {
             image,
             in_process_only: false,
+            readiness: None,
+            init: None,
             main: Arc::new(move |process, cluster| Box::pin(main(process, cluster))),
         }
     }
@@ -131,6 +140,11 @@ impl Processes {
     fn program(&self, image: &str) -> Option<Program> {
         let known = lock(&self.0.programs);
         known.get(short(image).split([':', '@']).next()?).cloned()
+    }
+
+    /// The program that a pod runs, if it is one of ours.
+    pub(crate) fn program_of(&self, pod: &DynamicObject) -> Option<Program> {
+        items(&pod.data["spec"]["containers"]).find_map(|c| self.program(text(&c["image"])))
     }
 
     /// Whether an image is one of Farshore's.

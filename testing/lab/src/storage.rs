@@ -1,5 +1,5 @@
 //! The bytes behind the storage class `lab-block`: volumes of 4 KiB blocks, sparse, that outlive
-//! pods, processes and nodes of the lab.
+//! pods, processes and nodes of the lab. A Filesystem volume holds files, and each file is a volume of its own.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +9,10 @@ use bytes::Bytes;
 
 /// Bytes in a block.
 pub const BLOCK_BYTES: usize = 4096;
+/// The file in a Filesystem volume that KubeVirt takes for the disk.
+pub const DISK_IMAGE: &str = "disk.img";
+/// The share of a volume that its file system leaves to files.
+const USABLE_PERCENT: u64 = 97;
 
 /// Every volume of the lab, by cluster and PersistentVolume, and where it is attached.
 #[derive(Clone, Default)]
@@ -76,6 +80,23 @@ impl Storage {
         lock(&self.inner).attachments.remove(&pod);
     }
 
+    /// Takes every volume from a consumer, on whichever node.
+    pub fn detach_everywhere(&self, cluster: &str, consumer: &str) {
+        let mut inner = lock(&self.inner);
+        inner
+            .attachments
+            .retain(|(c, _, own), _| c != cluster || own != consumer);
+    }
+
+    /// The node and the consumer of each attachment of a volume.
+    pub fn consumers(&self, cluster: &str, pv: &str) -> Vec<(String, String)> {
+        let inner = lock(&self.inner);
+        let all = inner.attachments.iter();
+        all.filter(|((c, _, _), pvs)| c == cluster && pvs.contains(pv))
+            .map(|((_, node, consumer), _)| (node.clone(), consumer.clone()))
+            .collect()
+    }
+
     /// Whether a volume is offered to a pod.
     pub fn attached(&self, cluster: &str, node: &str, pod_uid: &str, pv: &str) -> bool {
         let pod = (cluster.to_string(), node.to_string(), pod_uid.to_string());
@@ -112,6 +133,7 @@ pub struct Volume {
 struct VolumeInner {
     size_blocks: u64,
     blocks: BTreeMap<u64, Bytes>,
+    files: BTreeMap<String, Volume>,
     /// What a simulated driver keeps on the volume in place of blocks.
     state: Option<Box<dyn Any + Send>>,
 }
@@ -123,6 +145,7 @@ impl Volume {
             inner: Arc::new(Mutex::new(VolumeInner {
                 size_blocks: size_bytes.div_ceil(BLOCK_BYTES as u64),
                 blocks: BTreeMap::new(),
+                files: BTreeMap::new(),
                 state: None,
             })),
         }
@@ -167,13 +190,44 @@ impl Volume {
             .collect()
     }
 
+    /// A file of a Filesystem volume.
+    pub fn file(&self, name: &str) -> Option<Volume> {
+        lock(&self.inner).files.get(name).cloned()
+    }
+
+    /// Makes a sparse file; one that exists keeps its bytes and its size.
+    pub fn create_file(&self, name: &str, size_bytes: u64) -> Volume {
+        let mut inner = lock(&self.inner);
+        let file = inner.files.entry(name.into());
+        file.or_insert_with(|| Volume::new(size_bytes)).clone()
+    }
+
+    /// All files, by name.
+    pub fn files(&self) -> BTreeMap<String, Volume> {
+        lock(&self.inner).files.clone()
+    }
+
+    /// Deletes a file.
+    pub fn remove_file(&self, name: &str) {
+        lock(&self.inner).files.remove(name);
+    }
+
+    /// The room that the file system has left. Files are sparse: only what was written counts.
+    pub fn free_bytes(&self) -> u64 {
+        let written = |file: &Volume| lock(&file.inner).blocks.len() as u64;
+        let used: u64 = self.files().values().map(written).sum();
+        (self.blocks() * USABLE_PERCENT / 100).saturating_sub(used) * BLOCK_BYTES as u64
+    }
+
     /// A volume of the same size with the same bytes now: a snapshot, or a volume restored from one.
     pub fn copy(&self) -> Self {
         let inner = lock(&self.inner);
+        let files = inner.files.iter();
         Self {
             inner: Arc::new(Mutex::new(VolumeInner {
                 size_blocks: inner.size_blocks,
                 blocks: inner.blocks.clone(),
+                files: files.map(|(name, f)| (name.clone(), f.copy())).collect(),
                 state: None,
             })),
         }

@@ -277,7 +277,10 @@ pub(crate) async fn handle(
     }
     entry.code = reply.code;
     entry.revision = server.store.revision();
-    server.log.push(entry);
+    let mut query = parts.uri.query().unwrap_or_default().split('&');
+    server
+        .log
+        .push(entry, query.any(|pair| pair == "dryRun=All"));
     reply
 }
 

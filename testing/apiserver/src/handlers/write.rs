@@ -182,6 +182,10 @@ impl Writer<'_> {
             if managed == Managed::Track {
                 self.track(None, &mut new, None, &now).await;
             }
+            if self.resource.table == "pods" {
+                // Before the pod's QoS class is derived.
+                self.server.default_resources(&mut new);
+            }
             strategy::at_creation(self.resource, &mut new);
             self.server.settle(self.resource, &mut new, None)?;
             let admission = self.admission.clone();
@@ -210,6 +214,7 @@ impl Writer<'_> {
                     .validate(Some(&new), None, &mut self.warnings)
                     .await?;
             }
+            self.server.within_allowance(self.resource, &new, None)?;
             let new = self.to_storage(new).await?;
             let key = Key::of(&new);
             match self.commit(&key, Change::Create { value: new }) {
@@ -399,6 +404,7 @@ impl Writer<'_> {
                 .validate(Some(&new), Some(&old), &mut self.warnings)
                 .await?;
         }
+        self.server.within_allowance(resource, &new, Some(&old))?;
         let released = meta::is_deleting(&new) && releases(&new);
         // A custom resource that is stored in another version, or without a default, is written anew by any write.
         let value = match unchanged {

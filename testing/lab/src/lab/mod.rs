@@ -39,6 +39,10 @@ pub trait Plugin: Send + Sync {
     fn set_node(&self, _cluster: &str, _node: &str, _up: bool) {}
     /// The replication link between the sites is cut or healed.
     fn set_link(&self, _up: bool) {}
+    /// A node loses its DRBD module, or gets it.
+    fn set_module(&self, _cluster: &str, _node: &str, _loaded: bool) -> Result<()> {
+        bail!("this lab has no DRBD. Run: farshore up")
+    }
     /// The object stores fail, or return.
     fn set_stores(&self, _up: bool) -> Result<()> {
         bail!("this lab has no object store. Run: farshore up --testudo")
@@ -283,10 +287,15 @@ impl Lab {
 
     /// Cuts or restores the power of one node.
     pub async fn set_node(&self, cluster: &str, node: &str, up: bool) -> Result<()> {
-        let known = node_names(cluster, nodes_of(cluster, self.nodes)).any(|n| n == node);
-        ensure!(known, "cluster {cluster} has no node {node}");
+        self.require_node(cluster, node)?;
         self.plugin.set_node(cluster, node, up);
         Ok(self.cluster(cluster).sim.set_node(node, up).await?)
+    }
+
+    pub(crate) fn require_node(&self, cluster: &str, node: &str) -> Result<()> {
+        let known = node_names(cluster, nodes_of(cluster, self.nodes)).any(|n| n == node);
+        ensure!(known, "cluster {cluster} has no node {node}");
+        Ok(())
     }
 
     /// Ends the lab and everything in it.

@@ -69,7 +69,8 @@ fn entry(event: &Value, index: u64, seen: &mut BTreeSet<String>) -> Option<LogEn
         manager: String::new(),
         user_agent,
     };
-    if entry.is_write() {
+    // A dry run has no field manager.
+    if entry.is_write() && !text(&event["requestURI"]).contains("dryRun=All") {
         entry.manager = manager(&text(&event["requestURI"])).unwrap_or_else(|| {
             entry
                 .user_agent

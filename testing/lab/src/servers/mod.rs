@@ -118,13 +118,13 @@ impl Server {
         self.requests_since(0)
     }
 
-    /// Write requests since a mark, whether or not they changed anything.
+    /// Write requests since a mark, whether or not they changed anything. Dry runs are none.
     pub fn writes_since(&self, mark: u64) -> Vec<LogEntry> {
         match self {
             Self::Embedded(server) => server.request_log().writes_since(mark),
             Self::Kube(server) => {
                 let mut all = server.audit_since(mark);
-                all.retain(LogEntry::is_write);
+                all.retain(|entry| entry.is_write() && !entry.manager.is_empty());
                 all
             }
         }

@@ -35,16 +35,20 @@ pub async fn serve(sim: &Arc<Sim>, node: String) -> anyhow::Result<()> {
                 .context("opening a loopback port")?;
             proxy.places().insert(host, listener.local_addr()?);
             let (tls, _) = Tls::self_signed(&[&kubelet.node])?;
-            let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-            let config = rustls::ServerConfig::builder_with_provider(provider)
-                .with_safe_default_protocol_versions()?
-                .with_no_client_auth()
-                .with_single_cert(tls.cert, tls.key)?;
-            let listening = kubelet.listen(listener, Arc::new(config).into());
+            let listening = kubelet.listen(listener, acceptor(tls)?);
             tokio::spawn(sim.shutdown.clone().run_until_cancelled_owned(listening));
         }
     }
     Ok(())
+}
+
+pub(super) fn acceptor(tls: Tls) -> anyhow::Result<TlsAcceptor> {
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(tls.cert, tls.key)?;
+    Ok(Arc::new(config).into())
 }
 
 #[derive(Clone)]

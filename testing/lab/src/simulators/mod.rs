@@ -1,6 +1,7 @@
 //! Simulators of what surrounds the API server in a real cluster: the controller manager, the scheduler, the kubelets
 //! and the volume provisioner. Each works through the API like the thing it stands for.
 
+pub mod access_modes;
 mod addresses;
 pub mod apps;
 pub mod crds;
@@ -8,8 +9,10 @@ pub(crate) mod kubelet;
 mod nodes;
 pub mod placement;
 mod pods;
+pub mod quotas;
 pub mod snapshots;
 mod volumes;
+pub mod webhooks;
 mod workloads;
 
 use std::collections::BTreeMap;
@@ -38,7 +41,7 @@ pub use nodes::SCHEDULABLE;
 /// The lab's default storage class.
 const CLASS: &str = "lab-block";
 /// The provisioner of the lab's storage classes.
-const PROVISIONER: &str = "lab.farshore.io";
+pub const PROVISIONER: &str = "lab.farshore.io";
 /// Annotation by which the scheduler tells a claim the node of its first consumer.
 const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 /// Label with the hash of the template that a pod was made from.

@@ -1,10 +1,16 @@
 //! The scheduler's filters for a pod or a VM: node selector and affinity, taints, and the topology of volumes. Written
 //! apart from the product's, so that they share no mistake.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
-use super::{SELECTED_NODE, Sim, SimError};
-use crate::objects::{Objects, items, name_of, selects, text};
+use super::{SELECTED_NODE, Sim, SimError, access_modes};
+use crate::objects::{Objects, is_deleting, items, name_of, selects, text};
+
+const EXCLUSIVE: &str =
+    "node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode";
+const NO_MATCH: &str = "node(s) didn't match Pod's node affinity/selector";
 
 /// What restricts the choice of a node.
 pub struct Constraints<'a> {
@@ -24,49 +30,132 @@ pub enum Choice {
     Wait(String),
 }
 
-/// Chooses the first node in name order that fits, and tells it to the claims that wait for their first consumer.
-pub async fn choose(sim: &Sim, constraints: &Constraints<'_>) -> Result<Choice, SimError> {
-    choose_unless(sim, constraints, &|_| None).await
+/// Why a node does not fit.
+struct Refusal {
+    /// Completes "node <name> …".
+    detail: String,
+    /// In the words of the real scheduler, which counts nodes and names none.
+    summary: String,
 }
 
-/// The same, where there can be a further `objection` to a node.
+impl Refusal {
+    fn new(detail: impl Into<String>, summary: impl Into<String>) -> Self {
+        Self {
+            detail: detail.into(),
+            summary: summary.into(),
+        }
+    }
+}
+
+/// Why no node fits.
+enum NoNode {
+    Claim(Refusal),
+    Nodes(Vec<(String, Refusal)>),
+}
+
+/// Chooses the first node in name order that fits, and tells it to the claims that wait for their first consumer.
+/// `insufficient` names a resource that a node has too little of. The reason to wait reads as the real scheduler's.
+pub async fn choose(
+    sim: &Sim,
+    constraints: &Constraints<'_>,
+    insufficient: &(dyn Fn(&Value) -> Option<String> + Sync),
+) -> Result<Choice, SimError> {
+    let objection = |node: &Value| Some(format!("Insufficient {}", insufficient(node)?));
+    let (nodes, why) = match find(sim, constraints, &objection).await? {
+        Ok(node) => return Ok(Choice::Node(node)),
+        Err(NoNode::Claim(refusal)) => (
+            sim.objects("Node", "").list("").await?.len(),
+            refusal.summary,
+        ),
+        Err(NoNode::Nodes(refusals)) => {
+            let mut counts = BTreeMap::<&str, usize>::new();
+            for (_, refusal) in &refusals {
+                *counts.entry(&refusal.summary).or_default() += 1;
+            }
+            let counted =
+                Vec::from_iter(counts.iter().map(|(why, count)| format!("{count} {why}")));
+            (refusals.len(), counted.join(", "))
+        }
+    };
+    Ok(Choice::Wait(format!(
+        "0/{nodes} nodes are available: {why}."
+    )))
+}
+
+/// The same, where there can be a further `objection` to a node. The reason to wait names the last node.
 pub async fn choose_unless(
     sim: &Sim,
     constraints: &Constraints<'_>,
     objection: &(dyn Fn(&Value) -> Option<String> + Sync),
 ) -> Result<Choice, SimError> {
+    Ok(match find(sim, constraints, objection).await? {
+        Ok(node) => Choice::Node(node),
+        Err(NoNode::Claim(refusal)) => Choice::Wait(refusal.detail),
+        Err(NoNode::Nodes(refusals)) => Choice::Wait(match refusals.last() {
+            Some((node, refusal)) => format!("node {node} {}", refusal.detail),
+            None => "the cluster has no node".into(),
+        }),
+    })
+}
+
+async fn find(
+    sim: &Sim,
+    constraints: &Constraints<'_>,
+    objection: &(dyn Fn(&Value) -> Option<String> + Sync),
+) -> Result<Result<String, NoNode>, SimError> {
     let claims = Objects::new(&sim.client, "PersistentVolumeClaim", constraints.namespace);
     let (mut topologies, mut late) = (Vec::new(), Vec::new());
     for name in constraints.claims {
-        if let Some(volume) = bound_volume(sim, constraints.namespace, name).await? {
+        let wait = |detail: &str, summary: String| {
+            let detail = format!(
+                "PersistentVolumeClaim {}/{name} {detail}",
+                constraints.namespace
+            );
+            Ok(Err(NoNode::Claim(Refusal::new(detail, summary))))
+        };
+        let claim = claims.get(name).await?;
+        if sim.apps.is_none() && is_deleting(&claim) {
+            return wait(
+                "is being deleted",
+                format!("persistentvolumeclaim {name:?} is being deleted"),
+            );
+        }
+        if let Some(volume) = volume_of(sim, &claim).await? {
+            if sim.apps.is_none() && access_modes::is_taken(sim, &volume, "") {
+                return wait("is in use", EXCLUSIVE.into());
+            }
             topologies
                 .push(volume["spec"]["nodeAffinity"]["required"]["nodeSelectorTerms"].clone());
-        } else if let Some(class) = waiting_class(sim, &claims.get(name).await?).await? {
+        } else if let Some(class) = waiting_class(sim, &claim).await? {
             topologies.push(allowed_terms(&class));
             late.push(name);
+        } else if claim.is_null() {
+            return wait(
+                "is not bound",
+                format!("persistentvolumeclaim {name:?} not found"),
+            );
         } else {
-            return Ok(Choice::Wait(format!(
-                "PersistentVolumeClaim {}/{name} is not bound",
-                constraints.namespace
-            )));
+            return wait(
+                "is not bound",
+                "pod has unbound immediate PersistentVolumeClaims".into(),
+            );
         }
     }
-    let mut why = String::from("the cluster has no node");
+    let mut refusals = Vec::new();
     for node in sim.objects("Node", "").list("").await? {
         let name = name_of(&node);
-        if let Some(reason) =
-            refusal(sim, &node, constraints.spec, &topologies).or_else(|| objection(&node))
-        {
-            why = format!("node {name} {reason}");
+        let other = || objection(&node).map(|why| Refusal::new(why.clone(), why));
+        if let Some(refusal) = refusal(sim, &node, constraints.spec, &topologies).or_else(other) {
+            refusals.push((name.into(), refusal));
             continue;
         }
         for claim in late {
             let selected = json!({ "metadata": { "annotations": { SELECTED_NODE: name } } });
             claims.patch(claim, selected).await?;
         }
-        return Ok(Choice::Node(name.into()));
+        return Ok(Ok(name.into()));
     }
-    Ok(Choice::Wait(why))
+    Ok(Err(NoNode::Nodes(refusals)))
 }
 
 /// The class of a claim that waits for its first consumer.
@@ -94,36 +183,50 @@ fn allowed_terms(class: &Value) -> Value {
     }
 }
 
-fn refusal(sim: &Sim, node: &Value, spec: &Value, topologies: &[Value]) -> Option<String> {
+fn refusal(sim: &Sim, node: &Value, spec: &Value, topologies: &[Value]) -> Option<Refusal> {
     let (name, labels) = (name_of(node), &node["metadata"]["labels"]);
     let tolerated = |taint: &Value| items(&spec["tolerations"]).any(|t| tolerates(t, taint));
     if !sim.is_up(name) {
-        return Some("is down".into());
+        return Some(Refusal::new(
+            "is down",
+            "node(s) had untolerated taint {node.kubernetes.io/unreachable: }",
+        ));
     }
     let cordon = json!({ "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule" });
     if node["spec"]["unschedulable"] == true && !tolerated(&cordon) {
-        return Some("is cordoned".into());
+        return Some(Refusal::new("is cordoned", "node(s) were unschedulable"));
     }
     let mut selector = spec["nodeSelector"].as_object().into_iter().flatten();
     if let Some((key, value)) = selector.find(|(key, value)| labels[*key] != **value) {
-        return Some(format!("does not have the label {key}={}", text(value)));
+        return Some(Refusal::new(
+            format!("does not have the label {key}={}", text(value)),
+            NO_MATCH,
+        ));
     }
     let mut taints = items(&node["spec"]["taints"]);
     if let Some(taint) = taints.find(|t| t["effect"] != "PreferNoSchedule" && !tolerated(t)) {
-        return Some(format!(
-            "has the taint {}:{}",
-            text(&taint["key"]),
-            text(&taint["effect"])
+        let [key, value, effect] = ["key", "value", "effect"].map(|field| text(&taint[field]));
+        return Some(Refusal::new(
+            format!("has the taint {key}:{effect}"),
+            format!("node(s) had untolerated taint {{{key}: {value}}}"),
         ));
     }
     let required =
         &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
     if !admits(&required["nodeSelectorTerms"], labels, name) {
-        return Some("does not match the pod's node affinity".into());
+        return Some(Refusal::new(
+            "does not match the pod's node affinity",
+            NO_MATCH,
+        ));
     }
     // Kubernetes matches a volume against a node that has labels and no name.
     let reachable = topologies.iter().all(|terms| admits(terms, labels, ""));
-    (!reachable).then(|| "cannot reach a volume of the pod".into())
+    (!reachable).then(|| {
+        Refusal::new(
+            "cannot reach a volume of the pod",
+            "node(s) didn't match PersistentVolume's node affinity",
+        )
+    })
 }
 
 /// Whether a node matches one of these terms, or there are none.
@@ -153,6 +256,11 @@ pub async fn bound_volume(
         .objects("PersistentVolumeClaim", namespace)
         .get(claim)
         .await?;
+    volume_of(sim, &claim).await
+}
+
+/// The same, of a claim that was read.
+pub async fn volume_of(sim: &Sim, claim: &Value) -> Result<Option<Value>, SimError> {
     let Some(name) = claim["spec"]["volumeName"]
         .as_str()
         .filter(|_| claim["status"]["phase"] == "Bound")

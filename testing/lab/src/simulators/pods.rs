@@ -13,12 +13,16 @@ use serde_json::{Value, json};
 use super::apps::{containers, scheduler};
 use super::placement::{Choice, Constraints, bound_volume, choose};
 use super::workloads::{JOB_DURATION, JOB_EXIT_CODE};
-use super::{Requeue, Sim, SimError, absent_is_fine, drive, watch};
+use super::{Requeue, Sim, SimError, absent_is_fine, access_modes, drive, watch};
 use crate::objects::{condition, items, name_of, resource, text};
 
 type Pod = DynamicObject;
 
 const RETRY: Duration = Duration::from_millis(500);
+const PROBE_PERIOD: Duration = Duration::from_secs(5);
+
+/// An init container's image with this in its name cannot be pulled.
+const MISSING_IMAGE: &str = "missing";
 
 /// How long an application goes on after it was told to stop, if its grace period allows. It still writes then.
 const SHUTDOWN_SECONDS: i64 = 2;
@@ -109,7 +113,7 @@ async fn schedule(sim: &Sim, pod: &Pod) -> Requeue {
             Some(apps.scheduling.lock().await),
             Box::pin(scheduler::choose(sim, &json!(pod), constraints)).await?,
         ),
-        None => (None, choose(sim, &constraints).await?),
+        None => (None, choose(sim, &constraints, &|_| None).await?),
     };
     match choice {
         Choice::Node(node) => {
@@ -159,6 +163,9 @@ async fn run(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
     if !sim.is_up(node) {
         return Ok(Some(RETRY));
     }
+    if !initialize(sim, pod, node).await? {
+        return Ok(Some(PROBE_PERIOD));
+    }
     let number = node.rsplit('-').next().and_then(|n| n.parse().ok());
     let host = crate::topology::node_address(sim.index, number.unwrap_or(1));
     let address = match pod.data["spec"]["hostNetwork"] == true {
@@ -166,19 +173,70 @@ async fn run(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
         false => sim.addresses.of(pod),
     };
     sim.processes.start(sim.host(node), pod, &address).await?;
-    let now = sim.clock.now();
-    let status = json!({
+    let (now, ready) = (sim.clock.now(), passes_probe(sim, pod, node));
+    let condition =
+        |(kind, holds)| json!({ "type": kind, "status": truth(holds), "lastTransitionTime": now });
+    let conditions = [
+        ("PodScheduled", true),
+        ("Initialized", true),
+        ("ContainersReady", ready),
+        ("Ready", ready),
+    ];
+    let mut status = json!({
         "phase": "Running", "startTime": now, "hostIP": host, "podIP": address, "podIPs": [{ "ip": address }],
-        "conditions": (["PodScheduled", "Initialized", "ContainersReady", "Ready"].map(|kind| json!({
-            "type": kind, "status": "True", "lastTransitionTime": now,
-        }))),
-        "containerStatuses": container_statuses(pod, json!({ "running": { "startedAt": now } }), true, 0),
+        "conditions": conditions.map(condition),
+        "containerStatuses": container_statuses(pod, json!({ "running": { "startedAt": now } }), ready, 0),
     });
+    if pod.data["spec"]["initContainers"].is_array() {
+        let done =
+            json!({ "terminated": { "exitCode": 0, "reason": "Completed", "finishedAt": now } });
+        status["initContainerStatuses"] =
+            statuses(&pod.data["spec"]["initContainers"], done, true, 0);
+    }
     set_status(sim, pod, status).await?;
     Ok(None)
 }
 
-/// Attaches a pod's volumes to its node; false while one is not bound.
+/// Runs the init containers; false while the image of one cannot be pulled.
+async fn initialize(sim: &Sim, pod: &Pod, node: &str) -> Result<bool, SimError> {
+    let all = &pod.data["spec"]["initContainers"];
+    let mut images = items(all).map(|container| text(&container["image"]));
+    let Some(image) = images.find(|image| image.contains(MISSING_IMAGE)) else {
+        if let Some(init) = sim
+            .processes
+            .program_of(pod)
+            .and_then(|p| p.init)
+            .filter(|_| items(all).len() > 0)
+        {
+            init(&sim.cluster, node);
+        }
+        return Ok(true);
+    };
+    if pod.data["status"]["initContainerStatuses"].is_null() {
+        let message = format!("Back-off pulling image {image:?}");
+        let waiting = json!({ "waiting": { "reason": "ImagePullBackOff", "message": message } });
+        let later = json!({ "waiting": { "reason": "PodInitializing" } });
+        let status = json!({
+            "initContainerStatuses": statuses(all, waiting, false, 0),
+            "containerStatuses": container_statuses(pod, later, false, 0),
+        });
+        set_status(sim, pod, status).await?;
+    }
+    Ok(false)
+}
+
+/// Whether the readiness probes of a pod succeed. Only that of a program of ours can fail.
+fn passes_probe(sim: &Sim, pod: &Pod, node: &str) -> bool {
+    let probed = items(&pod.data["spec"]["containers"]).any(|c| c["readinessProbe"].is_object());
+    let probe = sim.processes.program_of(pod).and_then(|p| p.readiness);
+    !probed || probe.is_none_or(|probe| probe(&sim.cluster, node))
+}
+
+fn truth(holds: bool) -> &'static str {
+    if holds { "True" } else { "False" }
+}
+
+/// Attaches a pod's volumes to its node; false while one is not bound, or is held elsewhere.
 async fn attach(sim: &Sim, pod: &Pod, node: &str) -> Result<bool, SimError> {
     let (uid, namespace) = (
         pod.uid().unwrap_or_default(),
@@ -188,6 +246,9 @@ async fn attach(sim: &Sim, pod: &Pod, node: &str) -> Result<bool, SimError> {
         let Some(volume) = bound_volume(sim, &namespace, &claim).await? else {
             return Ok(false);
         };
+        if sim.apps.is_none() && access_modes::conflict(sim, &volume, node, &uid).is_some() {
+            return Ok(false);
+        }
         sim.storage
             .attach(&sim.cluster, node, &uid, name_of(&volume));
     }
@@ -211,10 +272,17 @@ async fn continue_running(sim: &Sim, pod: &Pod, node: &str) -> Requeue {
         sim.processes
             .start(sim.host(node), pod, text(&status["podIP"]))
             .await?;
-        if !is_ready(pod) && items(containers).all(|c| c["ready"] == true) {
-            set_ready(sim, pod, "True").await?;
+        let (was, is) = (
+            items(containers).all(|c| c["ready"] == true),
+            passes_probe(sim, pod, node),
+        );
+        if sim.apps.is_none() && was != is {
+            let probed = container_statuses(pod, containers[0]["state"].clone(), is, restarts);
+            set_status(sim, pod, json!({ "containerStatuses": probed })).await?;
+        } else if is_ready(pod) != was && (was || sim.apps.is_none()) {
+            set_ready(sim, pod, truth(was)).await?;
         }
-        return Ok(Some(Duration::from_secs(5)));
+        return Ok(Some(PROBE_PERIOD));
     }
     let annotation = |key| pod.annotations().get(key).map_or("", String::as_str);
     let seconds: f64 = annotation(JOB_DURATION).parse().unwrap_or(0.2);
@@ -292,7 +360,11 @@ fn claims(pod: &Pod) -> Vec<String> {
 }
 
 fn container_statuses(pod: &Pod, state: Value, ready: bool, restarts: i32) -> Value {
-    Value::from_iter(items(&pod.data["spec"]["containers"]).map(|c| {
+    statuses(&pod.data["spec"]["containers"], state, ready, restarts)
+}
+
+fn statuses(containers: &Value, state: Value, ready: bool, restarts: i32) -> Value {
+    Value::from_iter(items(containers).map(|c| {
         json!({
             "name": c["name"], "image": c["image"], "imageID": "", "ready": ready, "started": ready,
             "restartCount": restarts, "state": state,

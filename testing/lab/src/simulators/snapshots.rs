@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::quantity;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 use serde_json::{Value, json};
@@ -12,12 +11,13 @@ use serde_json::{Value, json};
 use super::crds::{definition, open, remove_status};
 use super::placement::bound_volume;
 use super::{CLASS, PROVISIONER, Requeue, Sim, SimError, drive, present_is_fine};
-use crate::objects::{name_of, namespace_of, or_null, text};
+use crate::objects::{annotation, name_of, namespace_of, or_null, text};
 use crate::storage::{BLOCK_BYTES, Volume};
 use crate::wait::eventually;
 
 const SNAPSHOT: &str = "VolumeSnapshot";
 const CONTENT: &str = "VolumeSnapshotContent";
+const MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
 const RETRY: Duration = Duration::from_millis(500);
 /// The snapshot controller's own finalizer: what is behind a snapshot goes before it.
 const FINALIZER: &str = "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection";
@@ -93,6 +93,10 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
             snapshots.merge_status(&name, error).await?;
             return Ok(Some(RETRY));
         };
+        let (affinity, mode) = (
+            &volume["spec"]["nodeAffinity"],
+            &volume["spec"]["volumeMode"],
+        );
         let volume = name_of(&volume);
         let bytes = sim.storage.volume(&sim.cluster, volume);
         let bytes = bytes
@@ -104,10 +108,12 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
             size(&bytes),
         );
         if sim.storage.volume(&sim.cluster, &handle).is_none() {
-            bytes.copy().place(&sim.storage, &sim.cluster, &handle);
+            let copy = bytes.copy();
+            copy.driver_state(|node: &mut Node| node.0 = affinity.clone());
+            copy.place(&sim.storage, &sim.cluster, &handle);
         }
         let manifest = json!({ "metadata": { "name": content }, "spec": {
-            "deletionPolicy": "Delete", "driver": PROVISIONER, "source": { "volumeHandle": volume },
+            "deletionPolicy": "Delete", "driver": PROVISIONER, "source": { "volumeHandle": volume }, "sourceVolumeMode": mode,
             "volumeSnapshotClassName": spec["volumeSnapshotClassName"],
             "volumeSnapshotRef": { "namespace": namespace, "name": name, "uid": uid },
         } });
@@ -159,30 +165,61 @@ async fn content(sim: Arc<Sim>, content: Arc<DynamicObject>) -> Requeue {
     Ok(None)
 }
 
-/// The bytes that a new volume of a claim begins with: zeros, or those of the snapshot that it names. `None` while that
-/// is not ready.
+/// The bytes that a new volume of a claim begins with: zeros, or those of the snapshot that it names; or why
+/// that cannot be restored, with the size and the node affinity that the volume would have.
 pub(super) async fn restored(
     sim: &Sim,
     claim: &Value,
-    size: &str,
-) -> Result<Option<Volume>, SimError> {
+    request: u64,
+    affinity: &Value,
+) -> Result<Result<Volume, String>, SimError> {
     let source = &claim["spec"]["dataSource"];
     if source["kind"] != SNAPSHOT {
-        let invalid = || SimError::Other(format!("{size:?} is not a quantity"));
-        return Ok(Some(Volume::new(
-            quantity::bytes(size).ok_or_else(invalid)? as u64,
-        )));
+        return Ok(Ok(Volume::new(request)));
     }
     let snapshots = sim.objects(SNAPSHOT, namespace_of(claim));
     let snapshot = snapshots.get(text(&source["name"])).await?;
+    let not_ready = || {
+        Ok(Err(format!(
+            "snapshot {} is not Ready",
+            text(&source["name"])
+        )))
+    };
     let Some(content) = snapshot["status"]["boundVolumeSnapshotContentName"].as_str() else {
-        return Ok(None);
+        return not_ready();
     };
     let content = sim.objects(CONTENT, "").get(content).await?;
     let handle = content["status"]["snapshotHandle"].as_str();
     let handle = handle.unwrap_or(text(&content["spec"]["source"]["snapshotHandle"]));
-    Ok(sim
-        .storage
-        .volume(&sim.cluster, handle)
-        .map(|bytes| bytes.copy()))
+    let Some(bytes) = sim.storage.volume(&sim.cluster, handle) else {
+        return not_ready();
+    };
+    let (mode, taken_as) = (
+        &claim["spec"]["volumeMode"],
+        &content["spec"]["sourceVolumeMode"],
+    );
+    let elsewhere = bytes.driver_state(|node: &mut Node| node.0.is_object() && node.0 != *affinity);
+    Ok(
+        if request.next_multiple_of(BLOCK_BYTES as u64) < size(&bytes) {
+            Err(format!(
+                "requested volume size {request} is less than the size {} for the source snapshot",
+                size(&bytes)
+            ))
+        } else if taken_as.is_string()
+            && taken_as != mode
+            && annotation(&content, MODE_CHANGE) != "true"
+        {
+            Err(format!(
+                "the claim changes the mode of the source volume, and its snapshot content lacks {MODE_CHANGE}"
+            ))
+        } else if elsewhere {
+            Err("the source snapshot is on another node".into())
+        } else {
+            Ok(bytes.copy())
+        },
+    )
 }
+
+/// The node affinity of a snapshot's bytes: that of its volume.
+#[derive(Default)]
+struct Node(Value);

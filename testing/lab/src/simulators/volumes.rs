@@ -1,5 +1,8 @@
-//! The volume provisioner and binder: classes `lab-block` and `lab-local`, plus claims that name a volume made by
-//! hand.
+//! The volume provisioner and binder: the classes of the lab's provisioner, plus claims that name a volume made by hand.
+//!
+//! The parameters of a class are quantities: it provisions nothing below `minimumSize`, rounds sizes up to a multiple of
+//! `roundUpTo`, and makes each device larger than its capacity by `hiddenExtra`. A class that waits for the first consumer is
+//! node-local.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +14,10 @@ use serde_json::{Value, json};
 
 use super::apps::claims::{self, Source};
 use super::{
-    CLASS, PROVISIONER, Requeue, SELECTED_NODE, Sim, SimError, drive, present_is_fine, snapshots,
-    watch,
+    CLASS, PROVISIONER, Requeue, SELECTED_NODE, Sim, SimError, access_modes, drive, hash_of,
+    present_is_fine, snapshots, watch,
 };
-use crate::objects::{is_deleting, name_of, namespace_of, resource, text, uid_of};
+use crate::objects::{is_deleting, name_of, namespace_of, or_null, resource, text, uid_of};
 
 const PV: &str = "PersistentVolume";
 const PVC: &str = "PersistentVolumeClaim";
@@ -57,54 +60,57 @@ pub(super) fn start(sim: &Arc<Sim>) {
 async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
     let claim = &json!(*claim);
     if is_deleting(claim) {
-        return match sim.apps {
-            Some(_) => Box::pin(claims::release(&sim, claim)).await,
-            None => Ok(None),
-        };
+        return Box::pin(claims::release(&sim, claim)).await;
     }
     if claim["status"]["phase"] == "Bound" {
         return grow(&sim, claim).await;
     }
     let (namespace, spec, volumes) = (namespace_of(claim), &claim["spec"], sim.objects(PV, ""));
     let class = spec["storageClassName"].as_str().unwrap_or(CLASS);
-    let source = match (spec["volumeName"].as_str(), class) {
+    let source = match spec["volumeName"].as_str() {
         _ if sim.apps.is_some() => Box::pin(claims::source(&sim, claim)).await?,
-        (Some(name), _) => match volumes.get(name).await? {
-            Value::Null => Source::None,
-            _ => Source::Existing(name.into()),
-        },
-        (None, LOCAL_CLASS) if claim["metadata"]["annotations"][SELECTED_NODE].is_null() => {
-            return Ok(None); // the scheduler's annotation triggers this again
-        }
-        (None, CLASS | LOCAL_CLASS) => Source::New("Delete".into()),
-        (None, _) => {
-            let is_for_it = |volume: &&Value| {
-                let reserved = &volume["spec"]["claimRef"];
-                reserved["name"] == name_of(claim) && reserved["namespace"] == namespace
-            };
-            match volumes.list("").await?.iter().find(is_for_it) {
-                Some(volume) => Source::Existing(name_of(volume).into()),
-                None => return Ok(None), // a volume that appears for it triggers this again
+        Some(name) => match volumes.get(name).await? {
+            volume if volume.is_object() && claims::is_free_for(&volume, claim) => {
+                Source::Existing(name.into())
             }
-        }
+            _ => Source::None,
+        },
+        None => match own_class(&sim, claim).await? {
+            Some(class)
+                if waits_for_consumer(&class)
+                    && claim["metadata"]["annotations"][SELECTED_NODE].is_null() =>
+            {
+                return Ok(None); // the scheduler's annotation triggers this again
+            }
+            Some(class) => Source::New(text(&class["reclaimPolicy"]).into()),
+            None => {
+                let is_for_it = |volume: &&Value| {
+                    volume["spec"]["claimRef"].is_object() && claims::is_free_for(volume, claim)
+                };
+                match volumes.list("").await?.iter().find(is_for_it) {
+                    Some(volume) => Source::Existing(name_of(volume).into()),
+                    None => Source::None,
+                }
+            }
+        },
     };
     let name = match source {
         Source::Existing(name) => name,
         Source::New(policy) => match provision(&sim, claim, &policy).await? {
             Some(name) => name,
-            None => return Ok(Some(Duration::from_millis(500))), // its snapshot is not ready
+            None => return Ok(Some(Duration::from_millis(500))), // its class or its snapshot does not allow it now
         },
         Source::None => return Ok(Some(Duration::from_secs(1))),
     };
     let mut patch = json!({ "metadata": { "annotations": { "pv.kubernetes.io/bind-completed": "yes" } }, "spec": { "volumeName": name } });
     if let Some(apps) = &sim.apps {
         apps.bind(namespace, name_of(claim), &name);
-        patch["metadata"]["finalizers"] = claims::finalizers(claim, true);
     }
+    patch["metadata"]["finalizers"] = claims::finalizers(claim, true);
     if spec["storageClassName"].is_null() {
         patch["spec"]["storageClassName"] = json!(class);
     }
-    volumes
+    let volume = volumes
         .patch(&name, json!({ "spec": { "claimRef": reference(claim) } }))
         .await?;
     volumes
@@ -112,7 +118,12 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
         .await?;
     let claims = sim.objects(PVC, namespace);
     claims.patch(name_of(claim), patch).await?;
-    let status = json!({ "phase": "Bound", "accessModes": spec["accessModes"], "capacity": spec["resources"]["requests"] });
+    let capacity = match sim.apps {
+        Some(_) => &spec["resources"]["requests"],
+        None => &volume["spec"]["capacity"],
+    };
+    let status =
+        json!({ "phase": "Bound", "accessModes": spec["accessModes"], "capacity": capacity });
     claims.merge_status(name_of(claim), status).await?;
     Ok(None)
 }
@@ -121,38 +132,109 @@ fn reference(claim: &Value) -> Value {
     json!({ "apiVersion": "v1", "kind": PVC, "namespace": namespace_of(claim), "name": name_of(claim), "uid": uid_of(claim) })
 }
 
+/// The class of a claim, if it is one of the lab's provisioner.
+async fn own_class(sim: &Sim, claim: &Value) -> Result<Option<Value>, SimError> {
+    let class = match claim["spec"]["storageClassName"].as_str().unwrap_or(CLASS) {
+        "" => return Ok(None),
+        name => sim.objects("StorageClass", "").get(name).await?,
+    };
+    Ok(Some(class).filter(|class| class["provisioner"] == PROVISIONER))
+}
+
+fn waits_for_consumer(class: &Value) -> bool {
+    class["volumeBindingMode"] == "WaitForFirstConsumer"
+}
+
+fn bytes(quantity: &Value) -> u64 {
+    quantity::bytes(text(quantity)).map_or(0, i64::unsigned_abs)
+}
+
+/// The capacity that a class gives to a request, and the bytes of the device.
+fn sizes(class: &Value, request: &Value) -> (Value, u64) {
+    let parameter = |name: &str| bytes(&class["parameters"][name]);
+    let rounded = bytes(request).next_multiple_of(parameter("roundUpTo").max(1));
+    let capacity = match rounded == bytes(request) {
+        true => request.clone(),
+        false => json!(quantity::text(rounded as i64)),
+    };
+    (capacity, rounded + parameter("hiddenExtra"))
+}
+
 /// Gives a bound claim the capacity that it asks for since.
 async fn grow(sim: &Sim, claim: &Value) -> Requeue {
-    let (spec, asked) = (&claim["spec"], &claim["spec"]["resources"]["requests"]);
-    let bytes = |resources: &Value| quantity::bytes(resources["storage"].as_str()?);
-    let ours = [CLASS, LOCAL_CLASS].contains(&text(&spec["storageClassName"]));
-    if !ours || bytes(asked) <= bytes(&claim["status"]["capacity"]) {
+    let (spec, asked) = (
+        &claim["spec"],
+        &claim["spec"]["resources"]["requests"]["storage"],
+    );
+    if bytes(asked) <= bytes(&claim["status"]["capacity"]["storage"]) {
         return Ok(None);
     }
-    let volume = sim.storage.volume(&sim.cluster, text(&spec["volumeName"]));
-    if let (Some(volume), Some(size)) = (volume, bytes(asked)) {
-        volume.grow(size.unsigned_abs());
+    let Some(class) = own_class(sim, claim).await? else {
+        return Ok(None);
+    };
+    let ((capacity, device), name) = (sizes(&class, asked), text(&spec["volumeName"]));
+    if let Some(volume) = sim.storage.volume(&sim.cluster, name) {
+        volume.grow(device);
     }
+    let capacity = json!({ "capacity": { "storage": capacity } });
+    or_null(
+        sim.objects(PV, "")
+            .patch(name, json!({ "spec": capacity }))
+            .await,
+    )?;
     let claims = sim.objects(PVC, namespace_of(claim));
-    claims
-        .merge_status(name_of(claim), json!({ "capacity": asked }))
-        .await?;
+    claims.merge_status(name_of(claim), capacity).await?;
     Ok(None)
 }
 
-/// Makes a volume for a claim, once what it begins with is there.
+/// Makes a volume for a claim, if its class takes the size and what it begins with is there.
 async fn provision(
     sim: &Sim,
     claim: &Value,
     reclaim_policy: &str,
 ) -> Result<Option<String>, SimError> {
     let (spec, name) = (&claim["spec"], format!("pvc-{}", uid_of(claim)));
-    let size = spec["resources"]["requests"]["storage"]
-        .as_str()
-        .unwrap_or("1Gi");
-    let Some(bytes) = snapshots::restored(sim, claim, size).await? else {
-        return Ok(None);
+    let class = own_class(sim, claim).await?.unwrap_or_default();
+    let request = &spec["resources"]["requests"]["storage"];
+    let least = &class["parameters"]["minimumSize"];
+    if bytes(request) < bytes(least) {
+        return refuse(
+            sim,
+            claim,
+            &format!("the size is below the minimum of {}", text(least)),
+        )
+        .await;
+    }
+    let (size, device) = sizes(&class, request);
+    let node = claim["metadata"]["annotations"][SELECTED_NODE].as_str();
+    let local =
+        waits_for_consumer(&class) && (sim.apps.is_none() || name_of(&class) == LOCAL_CLASS);
+    if local && sim.apps.is_none() && access_modes::has(claim, "ReadWriteMany") {
+        return refuse(
+            sim,
+            claim,
+            "unsupported access mode: MULTI_NODE_MULTI_WRITER",
+        )
+        .await;
+    }
+    let mut affinity = Value::Null;
+    if let Some(node) = node.filter(|_| local) {
+        let (node, key) = (
+            sim.objects("Node", "").get(node).await?,
+            "kubernetes.io/hostname",
+        );
+        let Some(host) = node["metadata"]["labels"][key].as_str() else {
+            return Ok(None);
+        };
+        affinity = json!({ "required": { "nodeSelectorTerms": [{ "matchExpressions": [
+            { "key": key, "operator": "In", "values": [host] },
+        ] }] } });
+    }
+    let bytes = match snapshots::restored(sim, claim, bytes(request), &affinity).await? {
+        Ok(bytes) => bytes,
+        Err(why) => return refuse(sim, claim, &why).await,
     };
+    bytes.grow(device);
     if sim.storage.volume(&sim.cluster, &name).is_none() {
         bytes.place(&sim.storage, &sim.cluster, &name);
     }
@@ -166,22 +248,32 @@ async fn provision(
             "csi": { "driver": PROVISIONER, "volumeHandle": name }, "claimRef": reference(claim),
         },
     });
-    if spec["storageClassName"] == LOCAL_CLASS
-        && let Some(node) = claim["metadata"]["annotations"][SELECTED_NODE].as_str()
-    {
-        let (node, key) = (
-            sim.objects("Node", "").get(node).await?,
-            "kubernetes.io/hostname",
-        );
-        let Some(host) = node["metadata"]["labels"][key].as_str() else {
-            return Ok(None);
-        };
-        volume["spec"]["nodeAffinity"] = json!({ "required": { "nodeSelectorTerms": [{ "matchExpressions": [
-            { "key": key, "operator": "In", "values": [host] },
-        ] }] } });
+    if affinity.is_object() {
+        volume["spec"]["nodeAffinity"] = affinity;
     }
     present_is_fine(sim.objects(PV, "").create(volume).await)?;
     Ok(Some(name))
+}
+
+/// Leaves a claim without a volume, and says why in an event.
+async fn refuse(sim: &Sim, claim: &Value, why: &str) -> Result<Option<String>, SimError> {
+    let name = format!(
+        "{}.{}",
+        name_of(claim),
+        hash_of(&json!([uid_of(claim), why]))
+    );
+    let (events, class) = (
+        sim.objects("Event", namespace_of(claim)),
+        &claim["spec"]["storageClassName"],
+    );
+    if events.get(&name).await?.is_null() {
+        let event = json!({
+            "metadata": { "name": name }, "involvedObject": reference(claim), "type": "Warning", "reason": "ProvisioningFailed",
+            "message": format!("failed to provision volume with StorageClass {class}: {why}"), "lastTimestamp": sim.clock.time(),
+        });
+        present_is_fine(events.create(event).await)?;
+    }
+    Ok(None)
 }
 
 /// Deletes a volume of the lab's class, and its bytes, once its claim is gone.

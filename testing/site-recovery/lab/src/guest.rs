@@ -27,6 +27,10 @@ pub enum Disk {
     Direct(Volume),
     /// A DRBD device.
     Replicated(Device),
+    /// One that the guest holds open and never writes.
+    ReadOnly(Box<Disk>),
+    /// The volume or the device with the TPM and EFI state.
+    State(Box<Disk>),
 }
 
 impl Disk {
@@ -34,6 +38,8 @@ impl Disk {
         match self {
             Self::Direct(volume) => volume.blocks(),
             Self::Replicated(device) => device.size_blocks(),
+            Self::ReadOnly(disk) => disk.blocks(),
+            Self::State(_) => crate::persistent_state::BLOCKS,
         }
     }
 
@@ -41,6 +47,7 @@ impl Disk {
         match self {
             Self::Direct(volume) => Ok(volume.read(block)),
             Self::Replicated(device) => device.read(block).await,
+            Self::ReadOnly(disk) | Self::State(disk) => Box::pin(disk.read(block)).await,
         }
     }
 
@@ -51,6 +58,8 @@ impl Disk {
                 Ok(())
             }
             Self::Replicated(device) => device.write(block, data).await,
+            Self::ReadOnly(_) => Err(io::ErrorKind::ReadOnlyFilesystem.into()),
+            Self::State(disk) => Box::pin(disk.write(block, data)).await,
         }
     }
 }
@@ -292,8 +301,13 @@ pub async fn run(
 }
 
 async fn work(vm: &str, disks: &[(String, Disk)], every: Duration, ledger: &Ledger) {
+    let disks = Vec::from_iter(
+        disks
+            .iter()
+            .filter(|(_, disk)| !matches!(disk, Disk::ReadOnly(_))),
+    );
     let mut next = Vec::new();
-    for (name, disk) in disks {
+    for (name, disk) in &disks {
         let numbers = scan(vm, name, disk, every).await;
         ledger.booted(vm, name, &numbers, ring_size(disk.blocks()));
         next.push(numbers.values().max().copied().unwrap_or(0) + 1);

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::guest::{self, Disk, Ledger};
@@ -19,6 +20,8 @@ struct Inner {
     running: BTreeMap<Place, Guest>,
     violations: Vec<String>,
     ledger: Ledger,
+    /// By VM.
+    shutdown_times: BTreeMap<String, Duration>,
 }
 
 /// Where a guest runs: cluster, then VM as `namespace/name`.
@@ -29,6 +32,7 @@ struct Guest {
     node: String,
     stop: CancellationToken,
     task: JoinHandle<()>,
+    asked_to_shut_down: Option<Instant>,
 }
 
 impl Guests {
@@ -97,12 +101,34 @@ impl Guests {
             node: node.into(),
             stop,
             task,
+            asked_to_shut_down: None,
         };
         let before = inner.running.insert((cluster.into(), vm.into()), guest);
         if let Some(before) = before {
             // Nobody would ever stop it, and its disks would stay open.
             before.task.abort();
         }
+    }
+
+    /// Sets how long the guest of a VM takes to shut down, on any cluster. With `Duration::MAX` it ignores the request.
+    pub fn set_shutdown_time(&self, vm: &str, time: Duration) {
+        self.lock().shutdown_times.insert(vm.into(), time);
+    }
+
+    pub(crate) fn shutdown_time(&self, vm: &str) -> Option<Duration> {
+        self.lock().shutdown_times.get(vm).copied()
+    }
+
+    /// Presses a guest's power button, and returns how long ago that was first done.
+    pub(crate) fn ask_to_shut_down(&self, cluster: &str, vm: &str) -> Duration {
+        let mut inner = self.lock();
+        let guest = inner.running.get_mut(&(cluster.into(), vm.into()));
+        guest.map_or(Duration::ZERO, |guest| {
+            guest
+                .asked_to_shut_down
+                .get_or_insert_with(Instant::now)
+                .elapsed()
+        })
     }
 
     /// Shuts a guest down and waits until its disks are closed.

@@ -9,7 +9,7 @@ use farshore_lab::lab::{Lab, LabOptions, Plugin};
 use farshore_lab::objects::condition;
 use farshore_lab::processes::{Program, account_token};
 use farshore_lab::recording::Recording;
-use farshore_lab::simulators::snapshots;
+use farshore_lab::simulators::{quotas, snapshots};
 use farshore_lab::storage::Storage;
 use farshore_lab::topology::SITES;
 use farshore_site_recovery_api::meta::images;
@@ -97,6 +97,13 @@ impl SiteRecoveryLab {
                 farshore_agent::run(process, kernel)
             });
             agent.in_process_only = true;
+            let (probed, loader) = (drbd.clone(), drbd.clone());
+            agent.readiness = Some(Arc::new(move |cluster, node| {
+                probed.has_module(cluster, node)
+            }));
+            agent.init = Some(Arc::new(move |cluster, node| {
+                loader.set_module(cluster, node, true)
+            }));
             base.processes.add(programs().into_iter().chain([agent]));
             let plugin = Simulators {
                 storage,
@@ -112,6 +119,7 @@ impl SiteRecoveryLab {
                 let sim = &lab.cluster(site).sim;
                 kubevirt::start(sim, &lab.drbd, &lab.guests).await?;
                 snapshots::start(sim).await?;
+                quotas::start(sim);
                 lab.apply_each(site, &farshore_chart::zone_access()?)
                     .await?;
                 if writes_files {
@@ -164,6 +172,11 @@ impl Plugin for Simulators {
         if !up {
             self.guests.kill_on(cluster, node);
         }
+    }
+
+    fn set_module(&self, cluster: &str, node: &str, loaded: bool) -> Result<()> {
+        self.drbd.set_module(cluster, node, loaded);
+        Ok(())
     }
 
     fn set_link(&self, up: bool) {

@@ -8,6 +8,7 @@ pub mod guests;
 pub mod kubevirt;
 mod lab;
 pub mod measure;
+pub mod persistent_state;
 mod recorded;
 pub mod user;
 

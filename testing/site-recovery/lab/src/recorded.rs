@@ -118,15 +118,31 @@ fn dump(volume: &Volume) -> Value {
         Some((block, BASE64_STANDARD.encode(bytes.get(..HEADER_BYTES)?)))
     };
     let written = volume.written(0, volume.blocks()).into_iter();
-    json!({
+    let mut entry = json!({
         "blocks": volume.blocks(),
         "written": Vec::from_iter(written.filter_map(header)),
         "metadata": volume.driver_state(|slot: &mut Option<Metadata>| slot.as_ref().map(Metadata::dump)),
-    })
+    });
+    for (name, file) in volume.files() {
+        entry["files"][name] = dump(&file);
+    }
+    entry
 }
 
 fn load(entry: &Value) -> Result<Volume> {
-    let volume = Volume::new(parse::<u64>(&entry["blocks"])? * BLOCK_BYTES as u64);
+    let volume = Volume::new(size(entry)?);
+    fill(&volume, entry)?;
+    Ok(volume)
+}
+
+fn size(entry: &Value) -> Result<u64> {
+    Ok(parse::<u64>(&entry["blocks"])? * BLOCK_BYTES as u64)
+}
+
+fn fill(volume: &Volume, entry: &Value) -> Result<()> {
+    for (name, file) in entry["files"].as_object().into_iter().flatten() {
+        fill(&volume.create_file(name, size(file)?), file)?;
+    }
     for (block, header) in parse::<Vec<(u64, String)>>(&entry["written"])? {
         let header = BASE64_STANDARD.decode(header)?;
         let rest = header.iter().take(NUMBER_BYTES).cycle();
@@ -137,5 +153,5 @@ fn load(entry: &Value) -> Result<Volume> {
         let metadata = Metadata::load(&entry["metadata"])?;
         volume.driver_state(|slot: &mut Option<Metadata>| *slot = Some(metadata));
     }
-    Ok(volume)
+    Ok(())
 }

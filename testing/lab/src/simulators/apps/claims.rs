@@ -90,7 +90,12 @@ pub(in crate::simulators) async fn release(
             && items(&pod["spec"]["volumes"])
                 .any(|v| v["persistentVolumeClaim"]["claimName"] == name_of(claim))
     };
-    if objects("Pod").list("").await?.iter().any(uses) {
+    // An instance of a VM has no pod in the lab.
+    let attached = sim
+        .storage
+        .consumers(&sim.cluster, text(&claim["spec"]["volumeName"]));
+    let attached = sim.apps.is_none() && !attached.is_empty();
+    if attached || objects("Pod").list("").await?.iter().any(uses) {
         return Ok(Some(Duration::from_millis(500)));
     }
     let patch = json!({ "metadata": { "uid": claim["metadata"]["uid"], "finalizers": finalizers(claim, false) } });
@@ -102,7 +107,8 @@ pub(in crate::simulators) async fn release(
     Ok(None)
 }
 
-fn is_free_for(volume: &Value, claim: &Value) -> bool {
+/// Whether a volume is reserved for no other claim.
+pub(in crate::simulators) fn is_free_for(volume: &Value, claim: &Value) -> bool {
     let reserved = &volume["spec"]["claimRef"];
     ["namespace", "name", "uid"].iter().all(|key| {
         reserved

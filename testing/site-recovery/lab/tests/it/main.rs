@@ -7,6 +7,7 @@ mod drbd_pair;
 mod drbd_properties;
 mod guest;
 mod pair;
+mod peers;
 mod scenarios;
 mod simulators;
 mod slow;

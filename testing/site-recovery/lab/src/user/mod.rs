@@ -1,11 +1,13 @@
 //! What a user of Site Recovery does, as functions for the demo, the benchmarks and the scenarios. Every step goes through the API.
 
-use std::collections::BTreeMap;
+mod cluster;
+mod disks;
+mod virtctl;
+
 use std::time::Duration;
 
-use anyhow::Context;
 use farshore_lab::lab::{apply, namespace, secret};
-use farshore_lab::objects::{Objects, condition, items, text};
+use farshore_lab::objects::{Objects, condition, text};
 use farshore_lab::topology::SITES;
 use farshore_lab::wait::{TIMEOUT, eventually};
 use farshore_site_recovery_api::FailoverRequest;
@@ -19,6 +21,7 @@ use serde_json::{Value, json};
 
 use crate::kubevirt::vm_resource;
 use crate::lab::SiteRecoveryLab;
+pub use virtctl::Virtctl;
 
 /// A VM and its disks.
 #[derive(Clone, Debug)]
@@ -184,6 +187,25 @@ impl<'a> User<'a> {
         self.vm_runs(cluster, vm).await
     }
 
+    /// Creates a VM whose claims and manifest are edited first. It does not wait: the VM may never run.
+    pub async fn create_vm_with(
+        &self,
+        cluster: &str,
+        vm: &Vm,
+        edit_claim: impl Fn(&mut Value),
+        edit_machine: impl Fn(&mut Value),
+    ) -> anyhow::Result<()> {
+        for mut manifest in vm.manifests() {
+            match text(&manifest["kind"]) {
+                "PersistentVolumeClaim" => edit_claim(&mut manifest),
+                "VirtualMachine" => edit_machine(&mut manifest),
+                _ => {}
+            }
+            self.apply(cluster, &manifest).await?;
+        }
+        Ok(())
+    }
+
     /// Waits until a VM runs on a cluster.
     pub async fn vm_runs(&self, cluster: &str, vm: &Vm) -> anyhow::Result<()> {
         let guests = &self.lab.guests;
@@ -346,52 +368,4 @@ impl<'a> User<'a> {
             .await
             .map(drop)
     }
-
-    /// What each disk of a VM holds on a cluster, against what its guest was told is safe.
-    pub async fn verify(
-        &self,
-        cluster: &str,
-        vm: &Vm,
-    ) -> anyhow::Result<BTreeMap<String, crate::guest::Verdict>> {
-        let objects = |kind| self.lab.objects(cluster, kind, &vm.namespace);
-        let (machine, mut verdicts) = (
-            objects("VirtualMachine").get(&vm.name).await?,
-            BTreeMap::new(),
-        );
-        for (claim, _) in &vm.disks {
-            let bound = objects("PersistentVolumeClaim").get(claim).await?;
-            let volume = self
-                .lab
-                .storage
-                .volume(cluster, text(&bound["spec"]["volumeName"]));
-            let volume = volume.with_context(|| {
-                format!(
-                    "PersistentVolumeClaim {}/{claim} on {cluster} has no volume",
-                    vm.namespace
-                )
-            })?;
-            let disk = disk_name(&machine, claim).with_context(|| {
-                format!("VM {} on {cluster} has no disk for claim {claim}", vm.key())
-            })?;
-            let ledger = self.lab.guests.ledger();
-            let verdict =
-                ledger.verify(&vm.key(), disk, |block| volume.read(block), volume.blocks());
-            verdicts.insert(disk.into(), verdict);
-        }
-        Ok(verdicts)
-    }
-}
-
-/// Name under which a VM knows the disk of a claim, replicated or not.
-fn disk_name<'a>(machine: &'a Value, claim: &str) -> Option<&'a str> {
-    let frontend = farshore_site_recovery_api::names::frontend_pvc(claim);
-    let disk = items(&machine["spec"]["template"]["spec"]["volumes"]).find(|volume| {
-        let used = [
-            &volume["persistentVolumeClaim"]["claimName"],
-            &volume["dataVolume"]["name"],
-        ];
-        used.into_iter()
-            .any(|name| name == claim || *name == frontend)
-    });
-    disk?["name"].as_str()
 }

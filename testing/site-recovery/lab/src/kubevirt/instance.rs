@@ -1,0 +1,412 @@
+//! The controller and the node handler of VirtualMachineInstances.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_common::quantity;
+use farshore_lab::objects::{is_deleting, items, name_of, or_null, text, uid_of};
+use farshore_lab::simulators::placement::{Choice, Constraints, bound_volume, choose};
+use farshore_lab::simulators::{Requeue, SCHEDULABLE, Sim, SimError, access_modes};
+use kube::ResourceExt;
+use kube::api::DynamicObject;
+use serde_json::{Value, json};
+
+use super::disks::{self, Use};
+use super::launcher::launcher;
+use super::status::{FINALIZER, VMI, is_final, mac, reports, unmet};
+use crate::drbd::Drbd;
+use crate::guest::Disk;
+use crate::guests::Guests;
+
+const RETRY: Duration = Duration::from_millis(500);
+const DEFAULT_GRACE_SECONDS: u64 = 30;
+
+/// The simulators of one site, with the disks and the guests of its VMs.
+pub(super) struct Site {
+    pub sim: Arc<Sim>,
+    pub drbd: Drbd,
+    pub guests: Guests,
+}
+
+struct Instance<'a> {
+    sim: &'a Sim,
+    site: &'a Site,
+    vmi: &'a DynamicObject,
+    spec: &'a Value,
+    namespace: String,
+    /// `namespace/name`: the guest, and the consumer of its volumes.
+    vm: String,
+    uid: String,
+}
+
+pub(super) async fn reconcile(site: Site, vmi: Arc<DynamicObject>) -> Requeue {
+    let namespace = vmi.namespace().unwrap_or_default();
+    let instance = Instance {
+        sim: &site.sim,
+        site: &site,
+        vmi: &vmi,
+        spec: &vmi.data["spec"],
+        vm: format!("{namespace}/{}", vmi.name_any()),
+        namespace,
+        uid: vmi.uid().unwrap_or_default(),
+    };
+    if vmi.metadata.deletion_timestamp.is_some() {
+        return instance.terminate().await;
+    }
+    let status = &vmi.data["status"];
+    match (text(&status["phase"]), status["nodeName"].as_str()) {
+        ("Failed" | "Succeeded", _) => {
+            instance.power_off().await;
+            Ok(None)
+        }
+        (_, Some(node)) if !site.sim.is_up(node) => Ok(Some(RETRY)),
+        ("Running", Some(_)) if instance.runs() => Ok(Some(Duration::from_secs(5))),
+        // It crashed, or its node was without power in between.
+        ("Running", Some(_)) => instance.report(ended("Failed")).await.map(|()| None),
+        (_, Some(node)) => instance.boot(node).await,
+        (_, None) => instance.schedule().await,
+    }
+}
+
+impl Instance<'_> {
+    fn runs(&self) -> bool {
+        self.site
+            .guests
+            .runs(&self.sim.cluster, &self.vm, &self.uid)
+    }
+
+    async fn power_off(&self) {
+        if self.runs() {
+            self.site.guests.stop(&self.sim.cluster, &self.vm).await;
+        }
+        self.sim
+            .storage
+            .detach_everywhere(&self.sim.cluster, &self.vm);
+    }
+
+    /// Asks the guest to shut down, kills it at the end of its grace period, and lets the object go.
+    async fn terminate(&self) -> Requeue {
+        if self.runs() {
+            let grace = self.spec["terminationGracePeriodSeconds"].as_u64();
+            let grace = Duration::from_secs(grace.unwrap_or(DEFAULT_GRACE_SECONDS));
+            let (guests, usual) = (&self.site.guests, self.sim.timings.vm_stop);
+            let needed = guests.shutdown_time(&self.vm).unwrap_or(usual).min(grace);
+            let left = needed.saturating_sub(guests.ask_to_shut_down(&self.sim.cluster, &self.vm));
+            if left <= usual {
+                tokio::time::sleep(left).await;
+            } else if !self.launcher_was_deleted().await? {
+                return Ok(Some(RETRY.min(left - usual)));
+            }
+        }
+        self.power_off().await;
+        let others = Vec::from_iter(self.vmi.finalizers().iter().filter(|own| *own != FINALIZER));
+        if !others.is_empty() && !is_final(&self.vmi.data) {
+            return self.report(ended("Succeeded")).await.map(|()| None);
+        }
+        if others.len() < self.vmi.finalizers().len() {
+            let patch = json!({ "metadata": { "uid": self.uid, "finalizers": others } });
+            or_null(
+                self.sim
+                    .beside(self.vmi, VMI)
+                    .patch(&self.vmi.name_any(), patch)
+                    .await,
+            )?;
+        }
+        Ok(None)
+    }
+
+    /// Gives a guest that is slow to shut down its launcher pod. Deleting that kills the guest.
+    async fn launcher_was_deleted(&self) -> Result<bool, SimError> {
+        let (pods, pod) = (self.sim.beside(self.vmi, "Pod"), launcher(&json!(self.vmi)));
+        let live = pods.get(name_of(&pod)).await?;
+        if self.vmi.data["status"]["activePods"].is_object() {
+            return Ok(live.is_null() || is_deleting(&live));
+        }
+        // A namespace that refuses the pod leaves the guest its time.
+        let live = match live {
+            Value::Null => pods.create(pod).await.unwrap_or_default(),
+            live => live,
+        };
+        if live.is_object() {
+            self.report(json!({ "activePods": { uid_of(&live): live["spec"]["nodeName"] } }))
+                .await?;
+        }
+        Ok(false)
+    }
+
+    /// The claims of the instance, or the refusal to create that of its state.
+    async fn claims(&self) -> Result<Result<Vec<Use>, String>, SimError> {
+        match disks::state(self.sim, self.vmi).await {
+            Ok(state) => Ok(Ok(disks::named(self.spec)
+                .into_iter()
+                .chain(state)
+                .collect())),
+            Err(SimError::Api(kube::Error::Api(refusal))) if refusal.code == 403 => {
+                Ok(Err(refusal.message))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn schedule(&self) -> Requeue {
+        self.power_off().await;
+        let mut claims = match self.claims().await? {
+            Ok(claims) => claims,
+            Err(why) => {
+                return self
+                    .wait(without_pod("FailedBackendStorageCreate", &why))
+                    .await;
+            }
+        };
+        claims.retain(|using| !using.hotpluggable);
+        let claims = &Vec::from_iter(claims.into_iter().map(|using| using.claim));
+        if self.vmi.data["status"]["phase"] != "Scheduling"
+            && let Some(status) = self.launcher_problem(claims).await?
+        {
+            return self.wait(status).await;
+        }
+        let mut spec = self.spec.clone();
+        spec["nodeSelector"][SCHEDULABLE] = json!("true");
+        let constraints = Constraints {
+            namespace: &self.namespace,
+            spec: &spec,
+            claims,
+        };
+        match choose(self.sim, &constraints, &|node| insufficient(&spec, node)).await? {
+            Choice::Node(node) => {
+                let status = json!({ "phase": "Scheduled", "nodeName": node, "conditions": [not_running()] });
+                self.report(status).await.map(|()| None)
+            }
+            Choice::Wait(why) => {
+                let conditions = [not_running(), unmet("PodScheduled", "Unschedulable", &why)];
+                self.wait(json!({ "phase": "Scheduling", "conditions": conditions }))
+                    .await
+            }
+        }
+    }
+
+    /// The status of an instance whose launcher pod could not be created. The lab only asks, by a dry run.
+    async fn launcher_problem(&self, claims: &[String]) -> Result<Option<Value>, SimError> {
+        for claim in claims {
+            if self
+                .sim
+                .beside(self.vmi, "PersistentVolumeClaim")
+                .get(claim)
+                .await?
+                .is_null()
+            {
+                let why = format!("failed to render launch manifest: didn't find PVC {claim}");
+                return Ok(Some(without_pod("FailedPvcNotFound", &why)));
+            }
+        }
+        let pod = launcher(&json!(self.vmi));
+        match self.sim.beside(self.vmi, "Pod").create_dry_run(pod).await {
+            Err(kube::Error::Api(refusal)) if matches!(refusal.code, 400 | 403) => {
+                let why = format!("failed to create virtual machine pod: {}", refusal.message);
+                Ok(Some(without_pod("FailedCreate", &why)))
+            }
+            other => farshore_lab::simulators::present_is_fine(other).map(|()| None),
+        }
+    }
+
+    /// Opens the disks and powers the guest on.
+    async fn boot(&self, node: &str) -> Requeue {
+        let (sim, guests) = (self.sim, &self.site.guests);
+        let claims = self.claims().await?.map_err(SimError::Other)?;
+        // If it runs already, the watch is late, or the status could not be written.
+        if !self.runs() {
+            let disks = match self.open(&claims, node).await? {
+                Ok(disks) => disks,
+                Err(why) => {
+                    let conditions = [
+                        not_running(),
+                        unmet(
+                            "Synchronized",
+                            "Synchronizing with the Domain failed.",
+                            &why,
+                        ),
+                    ];
+                    return self.wait(json!({ "conditions": conditions })).await;
+                }
+            };
+            tokio::time::sleep(sim.timings.vm_boot).await;
+            let live = sim.beside(self.vmi, VMI).get(&self.vmi.name_any()).await?;
+            if is_deleting(&live) || live["metadata"]["uid"] != self.uid || !sim.is_up(node) {
+                self.power_off().await;
+                return Ok(live.is_object().then_some(RETRY));
+            }
+            guests.start(
+                &sim.cluster,
+                node,
+                &self.vm,
+                &self.uid,
+                disks,
+                sim.timings.guest_write,
+            );
+        }
+        let running = json!({
+            "phase": "Running", "nodeName": node, "interfaces": self.interfaces(),
+            "volumeStatus": Vec::from_iter(claims.iter().map(volume_status)),
+            "conditions": [{ "type": "Ready", "status": "True", "lastTransitionTime": sim.clock.now() }],
+        });
+        self.report(running).await.map(|()| None)
+    }
+
+    /// Attaches and opens the claims, or returns why the guest cannot start now.
+    async fn open(
+        &self,
+        claims: &[Use],
+        node: &str,
+    ) -> Result<Result<Vec<(String, Disk)>, String>, SimError> {
+        let (sim, mut opened) = (self.sim, Vec::new());
+        if let Some(why) = self.unmountable().await? {
+            return Ok(Err(why));
+        }
+        for using in claims {
+            let volume = match bound_volume(sim, &self.namespace, &using.claim).await? {
+                Some(volume) => volume,
+                None if using.hotpluggable => continue,
+                None => {
+                    return Ok(Err(format!(
+                        "PersistentVolumeClaim {}/{} is not bound",
+                        self.namespace, using.claim
+                    )));
+                }
+            };
+            if let Some(why) = access_modes::conflict(sim, &volume, node, &self.vm) {
+                return Ok(Err(why));
+            }
+            sim.storage
+                .attach(&sim.cluster, node, &self.vm, name_of(&volume));
+            match disks::open(sim, &self.site.drbd, using, &volume, &self.vm, node) {
+                Ok(disk) => opened.push((using.disk.clone(), disk)),
+                Err(why) => return Ok(Err(why)),
+            }
+        }
+        Ok(Ok(opened))
+    }
+
+    /// What the launcher's pod cannot mount, in the kubelet's words.
+    async fn unmountable(&self) -> Result<Option<String>, SimError> {
+        for volume in items(&self.spec["volumes"]) {
+            let optional =
+                volume["secret"]["optional"] == true || volume["configMap"]["optional"] == true;
+            for (kind, path) in [
+                ("Secret", "/secret/secretName"),
+                ("Secret", "/cloudInitNoCloud/secretRef/name"),
+                ("Secret", "/cloudInitConfigDrive/secretRef/name"),
+                ("Secret", "/sysprep/secret/name"),
+                ("ConfigMap", "/configMap/name"),
+                ("ConfigMap", "/sysprep/configMap/name"),
+            ] {
+                if let Some(name) = volume
+                    .pointer(path)
+                    .and_then(Value::as_str)
+                    .filter(|_| !optional)
+                    && self.sim.beside(self.vmi, kind).get(name).await?.is_null()
+                {
+                    let (volume, kind) = (&volume["name"], kind.to_lowercase());
+                    return Ok(Some(format!(
+                        "MountVolume.SetUp failed for volume {volume} : {kind} {name:?} not found"
+                    )));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// An interface without an address in the spec gets a new one at each start.
+    fn interfaces(&self) -> Vec<Value> {
+        let (devices, default) = (
+            &self.spec["domain"]["devices"],
+            json!([{ "name": "default" }]),
+        );
+        let automatic =
+            devices["interfaces"].is_null() && devices["autoattachPodInterface"] != false;
+        let reported = |interface: &Value| {
+            let new = mac(&format!("{} {}", self.uid, interface["name"]));
+            json!({ "name": interface["name"], "mac": interface["macAddress"].as_str().unwrap_or(&new), "infoSource": "domain" })
+        };
+        items(if automatic {
+            &default
+        } else {
+            &devices["interfaces"]
+        })
+        .map(reported)
+        .collect()
+    }
+
+    async fn wait(&self, status: Value) -> Requeue {
+        self.report(status).await.map(|()| Some(RETRY))
+    }
+
+    async fn report(&self, status: Value) -> Result<(), SimError> {
+        if reports(&self.vmi.data["status"], &status) {
+            return Ok(());
+        }
+        let (name, instances) = (self.vmi.name_any(), self.sim.beside(self.vmi, VMI));
+        let mut patch = json!({ "metadata": { "uid": self.uid }, "status": status });
+        if status["phase"] == "Failed" {
+            // A guest that shut itself down has been reported by now.
+            patch["metadata"]["resourceVersion"] = json!(self.vmi.resource_version());
+        }
+        let patched = or_null(instances.patch(&name, patch).await)?;
+        // KubeVirt's CRD has no status subresource; the one in the recordings of release 0.1.0 has.
+        if patched.is_object() && !reports(&patched["status"], &status) {
+            instances.merge_status(&name, status).await?;
+        }
+        Ok(())
+    }
+}
+
+/// A resource of which a node has less than the instance asks for.
+fn insufficient(spec: &Value, node: &Value) -> Option<String> {
+    let (domain, has) = (&spec["domain"], &node["status"]["allocatable"]);
+    let amount = |value: &Value| quantity::bytes(text(value)).unwrap_or(0);
+    let memory =
+        amount(&domain["resources"]["requests"]["memory"]).max(amount(&domain["memory"]["guest"]));
+    let pages = domain["memory"]["hugepages"]["pageSize"].as_str();
+    let memory = (
+        pages.map_or("memory".into(), |size| format!("hugepages-{size}")),
+        memory,
+    );
+    let devices = ["gpus", "hostDevices"]
+        .into_iter()
+        .flat_map(|list| items(&domain["devices"][list]));
+    let mut asked = devices
+        .filter_map(|device| Some((device["deviceName"].as_str()?.to_owned(), 1)))
+        .chain([memory]);
+    asked
+        .find(|(name, wanted)| amount(&has[name]) < *wanted)
+        .map(|(name, _)| name)
+}
+
+fn volume_status(using: &Use) -> Value {
+    let is_state = using.disk == crate::persistent_state::DISK;
+    let name = if is_state { &using.claim } else { &using.disk };
+    let mut status = json!({ "name": name, "target": "", "persistentVolumeClaimInfo": { "claimName": using.claim } });
+    if using.hotpluggable {
+        status["phase"] = json!("Ready");
+        status["hotplugVolume"] = json!({ "attachPodName": format!("hp-volume-{name}") });
+    }
+    status
+}
+
+fn not_running() -> Value {
+    unmet(
+        "Ready",
+        "GuestNotRunning",
+        "Guest VM is not reported as running",
+    )
+}
+
+fn without_pod(reason: &str, why: &str) -> Value {
+    json!({ "phase": "Pending", "conditions": [
+        unmet("Ready", "PodNotExists", "virt-launcher pod has not yet been scheduled"), unmet("Synchronized", reason, why),
+    ] })
+}
+
+/// The status of an instance that has ended in this phase.
+pub(crate) fn ended(phase: &str) -> Value {
+    json!({ "phase": phase, "conditions": [unmet("Ready", "PodTerminating", "virt-launcher pod is terminating")] })
+}
