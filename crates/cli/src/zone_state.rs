@@ -1,4 +1,4 @@
-//! Reads a zone and its workload clusters, for `pgctl explain`.
+//! Reads a zone and its workload clusters, for `pgctl`.
 
 use std::time::Duration;
 
@@ -83,12 +83,13 @@ pub(crate) fn secret_value(secret: &Value, key: &str) -> Option<Vec<u8>> {
     BASE64_STANDARD.decode(secret["data"][key].as_str()?).ok()
 }
 
-async fn site(
+/// A client of a workload cluster, from the zone's own kubeconfig. It is for reads only.
+pub async fn connect(
     hub: &Client,
     connector: &Connector,
     zone: &ProtectionZone,
     cluster: &ZoneCluster,
-) -> Result<ClusterObjects, Cause> {
+) -> Result<Client, Cause> {
     let (namespace, reference) = (
         zone.namespace().unwrap_or_default(),
         &cluster.kubeconfig_secret_ref,
@@ -127,6 +128,16 @@ async fn site(
             cluster.name
         )));
     }
+    Ok(client)
+}
+
+async fn site(
+    hub: &Client,
+    connector: &Connector,
+    zone: &ProtectionZone,
+    cluster: &ZoneCluster,
+) -> Result<ClusterObjects, Cause> {
+    let client = connect(hub, connector, zone, cluster).await?;
     let of_zone = format!(
         "{}?labelSelector={}%3D{}",
         DRBDResource::url_path(&(), None),
@@ -140,7 +151,8 @@ async fn site(
     Ok(ClusterObjects { resources, nodes })
 }
 
-async fn bounded<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Cause> {
+/// A request to a workload cluster, with its timeout.
+pub async fn bounded<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, Cause> {
     let response = tokio::time::timeout(TIMEOUT, request).await;
     response
         .map_err(|_| timed_out(TIMEOUT))?

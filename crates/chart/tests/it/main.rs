@@ -3,5 +3,6 @@
 #![allow(clippy::unwrap_used)]
 
 mod lint;
+mod loader;
 mod records;
 mod renders;

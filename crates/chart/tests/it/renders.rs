@@ -448,3 +448,30 @@ fn no_manifest_says_an_empty_text_which_servers_do_not_keep() {
         assert!(!text.contains(r#":"""#), "{text}");
     }
 }
+
+#[test]
+fn the_zones_settings_reach_the_workload_manager() {
+    let values = json!({
+        "zone": {"name": "metro1"}, "cluster": {"name": "east"},
+        "anchor": {"priorityClassName": "high", "createPriorityClass": true, "resources": {"limits": {"cpu": "1"}}},
+        "minimumMetadataSize": "1Gi", "replicationNetwork": {"cidr": "fd00::/64"},
+    });
+    let manifests = render(WORKLOAD_CONTROL_PLANE, "r", "ns", values);
+    let pod = &one(&manifests, "Deployment")["spec"]["template"]["spec"];
+    let env = pod["containers"][0]["env"].as_array().unwrap();
+    for (name, value) in [
+        ("ANCHOR_PRIORITY_CLASS", "high"),
+        ("ANCHOR_RESOURCES", r#"{"limits":{"cpu":"1"}}"#),
+        ("METADATA_MIN_SIZE", "1Gi"),
+        ("REPLICATION_CIDR", "fd00::/64"),
+    ] {
+        assert!(
+            env.contains(&json!({"name": name, "value": value})),
+            "{name}: {env:?}"
+        );
+    }
+    assert_eq!(
+        one(&manifests, "PriorityClass")["preemptionPolicy"],
+        "Never"
+    );
+}

@@ -49,6 +49,14 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
         ("ProtectionRequest", _) if holds(request::SPLIT_BRAIN) => {
             (Topic::SplitBrain, told(request::SPLIT_BRAIN))
         }
+        ("ProtectionRequest", "Protected")
+            if condition(request::RECOVERABLE)["status"] == "False" =>
+        {
+            (
+                Topic::Unprotected,
+                format!("is not recoverable {}", told(request::RECOVERABLE)),
+            )
+        }
         ("ProtectionRequest", "Protected") => {
             let flaws = [
                 request::RUNS_ON_BOTH_CLUSTERS,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
+use farshore_api::names;
 use farshore_common::object::{items, name, namespace, text};
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::failure::cause_of;
@@ -87,6 +88,7 @@ async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Clust
             )
         });
         site.keep("taints.yaml", taints.collect());
+        agent_leases(site, nodes).await;
     }
     namespaces.extend(resources.iter().flatten().map(|r| namespace(r).to_owned()));
     namespaces.insert(WORKLOAD_NAMESPACE.into());
@@ -98,6 +100,19 @@ async fn site(site: &Reader<'_>, mut namespaces: BTreeSet<String>) -> Seen<Clust
         }
         _ => Seen::Unknown("its nodes or DRBDResources could not be read".into()),
     }
+}
+
+/// The agents' reports. They are read by name: a zone's credential may not list Leases.
+async fn agent_leases(site: &Reader<'_>, nodes: &[Value]) {
+    let copy = |node| async move {
+        let lease = names::agent_lease(name(node));
+        let url =
+            format!("/apis/coordination.k8s.io/v1/namespaces/{WORKLOAD_NAMESPACE}/leases/{lease}");
+        site.copy(&url, &format!("leases/{lease}.yaml")).await;
+    };
+    stream::iter(nodes)
+        .for_each_concurrent(CONCURRENCY, copy)
+        .await;
 }
 
 /// The VMs and their storage.

@@ -88,16 +88,16 @@ enum Kind {
 }
 
 #[derive(clap::Args)]
-struct StartOptions {
+pub(super) struct StartOptions {
     #[command(flatten)]
     options: FailoverOptions,
     /// Skip the plan, for example when the zone manager is down
     #[arg(long)]
     skip_plan: bool,
     #[command(flatten)]
-    confirmation: Confirmation,
+    pub(super) confirmation: Confirmation,
     #[command(flatten)]
-    waiting: WaitOptions,
+    pub(super) waiting: WaitOptions,
 }
 
 impl FailoverOptions {
@@ -295,12 +295,30 @@ fn check_plan(
 }
 
 impl StartOptions {
-    async fn run(&self, session: &Session<'_>, request: FailoverRequest) -> anyhow::Result<()> {
+    pub(super) fn is_planned(&self) -> bool {
+        matches!(self.options.kind, Kind::Planned)
+    }
+
+    /// The request for a group, after its plan was shown and checked.
+    pub(super) async fn prepare(
+        &self,
+        session: &Session<'_>,
+        group: &str,
+        to: &str,
+    ) -> anyhow::Result<FailoverRequest> {
+        let request = self.options.request(session, group, to).await?;
+        self.show_plan(session, &request).await?;
+        Ok(request)
+    }
+
+    async fn show_plan(
+        &self,
+        session: &Session<'_>,
+        request: &FailoverRequest,
+    ) -> anyhow::Result<()> {
         let (hub, spec) = (session.hub, &request.spec);
-        let (group, to) = (&spec.protection_group_ref.name, &spec.target_cluster);
-        session.announce();
         if !self.skip_plan {
-            let plan = planned(session, &request).await;
+            let plan = planned(session, request).await;
             if let Ok((_, text)) = &plan {
                 output::note(&hub.in_context(text));
             }
@@ -312,6 +330,14 @@ impl StartOptions {
                 output::note(&hub.in_context(&format!("warning: {warning}")));
             }
         }
+        Ok(())
+    }
+
+    async fn run(&self, session: &Session<'_>, request: FailoverRequest) -> anyhow::Result<()> {
+        let (hub, spec) = (session.hub, &request.spec);
+        let (group, to) = (&spec.protection_group_ref.name, &spec.target_cluster);
+        session.announce();
+        self.show_plan(session, &request).await?;
         if spec.failover_type == FailoverType::Unplanned {
             output::note(&format!(
                 "warning: if {} is only disconnected, its VMs keep running and both sites write (split brain).",

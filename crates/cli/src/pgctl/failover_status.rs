@@ -199,18 +199,39 @@ pub async fn report(
     let again = again(&request);
     let request = session.follow(request, waiting, &again, poll).await?;
     session.hub.print(&request, &describe(&request))?;
-    if !waiting.wait || state(&request) == FailoverState::Completed {
+    if waiting.wait {
+        outcome(session, &request)
+    } else {
+        Ok(())
+    }
+}
+
+/// Waits for a request's end. Anything but `Completed` is an error.
+pub async fn complete(
+    session: &Session<'_>,
+    request: FailoverRequest,
+    waiting: WaitOptions,
+) -> anyhow::Result<()> {
+    let again = again(&request);
+    outcome(
+        session,
+        &session.follow(request, waiting, &again, poll).await?,
+    )
+}
+
+fn outcome(session: &Session<'_>, request: &FailoverRequest) -> anyhow::Result<()> {
+    if state(request) == FailoverState::Completed {
         return Ok(());
     }
     let (status, spec) = (request.status.clone().unwrap_or_default(), &request.spec);
     let group = &spec.protection_group_ref.name;
-    let (exit, what, next) = if state(&request) == FailoverState::Blocked {
+    let (exit, what, next) = if state(request) == FailoverState::Blocked {
         (
             Exit::Refused,
             "is blocked by another group. Fail that group over first, or add --queue or --force",
             "status".into(),
         )
-    } else if was_aborted(&request) {
+    } else if was_aborted(request) {
         (
             Exit::Error,
             "was aborted, so the group did not fail over",
@@ -236,7 +257,7 @@ pub async fn report(
     };
     Err(exit.because(format!(
         "{} {what}. Run: {}",
-        title(&request),
+        title(request),
         session.hub.command(&next)
     )))
 }

@@ -2,6 +2,7 @@
 //! goes on without it.
 
 mod config;
+mod evacuate;
 mod events;
 mod explain;
 mod failover;
@@ -10,9 +11,11 @@ mod group;
 mod object;
 mod options;
 mod protect;
+mod protect_plan;
 mod repair;
 mod session;
 mod status;
+mod take_over;
 mod test_failover;
 mod zone;
 
@@ -60,6 +63,7 @@ pgctl test status shop
 pgctl test list
 pgctl test cleanup shop --wait
 pgctl protect shop/db01 shop/web01 --online --wait
+pgctl protect shop/db01 --dry-run
 pgctl unprotect shop/db01 --wait
 pgctl group list
 pgctl group show shop
@@ -71,9 +75,11 @@ pgctl group stop shop --wait
 pgctl group delete shop
 pgctl vm list -o wide
 pgctl vm replace-node shop/db01 --wait
+pgctl node evacuate east-1 --cluster east
 pgctl split-brain resolve shop/db01 --keep west --wait
 pgctl zone list
 pgctl zone create metro --primary east --dr west --wait
+pgctl zone take-over metro --wait
 pgctl zone delete metro --wait
 pgctl config set-hub prod --context hub --zone metro
 pgctl config use-hub prod
@@ -87,7 +93,7 @@ pgctl version";
 enum Command {
     #[command(flatten)]
     InZone(InZone),
-    /// List, create or delete zones
+    /// List, create, take over or delete zones
     #[command(subcommand, visible_alias = "deployment", alias = "zones")]
     Zone(zone::Verb),
     /// Save and select hubs
@@ -137,6 +143,9 @@ enum InZone {
     /// List protected VMs, or replace a lost node
     #[command(subcommand, alias = "vms")]
     Vm(Vm),
+    /// Prepare a node for a drain
+    #[command(subcommand)]
+    Node(Node),
     /// Resolve a split brain, in which both sites have written
     #[command(subcommand)]
     SplitBrain(SplitBrain),
@@ -148,6 +157,12 @@ enum Vm {
     List,
     /// Rebuild a VM's standby on another node after its node was lost
     ReplaceNode(repair::ReplaceNode),
+}
+
+#[derive(Subcommand)]
+enum Node {
+    /// Fail over the groups with VMs on a node, and wait until it can be drained
+    Evacuate(evacuate::Evacuate),
 }
 
 #[derive(Subcommand)]
@@ -226,6 +241,7 @@ impl InZone {
             Self::Group { verb } => verb.unwrap_or(group::Verb::List).run(session).await,
             Self::Vm(Vm::List) => protect::list(session).await,
             Self::Vm(Vm::ReplaceNode(replace)) => replace.run(session).await,
+            Self::Node(Node::Evacuate(evacuate)) => evacuate.run(session).await,
             Self::SplitBrain(SplitBrain::Resolve(resolve)) => resolve.run(session).await,
         }
     }

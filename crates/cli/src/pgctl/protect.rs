@@ -1,22 +1,28 @@
 //! `pgctl protect`, `unprotect` and `vm list`.
 
 use farshore_api::conditions::request::{
-    DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
+    DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
 };
 use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
 use farshore_api::protection_group::GroupMember;
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
-use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef, names};
+use farshore_api::zone_settings::annotations::VALIDATE;
+use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef, names};
 use farshore_common::{conditions, words};
+use farshore_runtime::dry_run;
+use farshore_site_recovery_core::protection::policy;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::{GlobalOptions, WaitOptions};
-use super::session::{Session, age, title};
+use super::protect_plan::{Objects, Plan};
+use super::session::{Session, age, title, unreadable};
+use super::zone;
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
+use crate::rest;
 use crate::table::cell;
 use crate::wait::{self, Line, Progress, line};
 
@@ -41,6 +47,15 @@ pub struct Protect {
     // After a failover the zone's primary holds the old copy, so the default would overwrite the newest data.
     #[arg(long, requires = "source")]
     reuse_standby: bool,
+    /// Preferred node for the disks on the cluster that runs the VMs [default: each VM's own node]
+    #[arg(long, value_name = "NODE", value_parser = name)]
+    source_node: Option<String>,
+    /// Preferred node for the standby disks
+    #[arg(long, value_name = "NODE", value_parser = name)]
+    target_node: Option<String>,
+    /// Print the plan and change nothing; exits with 4 if a VM would be refused
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -129,6 +144,7 @@ pub fn problem(request: &ProtectionRequest) -> Option<&Condition> {
         (VALIDATED, false),
         (PROTECTED, false),
         (DEPENDENCIES_MISSING, true),
+        (RECOVERABLE, false),
     ];
     bad_if.into_iter().find_map(|(type_, holds)| {
         conditions::get(all, type_).filter(|c| (c.status == "True") == holds)
@@ -195,6 +211,16 @@ impl Protect {
 
     pub async fn run(self, session: &Session<'_>) -> anyhow::Result<()> {
         let hub = session.hub;
+        let mut all: Vec<ProtectionRequest> = session.list().await?;
+        if self.dry_run {
+            return self.check(session, &all).await;
+        }
+        session.peer_of(self.source(session))?;
+        // The plan is advice: the manager validates each request.
+        output::note(&match self.plans(session, &all).await {
+            Ok(plans) => plans_text(&plans),
+            Err(error) => format!("warning: no plan is available: {error:#}"),
+        });
         if let Some(source) = self.source.as_ref().filter(|_| self.reuse_standby) {
             session.ask(
                 &self.confirmation,
@@ -205,7 +231,6 @@ impl Protect {
                 ),
             )?;
         }
-        let mut all: Vec<ProtectionRequest> = session.list().await?;
         let mut requests = Vec::new();
         for vm in &self.vms {
             let request = match all.iter().find(|r| r.vm() == *vm) {
@@ -279,15 +304,109 @@ impl Protect {
         )))
     }
 
-    async fn create(
+    fn source<'a>(&'a self, session: &'a Session<'_>) -> &'a str {
+        let primary = session.zone.spec.clusters.first().map(|c| &c.name);
+        self.source.as_ref().or(primary).map_or("", String::as_str)
+    }
+
+    /// The plan of each VM, in their order.
+    async fn plans(
+        &self,
+        session: &Session<'_>,
+        all: &[ProtectionRequest],
+    ) -> anyhow::Result<Vec<Plan>> {
+        let source = self.source(session);
+        let target = session.peer_of(source)?;
+        let failed = |cause| unreadable(source, &cause);
+        let policies: Vec<DRBDReplicationPolicy> = session.list().await?;
+        let mut plans = Vec::new();
+        for vms in self
+            .vms
+            .chunk_by(|one, next| one.namespace == next.namespace)
+        {
+            let mut objects = None;
+            for vm in vms {
+                if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
+                    let mut plan = Plan::of_line(
+                        vm,
+                        format!("Keep {}, which is {}.", title(there), phase(there)),
+                    );
+                    plan.refused
+                        .extend(trouble(there).filter(|_| phase(there) == ProtectionPhase::Failed));
+                    plans.push(plan);
+                    continue;
+                }
+                let objects = match &mut objects {
+                    Some(objects) => objects,
+                    none => {
+                        let site = session.site(source).await.map_err(failed)?;
+                        none.insert(Objects::read(&site, &vm.namespace).await.map_err(failed)?)
+                    }
+                };
+                let request = self.request(session, vm, all)?;
+                let policy = policy::governing(&policies, &session.zone, &request);
+                let rate = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
+                plans.push(Plan::of(&request.spec, target, objects, rate));
+            }
+        }
+        Ok(plans)
+    }
+
+    /// Prints the plans, with what the hub responds to a dry run of each request.
+    async fn check(&self, session: &Session<'_>, all: &[ProtectionRequest]) -> anyhow::Result<()> {
+        let hub = session.hub;
+        let mut plans = self.plans(session, all).await?;
+        let path = rest::collection::<ProtectionRequest>(&session.namespace);
+        for (vm, plan) in self.vms.iter().zip(&mut plans) {
+            if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
+                plan.refused
+                    .extend(self.existing(session, there).err().map(|e| e.to_string()));
+                continue;
+            }
+            if !plan.refused.is_empty() {
+                continue;
+            }
+            let mut request = json!(self.request(session, vm, all)?);
+            request["metadata"]["annotations"][VALIDATE] = json!("true");
+            match dry_run::warnings(&hub.cluster.client, &path, &request)
+                .await
+                .map_err(|e| hub.cluster.failed(e))
+            {
+                Ok(warnings) => plan
+                    .plan
+                    .extend(warnings.iter().map(|why| format!("Warning: {why}"))),
+                Err(error) if Exit::of(&error) == Exit::Refused => {
+                    plan.refused.push(error.to_string())
+                }
+                Err(error) => return Err(error),
+            }
+            plan.refused.extend(zone::missing_module(&session.zone));
+        }
+        hub.print(
+            &json!({ "vms": plans }),
+            &format!("{}\nNothing was changed.", plans_text(&plans)),
+        )?;
+        let refused: Vec<&str> = plans
+            .iter()
+            .filter(|p| !p.refused.is_empty())
+            .map(|p| p.vm.as_str())
+            .collect();
+        if refused.is_empty() {
+            return Ok(());
+        }
+        Err(Exit::Refused.because(format!(
+            "{} would be refused; see the plan above",
+            words::list(&refused)
+        )))
+    }
+
+    /// The request to create for a VM.
+    fn request(
         &self,
         session: &Session<'_>,
         vm: &VmRef,
         all: &[ProtectionRequest],
-    ) -> anyhow::Result<ProtectionRequest> {
-        let primary = session.zone.spec.clusters.first().map(|c| c.name.clone());
-        let source = self.source.clone().or(primary).unwrap_or_default();
-        session.peer_of(&source)?;
+    ) -> kube::Result<ProtectionRequest> {
         let mut wished = [vm.name.clone(), format!("{}-{}", vm.namespace, vm.name)].into_iter();
         let free = wished
             .find(|name| names::fits_label(name) && all.iter().all(|r| r.name_any() != *name));
@@ -298,23 +417,46 @@ impl Protect {
         if self.reuse_standby {
             metadata["annotations"] = json!({ annotations::REUSE_STANDBY: "true" });
         }
-        let (mode, down) = if self.online {
-            (SyncMode::Online, "while its disks are swapped")
+        let mode = if self.online {
+            SyncMode::Online
         } else {
-            (SyncMode::Offline, "until its first sync ends")
+            SyncMode::Offline
         };
+        let hinted = self.source_node.is_some() || self.target_node.is_some();
         let spec = json!({
-            "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": source,
+            "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": self.source(session),
             "syncMode": mode, "copyDependencies": self.copy_dependencies,
             "replicationPolicyRef": self.policy.as_ref().map(|name| json!({ "name": name })),
+            "placement": hinted.then(|| json!({ "sourceNode": self.source_node, "targetNode": self.target_node })),
         });
-        let request = session.create(metadata, spec).await?;
+        rest::typed(json!({ "metadata": metadata, "spec": spec }))
+    }
+
+    async fn create(
+        &self,
+        session: &Session<'_>,
+        vm: &VmRef,
+        all: &[ProtectionRequest],
+    ) -> anyhow::Result<ProtectionRequest> {
+        let wanted = self.request(session, vm, all)?;
+        let request = session
+            .create(json!(wanted.metadata), json!(wanted.spec))
+            .await?;
+        let down = if self.online {
+            "while its disks are swapped"
+        } else {
+            "until its first sync ends"
+        };
         output::note(&format!(
             "{} created; {vm} will be stopped {down}",
             title(&request)
         ));
         Ok(request)
     }
+}
+
+fn plans_text(plans: &[Plan]) -> String {
+    Vec::from_iter(plans.iter().map(Plan::text)).join("\n")
 }
 
 impl Unprotect {

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
-use farshore_common::{conditions, words};
+use farshore_common::{Cause, CauseKind, conditions, words};
+use farshore_runtime::Connector;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use kube::{Resource, ResourceExt};
+use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -21,7 +22,7 @@ use crate::exit::Exit;
 use crate::output::{self, Confirmation, Format};
 use crate::table::{cell, table};
 use crate::wait::{self, Line, Progress, line};
-use crate::{rest, time};
+use crate::{rest, time, zone_state};
 
 const FIELD_MANAGER: &str = "?fieldManager=pgctl";
 
@@ -271,6 +272,19 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// A client of a workload cluster, for reads. It takes the permission to read the zone's kubeconfigs.
+    pub async fn site(&self, cluster: &str) -> Result<Client, Cause> {
+        let spec = self.zone.spec.clusters.iter().find(|c| c.name == cluster);
+        let spec = spec.ok_or("it is not in the zone")?;
+        zone_state::connect(
+            &self.hub.cluster.client,
+            &Connector::network(),
+            &self.zone,
+            spec,
+        )
+        .await
+    }
+
     pub async fn list<K: Kind>(&self) -> anyhow::Result<Vec<K>> {
         Ok(self.hub.list(&self.namespace).await?)
     }
@@ -428,4 +442,13 @@ pub fn met(all: &[Condition], type_: &str) -> Option<String> {
     conditions::get(all, type_)
         .filter(|c| c.status == "True")
         .map(|c| c.message.clone())
+}
+
+/// The error of a workload cluster that cannot be read.
+pub fn unreadable(cluster: &str, cause: &Cause) -> anyhow::Error {
+    let exit = match cause.kind {
+        CauseKind::Unreachable | CauseKind::InvalidCertificate => Exit::Unreachable,
+        _ => Exit::Error,
+    };
+    exit.because(words::unavailable(cluster, cause))
 }

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use console::Term;
 use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
-use farshore_api::conditions::replication::REACHABLE;
+use farshore_api::conditions::replication::{REACHABLE, STALE};
+use farshore_api::conditions::request::{CONNECTED, RECOVERABLE};
+use farshore_api::conditions::zone::{HIGH_LATENCY, MODULE_MISSING, REQUESTS_MISSING};
+use farshore_api::drbd::{ConnectionState, DiskState};
 use farshore_api::meta::MANAGER_LEASE;
 use farshore_api::protection_group::CurrentState;
 use farshore_api::protection_request::ProtectionPhase;
@@ -12,16 +15,18 @@ use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoSt
 use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
 use farshore_common::{conditions, lease, words};
 use farshore_runtime::Clock;
+use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Serialize;
 
 use super::options::WaitOptions;
-use super::session::{Session, met};
+use super::session::{Session, met, unmet};
 use super::{group, protect, zone};
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::{self, Format};
 use crate::table::{cell, table};
+use crate::time;
 use crate::wait::{self, Progress, Screen};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -58,6 +63,9 @@ struct Group {
     active_cluster: Option<String>,
     current_state: Option<CurrentState>,
     replication: ReplicationGroupStatusStatus,
+    /// Since when its values may be out of date.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stale_since: Option<Timestamp>,
     vms: Vec<Vm>,
 }
 
@@ -68,6 +76,32 @@ struct Vm {
     state: Option<CurrentState>,
     node: Option<String>,
     protection: ProtectionPhase,
+    /// The condition Recoverable, unless it is absent or Unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recoverable: Option<bool>,
+    #[serde(skip)]
+    disks: Disks,
+}
+
+/// What a VM's request reports of its worst disk. It can be ahead of the monitor, or behind it.
+struct Disks {
+    disconnected: bool,
+    link: Option<ConnectionState>,
+    standby: Option<DiskState>,
+}
+
+impl Disks {
+    fn of(request: &ProtectionRequest) -> Self {
+        let all = request.status.as_ref().map_or(&[][..], |s| &s.conditions);
+        let volumes = || request.all_volumes();
+        Self {
+            disconnected: unmet(all, CONNECTED).is_some(),
+            link: volumes().filter_map(|v| v.connection_state).min(),
+            standby: volumes()
+                .filter_map(|v| v.disk_state.as_ref()?.target)
+                .min(),
+        }
+    }
 }
 
 /// What the monitor says of a cluster that it cannot read. The figures of the other one may look well.
@@ -101,6 +135,7 @@ impl Group {
         group: &ProtectionGroup,
         requests: &[ProtectionRequest],
         replication: &[ReplicationGroupStatus],
+        manager_down_since: Option<Timestamp>,
     ) -> Self {
         let (name, status) = (group.name_any(), group.status.clone().unwrap_or_default());
         let replication = replication
@@ -118,7 +153,12 @@ impl Group {
                     .vms
                     .iter()
                     .find(|seen| seen.name == vm.name && seen.namespace == vm.namespace);
+                let all = request.status.as_ref().map_or(&[][..], |s| &s.conditions);
+                let recoverable =
+                    conditions::get(all, RECOVERABLE).filter(|c| c.status != "Unknown");
                 Vm {
+                    recoverable: recoverable.map(|c| c.status == "True"),
+                    disks: Disks::of(request),
                     namespace: vm.namespace,
                     name: vm.name,
                     state: seen.map(|seen| seen.state),
@@ -127,6 +167,21 @@ impl Group {
                 }
             });
         let vms: Vec<_> = vms.collect();
+        let since = |type_, status| {
+            let condition = conditions::get(&replication.conditions, type_);
+            Some(
+                condition
+                    .filter(|c| c.status == status)?
+                    .last_transition_time
+                    .0,
+            )
+        };
+        let stale = [
+            manager_down_since,
+            since(STALE, "True"),
+            since(REACHABLE, "False"),
+        ];
+        let stale_since = stale.into_iter().flatten().min();
         let healthy = group::is_ready(group)
             && met(&status.conditions, FAILOVER_IN_PROGRESS).is_none()
             && replication.rpo_status == Some(RpoStatus::Compliant)
@@ -140,7 +195,20 @@ impl Group {
             active_cluster: status.active_cluster,
             current_state: status.current_state,
             replication,
+            stale_since,
             vms,
+        }
+    }
+
+    /// A cell, with its age if it may be out of date.
+    fn aged(&self, value: Option<impl ToString>) -> String {
+        match (value, self.stale_since) {
+            (Some(value), Some(since)) => format!(
+                "{} ({} ago)",
+                value.to_string(),
+                time::short(time::since(since))
+            ),
+            (value, _) => cell(value),
         }
     }
 
@@ -149,18 +217,29 @@ impl Group {
             .vms
             .iter()
             .filter(|vm| vm.protection == ProtectionPhase::Protected);
+        let recoverable = self.vms.iter().filter(|vm| vm.recoverable == Some(true));
+        let figures = &self.replication;
+        // The monitor has not seen yet what a request reports.
+        let behind = figures.rpo_status == Some(RpoStatus::Compliant)
+            && figures.current_rpo_seconds.unwrap_or(0) == 0
+            && self
+                .vms
+                .iter()
+                .any(|vm| vm.disks.disconnected || vm.protection == ProtectionPhase::Degraded);
+        let figures = Some(figures).filter(|_| !behind);
         vec![
             self.name.clone(),
             cell(self.active_cluster.as_ref()),
             cell(self.current_state),
             format!("{}/{}", protected.count(), self.vms.len()),
-            cell(self.replication.rpo_status),
+            figures.map_or(RpoStatus::Unknown.to_string(), |f| self.aged(f.rpo_status)),
             cell(
-                self.replication
-                    .current_rpo_seconds
+                figures
+                    .and_then(|f| f.current_rpo_seconds)
                     .map(|s| format!("{s}s")),
             ),
-            cell(self.replication.out_of_sync_bytes.map(words::bytes)),
+            self.aged(figures.and_then(|f| f.out_of_sync_bytes).map(words::bytes)),
+            format!("{}/{}", recoverable.count(), self.vms.len()),
         ]
     }
 
@@ -171,14 +250,29 @@ impl Group {
                 .vms
                 .iter()
                 .find(|c| c.vm_name == vm.name && c.vm_namespace == vm.namespace);
+            let disks = &vm.disks;
+            let seen = copy.and_then(|c| c.connection_state);
+            let behind = disks.disconnected && seen == Some(ConnectionState::Connected);
+            // The worse of the two reports. Without a connection, UpToDate describes the past.
+            let link = seen.into_iter().chain(disks.link).min();
+            let link =
+                link.filter(|link| !disks.disconnected || *link != ConnectionState::Connected);
+            let disk = copy
+                .and_then(|c| c.disk_state)
+                .into_iter()
+                .chain(disks.standby)
+                .min();
+            let disk = disk.filter(|disk| !disks.disconnected || *disk != DiskState::UpToDate);
+            let differing = copy.and_then(|c| c.out_of_sync_bytes).filter(|_| !behind);
             vec![
                 format!("{}/{}", vm.namespace, vm.name),
                 cell(vm.state),
                 cell(vm.node.as_ref()),
                 vm.protection.to_string(),
-                cell(copy.and_then(|c| c.connection_state)),
-                cell(copy.and_then(|c| c.disk_state)),
-                cell(copy.and_then(|c| c.out_of_sync_bytes).map(words::bytes)),
+                self.aged(link),
+                self.aged(disk),
+                self.aged(differing.map(words::bytes)),
+                cell(vm.recoverable.map(|yes| if yes { "Yes" } else { "No" })),
             ]
         })
     }
@@ -311,13 +405,22 @@ impl Status {
         ));
         let groups: Vec<_> = groups
             .iter()
-            .map(|group| Group::of(group, &requests, &replication))
+            .map(|group| Group::of(group, &requests, &replication, silent))
             .collect();
         problems.extend(
             groups
                 .iter()
                 .find_map(|group| unreachable(&group.replication)),
         );
+        let limits = zone.status.iter().flat_map(|status| &status.conditions);
+        let limits = limits.filter(|c| {
+            [MODULE_MISSING, HIGH_LATENCY, REQUESTS_MISSING].contains(&c.reason.as_str())
+        });
+        for limit in limits.map(|c| format!("Zone {name}: {}", c.message)) {
+            if !problems.contains(&limit) {
+                problems.push(limit);
+            }
+        }
         let healthy =
             silent.is_none() && !groups.is_empty() && groups.iter().all(|group| group.healthy);
         Ok(Report {
@@ -334,12 +437,12 @@ impl Status {
         let mut parts = Vec::new();
         if !groups.is_empty() {
             parts.push(table(
-                "GROUP CLUSTER STATE PROTECTED RPO-STATUS RPO OUT-OF-SYNC",
+                "GROUP CLUSTER STATE PROTECTED RPO-STATUS RPO OUT-OF-SYNC RECOVERABLE",
                 groups.iter().map(Group::row),
             ));
             if wide || self.group.is_some() {
                 parts.push(table(
-                    "VM STATE NODE PROTECTION LINK COPY OUT-OF-SYNC",
+                    "VM STATE NODE PROTECTION LINK COPY OUT-OF-SYNC RECOVERABLE",
                     groups.iter().flat_map(Group::vm_rows),
                 ));
             }
@@ -371,7 +474,73 @@ impl Status {
 
 #[cfg(test)]
 mod tests {
-    use super::vm_problems;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// The rows of a group and of its VM, whose monitor reports that all is well.
+    fn rows(request: &Value, monitor: &Value) -> (String, String) {
+        fn object<K: serde::de::DeserializeOwned>(spec: &Value, status: &Value) -> K {
+            serde_json::from_value(
+                json!({"metadata": {"name": "db"}, "spec": spec, "status": status}),
+            )
+            .unwrap()
+        }
+        let vm = json!({"vmName": "db", "vmNamespace": "shop", "connectionState": "Connected", "diskState": "UpToDate", "outOfSyncBytes": 0});
+        let figures = json!({"rpoStatus": "Compliant", "currentRPOSeconds": 0, "vms": [vm], "conditions": monitor});
+        let group = Group::of(
+            &object(
+                &json!({"members": [{"protectionRequestRef": "db"}]}),
+                &json!({}),
+            ),
+            &[object(
+                &json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east"}),
+                request,
+            )],
+            &[object(
+                &json!({"protectionGroupRef": {"name": "db"}}),
+                &figures,
+            )],
+            None,
+        );
+        (
+            group.row().join(" "),
+            group.vm_rows().flatten().collect::<Vec<_>>().join(" "),
+        )
+    }
+
+    fn condition(type_: &str, status: &str) -> Value {
+        json!([{"type": type_, "status": status, "reason": "R", "message": "", "lastTransitionTime": "2020-01-01T00:00:00Z"}])
+    }
+
+    #[test]
+    fn no_row_is_healthy_beside_a_request_that_is_disconnected() {
+        let request = json!({"phase": "Degraded", "conditions": condition(CONNECTED, "False")});
+        let (group, vm) = rows(&request, &json!([]));
+        assert_eq!(group, "db - - 0/1 Unknown - - 0/1");
+        assert_eq!(vm, "shop/db - - Degraded - - - -");
+    }
+
+    #[test]
+    fn a_row_shows_whether_the_vm_is_recoverable_and_the_age_of_stale_values() {
+        let request =
+            |status| json!({"phase": "Protected", "conditions": condition(RECOVERABLE, status)});
+        let (group, vm) = rows(&request("False"), &json!([]));
+        assert_eq!(group, "db - - 1/1 Compliant 0s - 0/1");
+        assert!(
+            vm.contains(" Connected UpToDate ") && vm.ends_with(" No"),
+            "{vm}"
+        );
+        let (group, vm) = rows(&request("True"), &condition(STALE, "True"));
+        assert!(
+            group.contains("Compliant (") && group.ends_with("1/1"),
+            "{group}"
+        );
+        assert!(
+            vm.contains("d ago) UpToDate (") && vm.ends_with(" Yes"),
+            "{vm}"
+        );
+    }
 
     #[test]
     fn the_table_reports_one_reason_once() {

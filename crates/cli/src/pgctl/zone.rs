@@ -1,6 +1,8 @@
 //! `pgctl zone`.
 
-use farshore_api::conditions::zone::{CLUSTERS_VALIDATED, KUBECONFIG_SECRET_NOT_FOUND, READY};
+use farshore_api::conditions::zone::{
+    CLUSTERS_VALIDATED, KUBECONFIG_SECRET_NOT_FOUND, MODULE_MISSING, READY,
+};
 use farshore_api::zone::ZonePhase;
 use farshore_api::{ProtectionRequest, ProtectionZone, names};
 use farshore_common::{conditions, words};
@@ -9,6 +11,7 @@ use serde_json::json;
 
 use super::options::WaitOptions;
 use super::session::{Hub, Session, age, title, unmet};
+use super::take_over::TakeOver;
 use crate::cluster::name;
 use crate::exit::Exit;
 use crate::output::Confirmation;
@@ -21,6 +24,8 @@ pub enum Verb {
     List,
     /// Create a zone from two clusters; store their credentials with tsrctl first
     Create(Create),
+    /// Take a zone's clusters over from a lost hub, or from the zone's earlier namespace
+    TakeOver(TakeOver),
     /// Delete a zone that protects no VM, and uninstall it from its clusters
     Delete {
         /// Name of the zone
@@ -54,6 +59,12 @@ pub fn trouble(zone: &ProtectionZone) -> Option<String> {
     unmet(all, READY).or(unmet(all, CLUSTERS_VALIDATED))
 }
 
+/// Why no VM can be protected, if a cluster has no DRBD module at all.
+pub fn missing_module(zone: &ProtectionZone) -> Option<String> {
+    let ready = conditions::get(&zone.status.as_ref()?.conditions, READY)?;
+    (ready.reason == MODULE_MISSING).then(|| ready.message.clone())
+}
+
 fn phase(zone: &ProtectionZone) -> ZonePhase {
     zone.status
         .as_ref()
@@ -82,6 +93,7 @@ impl Verb {
                 },
             ),
             Self::Create(create) => create.run(hub).await,
+            Self::TakeOver(take_over) => take_over.run(hub).await,
             Self::Delete {
                 name,
                 confirmation,
@@ -153,8 +165,9 @@ impl Create {
             validated.is_some_and(|c| c.reason == KUBECONFIG_SECRET_NOT_FOUND)
         };
         let poll = |zone: &ProtectionZone| {
-            let ended =
-                matches!(phase(zone), ZonePhase::Ready | ZonePhase::Failed) || lacks_secret(zone);
+            let ended = matches!(phase(zone), ZonePhase::Ready | ZonePhase::Failed)
+                || lacks_secret(zone)
+                || missing_module(zone).is_some();
             (
                 vec![line(&title(zone), phase(zone).as_str(), trouble(zone))],
                 ended,
@@ -176,7 +189,7 @@ impl Create {
             "the zone is missing a credential. {credentials}"
         );
         anyhow::ensure!(
-            phase(&zone) != ZonePhase::Failed,
+            phase(&zone) != ZonePhase::Failed && missing_module(&zone).is_none(),
             "{}",
             cell(trouble(&zone))
         );

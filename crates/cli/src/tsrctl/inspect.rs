@@ -143,6 +143,15 @@ impl Report {
                 words::list(&missing)
             )));
         }
+        let optional: Vec<_> = self.rights.iter().filter(|r| !r.present).collect();
+        if !optional.is_empty() {
+            crate::output::note(&format!(
+                "warning: the credential of {} lacks optional permissions ({}), so some features are off. Run: kubectl --context {} apply -f charts/zone-access.yaml",
+                cluster.name,
+                words::list_by(&optional, |r| r.permission.to_string()),
+                self.cluster
+            ));
+        }
         let uid = probe::identity(&cluster)
             .await
             .map_err(|e| cluster.failed(e))?;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
+use farshore_api::conditions::replication::STALE;
 use farshore_api::conditions::request::{
-    NODE_LOST, PROTECTED, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN, SYNCED,
-    UNREPLICATED_VOLUME,
+    NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN,
+    SYNCED, UNREPLICATED_VOLUME,
 };
 use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
 use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
@@ -61,6 +62,8 @@ fn zone_row(zone: &ProtectionZone) -> Zone {
         ZonePhase::Failed => Health::Critical,
         _ => Health::Busy,
     };
+    // A ready zone can lack a module, a link or a permission.
+    let warning = status.conditions.iter().find(|c| c.status == "False");
     let credentials = status
         .credentials
         .iter()
@@ -73,7 +76,11 @@ fn zone_row(zone: &ProtectionZone) -> Zone {
         id: id_of(zone),
         namespace: namespace_of(zone).into(),
         name: zone.name_any(),
-        verdict: symptom::zone(zone).map_or(health.is(phase), |why| health.is(phase).by(why)),
+        verdict: match (symptom::zone(zone), warning) {
+            (Some(why), _) => health.is(phase).by(why),
+            (None, Some(warning)) if health == Health::Ok => Health::Warning.is(phase).by(warning),
+            (None, _) => health.is(phase),
+        },
         clusters: zone.spec.clusters.iter().map(|c| c.name.clone()).collect(),
         ports_in_use: status.ports_in_use,
         ports: zone.spec.ports.end - zone.spec.ports.start + 1,
@@ -284,8 +291,11 @@ impl<'a> ZoneView<'a> {
         let harm = harm.map(|c| Health::Critical.is(&c.type_).by(c));
         let lost_node =
             || met(conditions, &[NODE_LOST]).map(|c| Health::Warning.is(NODE_LOST).by(c));
+        let unrecoverable = unmet(conditions, &[RECOVERABLE]).filter(|c| c.status == "False");
         let own = || match (phase, symptom::request(request)) {
-            (Protected, None) => Health::Ok.is(phase),
+            (Protected, None) => unrecoverable.map_or(Health::Ok.is(phase), |c| {
+                Health::Warning.is("Not recoverable").by(c)
+            }),
             (Protected | Degraded | Failed, why) => {
                 let state = if phase == Protected {
                     "Standby not ready"
@@ -464,6 +474,10 @@ fn own_problem(
             let Some(monitor) = monitor else {
                 return Some(Health::Unknown.is("Not monitored yet"));
             };
+            let figures = monitor.status.as_ref();
+            if let Some(stale) = figures.and_then(|f| met(&f.conditions, &[STALE])) {
+                return Some(Health::Unknown.is("Stale").by(stale));
+            }
             let word = monitor.status.as_ref().and_then(|status| status.rpo_status);
             let verdict = match word {
                 Some(RpoStatus::Violated) => Health::Warning.is("RPO violated"),

@@ -124,8 +124,28 @@ fn a_lease_that_another_installation_left_behind_casts_no_doubt() {
 #[test]
 fn a_group_is_as_bad_as_the_worst_that_is_known_of_it() {
     type Change = fn(&mut Value);
-    let cases: [(Change, Health, &str, &str); 15] = [
+    let cases: [(Change, Health, &str, &str); 17] = [
         (|_| {}, Health::Ok, "Protected", "nothing"),
+        (
+            |of| {
+                of["vm"]["conditions"] = json!([
+                    condition("Protected", "True"),
+                    condition("Recoverable", "False")
+                ])
+            },
+            Health::Warning,
+            "Not recoverable",
+            "nothing",
+        ),
+        (
+            |of| {
+                of["monitor"]["conditions"] =
+                    json!([condition("Healthy", "True"), condition("Stale", "True")])
+            },
+            Health::Unknown,
+            "Stale",
+            "nothing",
+        ),
         (
             |of| of["protocol"] = json!("A"),
             Health::Ok,

@@ -95,8 +95,10 @@ pub struct Amounts {
     pub memory: Option<String>,
 }
 
-/// The annotations that a zone and its claims have gained.
+/// The annotations that have come with these fields.
 pub mod annotations {
+    /// On a ProtectionRequest in a server-side dry run: the webhook also validates the VM, as the manager would.
+    pub const VALIDATE: &str = "siterecovery.trilio.io/validate";
     /// On a ProtectionZone: `<namespace UID>/<epoch>` of the claim that this hub may take over.
     pub const TAKE_OVER: &str = "siterecovery.trilio.io/take-over";
     /// On the product's namespace of a workload cluster: rises with each new holder. A claim of release 0.1.0 has none.

@@ -6,17 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::kind::NAMESPACE;
-use farshore_common::object::text;
+use farshore_common::object::{annotation, text};
+use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::{
     ClusterClient, ClusterRef, Collection, Engine, Frame, Objects, Own, Watch,
 };
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_runtime::{Process, ProcessError};
-use farshore_site_recovery_api::meta::{labels, managers};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, managers};
 use farshore_site_recovery_api::zone::ZoneCluster;
 use farshore_site_recovery_api::{GROUP, ProtectionZone};
-use farshore_site_recovery_core::zone::READ_TIMEOUT;
+use farshore_site_recovery_core::zone::hand_over::Record;
+use farshore_site_recovery_core::zone::{self, Claim, READ_TIMEOUT};
 use futures::future::join_all;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
@@ -35,7 +39,9 @@ pub struct Hub {
     /// Its namespace: that of the process.
     pub namespace: String,
     /// It cannot change while the process runs in that namespace.
-    namespace_uid: Arc<OnceCell<String>>,
+    own_uid: Arc<OnceCell<String>>,
+    /// The zone's identity, once a cluster or a hand-over has established it.
+    identity: Arc<OnceCell<String>>,
 }
 
 impl Deref for Hub {
@@ -94,7 +100,8 @@ impl Hub {
             frame: Frame::new(process, engine),
             zone,
             namespace,
-            namespace_uid: Arc::default(),
+            own_uid: Arc::default(),
+            identity: Arc::default(),
         })
     }
 
@@ -116,13 +123,63 @@ impl Hub {
         format!("{}={}", labels::ZONE, self.zone)
     }
 
-    /// UID of the zone's namespace.
+    /// The zone's identity, which is part of the replicas' names: the UID of its first namespace.
     pub async fn namespace_uid(&self) -> Result<&str, ReconcileError> {
+        if let Some(identity) = self.identity.get() {
+            return Ok(identity);
+        }
+        // Read each time until then: a hand-over may still come.
+        let own = self.own_namespace().await?;
+        Ok(match annotation(&own, annotations::ZONE_IDENTITY) {
+            "" => self.own_uid().await?,
+            noted => self.identity.get_or_init(async || noted.into()).await,
+        })
+    }
+
+    async fn own_namespace(&self) -> Result<Value, ReconcileError> {
+        self.local(NAMESPACE, "").require(&self.namespace).await
+    }
+
+    async fn own_uid(&self) -> Result<&str, ReconcileError> {
         let read = async || {
-            let namespace: Value = self.local(NAMESPACE, "").require(&self.namespace).await?;
-            Ok::<_, ReconcileError>(text(&namespace["metadata"]["uid"]).to_owned())
+            let own = self.own_namespace().await?;
+            Ok::<_, ReconcileError>(text(&own["metadata"]["uid"]).to_owned())
         };
-        Ok(self.namespace_uid.get_or_try_init(read).await?)
+        Ok(self.own_uid.get_or_try_init(read).await?)
+    }
+
+    /// Fails unless this hub may act on a cluster. The claim is read there: the zone's status may be as old as the
+    /// backup that it came from, or as the outage that this hub returns from.
+    async fn check_claim(&self, client: &ClusterClient) -> Result<(), Cause> {
+        let namespaces = client.cached().objects::<Namespace>("");
+        let namespaces = namespaces.wake_on(&["/metadata/annotations"]);
+        let found = match namespaces.look(WORKLOAD_NAMESPACE).await {
+            Seen::Present(found) => found,
+            Seen::Absent => return Ok(()),
+            Seen::Unknown(cause) => return Err(cause),
+        };
+        let own = self.own_uid().await.map_err(|error| error.0)?;
+        let refusal = match zone::claim(found.annotations(), false, own) {
+            Claim::Free | Claim::Terminating => return Ok(()),
+            Claim::Foreign {
+                zone,
+                namespace_uid,
+            } => format!(
+                "it is claimed by ProtectionZone {zone} in another namespace (UID {namespace_uid}), so this hub sends it no request"
+            ),
+            Claim::Held => {
+                let recorded = Record::of(found.annotations()).identity;
+                let recorded = recorded.as_deref().unwrap_or(own);
+                let used = self.identity.get_or_init(async || recorded.into()).await;
+                if used == recorded {
+                    return Ok(());
+                }
+                format!(
+                    "it records the zone identity {recorded}, and the zone manager has started with {used}; restart the manager"
+                )
+            }
+        };
+        Err(Cause::new(CauseKind::Forbidden, refusal))
     }
 
     /// The zone. Its counts change with every VM, and wake no reader.
@@ -146,7 +203,7 @@ impl Hub {
         }
     }
 
-    /// A workload cluster of the zone.
+    /// A workload cluster of the zone. If another hub has claimed it, every request to it fails.
     pub async fn cluster(&self, zone: &ProtectionZone, cluster: &ZoneCluster) -> ClusterClient {
         let secret = &cluster.kubeconfig_secret_ref;
         let reference =
@@ -159,7 +216,11 @@ impl Hub {
         if let Some(uid) = known.and_then(|c| c.cluster_uid.as_ref()) {
             self.expect_identity(reference.clone(), uid);
         }
-        self.frame.cluster(reference).await
+        let client = self.frame.cluster(reference).await;
+        match self.check_claim(&client).await {
+            Ok(()) => client,
+            Err(cause) => client.refusing(cause),
+        }
     }
 
     /// Both workload clusters; none without a zone.

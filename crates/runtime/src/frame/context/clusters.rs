@@ -257,6 +257,15 @@ impl ClusterClient {
         }
     }
 
+    /// The same cluster, with every request failing for this cause.
+    #[must_use]
+    pub fn refusing(self, cause: Cause) -> Self {
+        Self {
+            connection: Err(cause),
+            ..self
+        }
+    }
+
     /// See [`Frame::unwatched`].
     pub fn unwatched(&self) -> Self {
         let mut client = self.clone();

@@ -1,5 +1,8 @@
 //! Cases as data: what was looked at and what the steps gave, in; steps, status and notes, out.
 
+mod agents;
+mod claims;
+
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;

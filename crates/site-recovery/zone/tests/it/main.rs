@@ -5,6 +5,7 @@
 mod certificates;
 mod claims;
 mod contracts;
+mod hand_over;
 mod probes;
 mod rbac;
 mod releases;

@@ -229,3 +229,76 @@ async fn where_rules_cannot_be_listed_each_right_is_asked_for() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_zone_without_the_optional_permissions_is_ready_and_names_what_is_off() {
+    let world = World::new(true).await;
+    for cluster in ["east", "west"] {
+        let token = access(&world, cluster).await;
+        world
+            .kubeconfig("dr-metro1", cluster, cluster, &token)
+            .await;
+    }
+    let manifests = farshore_chart::zone_access().unwrap();
+    let role = manifests
+        .iter()
+        .find(|m| m["kind"] == "ClusterRole")
+        .unwrap();
+    let grant = async |rules: &Value| {
+        let (roles, patch) = (
+            world.dynamic("west", role),
+            Patch::Merge(json!({"rules": rules})),
+        );
+        roles
+            .patch("site-recovery-zone", &PatchParams::default(), &patch)
+            .await
+            .unwrap();
+    };
+    let required = farshore_zone::required_permissions().unwrap();
+    let rule = |p: &permissions::Permission| {
+        let resource = format!("{}/{}", p.resource, p.subresource);
+        json!({"apiGroups": [p.group], "resources": [resource.trim_end_matches('/')], "verbs": [p.verb]})
+    };
+    let fewer = Value::from_iter(required.iter().map(rule));
+    grant(&fewer).await;
+    world.start(&world.servers["hub"].admin_token());
+    world.served().await;
+    world.zone("dr-metro1", "metro1", &["east", "west"]).await;
+    let told = condition(&world.ready().await, "PermissionsComplete")
+        .unwrap()
+        .message;
+    for part in [
+        "on cluster west, the credential may not",
+        "list services",
+        "create priorityclasses.scheduling.k8s.io",
+        "protects anchor pods from preemption",
+        "Run: kubectl --context west apply -f charts/zone-access.yaml",
+    ] {
+        assert!(told.contains(part), "{told}");
+    }
+    let has_class = async |cluster| {
+        let class = json!({"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"});
+        world
+            .dynamic(cluster, &class)
+            .get_opt("site-recovery-anchor")
+            .await
+            .unwrap()
+            .is_some()
+    };
+    assert_eq!(
+        (has_class("east").await, has_class("west").await),
+        (true, false)
+    );
+
+    // Granted, and taken away again: the class that can no longer be removed does not fail the installation.
+    for (rules, lacking) in [(&role["rules"], false), (&fewer, true)] {
+        grant(rules).await;
+        let is = |zone: &ProtectionZone| {
+            phase(zone) == "Ready" && condition(zone, "PermissionsComplete").is_some() == lacking
+        };
+        world
+            .zone_until("dr-metro1", "metro1", "the permissions", is)
+            .await;
+        assert!(has_class("west").await);
+    }
+}

@@ -1,0 +1,84 @@
+//! Who may take a claim over, and which identity the zone has then.
+
+use farshore_site_recovery_api::zone_settings::annotations::TAKE_OVER;
+
+use super::super::hand_over::{confirmed, identity, record};
+use super::*;
+
+fn foreign(zone: &str, uid: &str) -> Claim {
+    Claim::Foreign {
+        zone: zone.into(),
+        namespace_uid: uid.into(),
+    }
+}
+
+/// A zone with this annotation, and clusters with these claims and epochs.
+fn world(given: &str, claims: [(Claim, u32); 2]) -> Observed {
+    let mut observed = observed(&Case::default());
+    observed.zone.metadata.annotations = Some([(TAKE_OVER.to_owned(), given.to_owned())].into());
+    for (cluster, (claim, epoch)) in observed.clusters.iter_mut().zip(claims) {
+        cluster.probe.as_mut().unwrap().claim = claim;
+        cluster.details.record.epoch = epoch;
+    }
+    observed
+}
+
+#[test]
+fn only_the_holder_and_epoch_of_this_zones_claims_confirm_a_hand_over() {
+    let old = |epoch| (foreign("metro1", "old"), epoch);
+    for (given, claims, taken) in [
+        ("old/1", [old(1), old(1)], true),
+        ("old/0", [old(0), old(0)], true),
+        ("old/3", [(Claim::Held, 4), old(1)], true),
+        ("old/1", [(Claim::Free, 0), old(1)], true),
+        ("true", [old(1), old(1)], false),
+        ("old", [old(1), old(1)], false),
+        ("other/1", [old(1), old(1)], false),
+        ("old/1", [old(3), old(3)], false),
+        ("old/1", [old(1), (foreign("metro1", "third"), 1)], false),
+        ("old/1", [old(1), (foreign("metro2", "old"), 1)], false),
+        ("/0", [(foreign("metro1", ""), 0), (Claim::Free, 0)], false),
+        ("old/1", [(Claim::Held, 2), (Claim::Held, 2)], false),
+    ] {
+        let observed = world(given, claims.clone());
+        assert_eq!(confirmed(&observed).is_some(), taken, "{given} {claims:?}");
+    }
+    let mut observed = world("old/1", [old(1), old(1)]);
+    observed.clusters[1].probe = Err(Fault::new(
+        conditions::CLUSTER_UNREACHABLE,
+        "down",
+        String::new(),
+    ));
+    assert_eq!(confirmed(&observed), None);
+}
+
+#[test]
+fn an_interrupted_hand_over_ends_with_one_epoch_and_one_identity() {
+    let mut observed = world(
+        "old/3",
+        [(foreign("metro1", "old"), 3), (foreign("metro1", "old"), 1)],
+    );
+    let first = record(&observed, &observed.clusters[0]);
+    assert_eq!((first.epoch, first.identity.as_deref()), (4, Some("old")));
+    observed.clusters[0].probe.as_mut().unwrap().claim = Claim::Held;
+    observed.clusters[0].details.record = first.clone();
+    assert_eq!(record(&observed, &observed.clusters[1]), first);
+}
+
+#[test]
+fn the_clusters_decide_the_identity_and_a_rebuilt_one_is_given_it() {
+    let mut observed = world("", [(Claim::Held, 1), (Claim::Free, 0)]);
+    observed.noted_identity = Some("pasted".into());
+    assert_eq!(identity(&observed), "uid-dr-metro1");
+    observed.clusters[0].details.record.identity = Some("first".into());
+    assert_eq!(
+        record(&observed, &observed.clusters[1]).identity.as_deref(),
+        Some("first")
+    );
+    observed.clusters[0].probe = Err(Fault::new(
+        conditions::CLUSTER_UNREACHABLE,
+        "down",
+        String::new(),
+    ));
+    assert_eq!(identity(&observed), "pasted");
+}
