@@ -175,7 +175,8 @@ pub struct FailoverRequestStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumable: Option<bool>,
     /// Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete.
-    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk.
+    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, and
+    /// `Hook.pre-N` and `Hook.post-N` for each hook that has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -58,7 +58,7 @@ pub struct ReplicationGroupStatusSpec {
     /// The group, in the same namespace.
     #[x_kube(validation = ("self == oldSelf", "spec.protectionGroupRef is immutable"))]
     pub protection_group_ref: LocalRef,
-    /// Seconds between polls of both workload clusters.
+    /// Seconds between polls of both workload clusters. Changes that their agents report are shown at once.
     #[serde(default = "fifteen")]
     #[schemars(range(min = 5, max = 3600))]
     pub polling_interval_seconds: i32,
@@ -104,7 +104,7 @@ pub struct ReplicationGroupStatusStatus {
         skip_serializing_if = "Option::is_none"
     )]
     pub current_rpo_seconds: Option<i64>,
-    /// Sum of the bytes that differ.
+    /// Sum of the bytes that are known to differ. Absent if none is known to, but a primary cannot be observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
     /// Number of VMs whose volumes are all connected.
@@ -124,7 +124,8 @@ pub struct ReplicationGroupStatusStatus {
     /// Number of consecutive polls in which both clusters were unreachable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed_polls: Option<i32>,
-    /// Conditions: Reachable, Healthy, and `Reachable.CLUSTER` while that cluster cannot be read.
+    /// Conditions: Reachable, Healthy, `Reachable.CLUSTER` while that cluster cannot be read, and Stale while the values
+    /// are the last known ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -138,7 +139,7 @@ pub struct VmReplication {
     pub vm_name: String,
     /// Its namespace.
     pub vm_namespace: String,
-    /// Bytes that differ between the sides.
+    /// Bytes that differ between the sides. While the primary cannot be observed, the last known value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
     /// Worst connection state of its volumes.

@@ -160,7 +160,8 @@ pub struct TestFailoverStatus {
     /// When the test is cleaned up automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry_time: Option<Time>,
-    /// Conditions: IsolationEnforced, Started, Verified; Complete and Failed when it has ended.
+    /// Conditions: IsolationEnforced, Started, Verified; Complete and Failed when it has ended. Present only where they
+    /// apply: StateRestored, and `Hook.verify-N` for each hook that has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -18,7 +18,7 @@ use kube::ResourceExt;
 use crate::hub::Hub;
 
 /// Most members whose requests are read one by one; for more, one list costs less.
-const FEW: usize = 20;
+pub const FEW: usize = 20;
 
 /// The FailoverRequests of a group.
 pub async fn failovers(hub: &Hub, group: &str) -> Result<Vec<FailoverRequest>, ReconcileError> {
@@ -34,11 +34,22 @@ pub async fn requests(
     hub: &Hub,
     group: &ProtectionGroup,
 ) -> Result<Vec<ProtectionRequest>, ReconcileError> {
-    let all = hub.objects().wake_on(&[
+    let fields = &[
         "/status/phase",
+        "/status/conditions",
         "/spec/sourceCluster",
         "/metadata/deletionTimestamp",
-    ]);
+    ];
+    requests_waking_on(hub, group, fields).await
+}
+
+/// The same, for a reader that these fields wake.
+pub async fn requests_waking_on(
+    hub: &Hub,
+    group: &ProtectionGroup,
+    fields: &'static [&'static str],
+) -> Result<Vec<ProtectionRequest>, ReconcileError> {
+    let all = hub.objects().wake_on(fields);
     let members = &group.spec.members;
     let names = members.iter().flat_map(|m| &m.protection_request_ref);
     let vms: BTreeSet<&VmRef> = members.iter().flat_map(|m| &m.vm_ref).collect();

@@ -58,3 +58,17 @@ pub const LOCK_LOST: &str = "LockLost";
 pub const DELETED: &str = "Deleted";
 /// It goes on.
 pub const IN_PROGRESS: &str = "InProgress";
+/// A node agent or a workload manager that the failover needs shows no sign of life.
+pub const COMPONENT_DOWN: &str = "ComponentDown";
+/// The target would refuse a VM's pod: a quota, an admission rule, or a namespace that is being deleted.
+pub const START_REFUSED: &str = "StartRefused";
+/// The request came back from a backup or from Git, and does not run again.
+pub const RESTORED: &str = "Restored";
+/// True when the guests' grace periods are longer than the failover waits for them; absent otherwise.
+pub const GRACE_PERIOD_TOO_LONG: &str = "GracePeriodTooLong";
+/// Reason of `GracePeriodTooLong`: a slow guest makes the failover roll back.
+pub const MAY_TIME_OUT: &str = "MayTimeOut";
+/// Reason of `GracePeriodTooLong`: a slow guest is powered off.
+pub const MAY_POWER_OFF: &str = "MayPowerOff";
+/// Prefix of the type `Hook.pre-0`: the last known state of that hook's Job, which outlives the Job.
+pub const HOOK: &str = "Hook";

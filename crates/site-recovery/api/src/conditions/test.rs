@@ -32,3 +32,11 @@ pub const HOOK_FAILED: &str = "HookFailed";
 /// It goes on.
 pub const IN_PROGRESS: &str = "InProgress";
 pub const CLUSTER_UNREACHABLE: &str = "ClusterUnreachable";
+/// A VM is in strict mode, where holding its replication would freeze the guest.
+pub const STRICT_MODE: &str = "StrictMode";
+/// The test came back from a backup or from Git, and does not run again.
+pub const RESTORED: &str = "Restored";
+/// Whether the test VMs have their persistent TPM and EFI state; absent if no VM has any.
+pub const STATE_RESTORED: &str = "StateRestored";
+/// Reason of `StateRestored=False`.
+pub const NEW_STATE: &str = "NewState";

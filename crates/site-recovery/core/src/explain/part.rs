@@ -17,8 +17,9 @@ use crate::failover::resolve_members;
 use crate::refs;
 
 /// Reasons that speak of the members of a group, or of the two sides of a VM.
-const OF_PARTS: [&str; 14] = [
+const OF_PARTS: [&str; 16] = [
     failover::BUDGET_EXCEEDED,
+    failover::COMPONENT_DOWN,
     failover::IN_PROGRESS,
     failover::MEMBERS_NOT_PROTECTED,
     failover::NOT_IN_SYNC,
@@ -26,6 +27,7 @@ const OF_PARTS: [&str; 14] = [
     failover::TARGET_INCONSISTENT,
     failover::VM_STOP_TIMEOUT,
     replication::NO_PROTECTED_MEMBERS,
+    request::AGENT_NOT_READY,
     request::DEPENDENCIES_MISSING,
     request::INITIAL_SYNC,
     request::NOT_PRIMARY,

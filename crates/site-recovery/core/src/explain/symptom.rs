@@ -116,7 +116,7 @@ pub fn request(o: &ProtectionRequest) -> Option<Symptom> {
             first(all, &[request::PROTECTED]).filter(|t| t.reason != phase.as_str())
         }
         Some(ProtectionPhase::Protected) => said(all, request::DEPENDENCIES_MISSING)
-            .or_else(|| first(all, &[request::STANDBY_IN_STEP])),
+            .or_else(|| first(all, &[request::STANDBY_IN_STEP, request::RECOVERABLE])),
         _ => first(
             all,
             &[
@@ -168,17 +168,19 @@ pub fn replication(o: &ReplicationGroupStatus) -> Option<Symptom> {
 }
 
 /// The conditions of a DRBDResource that placement writes, each of which needs the one before it.
-const PLACED: [&str; 3] = [
+const PLACED: [&str; 4] = [
     resource::NODE_BOUND,
+    resource::AGENT_READY,
     resource::BACKING_READY,
     resource::METADATA_READY,
 ];
 /// Those that the node agent writes then.
-const RUNS: [&str; 4] = [
+const RUNS: [&str; 5] = [
     resource::CONFIG_WRITTEN,
     resource::UP,
     resource::CONNECTED,
     resource::UP_TO_DATE,
+    resource::FRONTEND_READY,
 ];
 
 pub(super) fn resource(o: &DRBDResource) -> Option<Symptom> {
@@ -186,7 +188,11 @@ pub(super) fn resource(o: &DRBDResource) -> Option<Symptom> {
         return untouched(&o.metadata, "placement");
     };
     first(&status.conditions, &PLACED).or_else(|| {
-        let state = first(&status.conditions, &RUNS);
+        // A staged resource is down on purpose.
+        let state = match conditions::get(&status.conditions, resource::PREPARED) {
+            Some(_) => first(&status.conditions, &[resource::PREPARED]),
+            None => first(&status.conditions, &RUNS),
+        };
         // What the agent fails at, which no condition need show: a device that is held open, for one.
         match status.message.clone() {
             Some(what) => Some(Symptom {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{Cause, Problem, Seen, conditions, words};
-use farshore_site_recovery_api::conditions::request;
+use farshore_site_recovery_api::conditions::{request, resource as condition};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
@@ -11,6 +11,7 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionReques
 use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
 use crate::drbd::volume_lost;
+use crate::group::local::is_off;
 use crate::zone::access;
 use crate::{message, refs};
 
@@ -188,10 +189,42 @@ pub fn out_of_sync(side: &Side, vm: &VmRef) -> Option<String> {
     })
 }
 
+/// Whether the agent of a resource is down, so that its status may be out of date.
+pub fn is_stale(resource: &DRBDResource) -> bool {
+    let all = resource.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    conditions::get(all, condition::AGENT_READY).is_some_and(|c| c.status == "False")
+}
+
+/// The VMs that their owners keep off, on a side that is told to run.
+pub fn kept_off(side: &Side) -> BTreeSet<VmRef> {
+    let mirror = side.mirror.present().filter(|m| {
+        let observed = m.status.as_ref().and_then(|s| s.observed_generation);
+        m.spec.desired_state == DesiredState::Running && observed >= m.metadata.generation
+    });
+    let vms = mirror
+        .into_iter()
+        .flat_map(|m| &m.status)
+        .flat_map(|s| &s.vms);
+    vms.filter(|vm| is_off(vm))
+        .map(|vm| VmRef {
+            namespace: vm.namespace.clone(),
+            name: vm.name.clone(),
+        })
+        .collect()
+}
+
+/// Whether the agents of both sides are alive and report the disks of a VM in sync.
+pub fn is_in_sync(seen: &Observed, vm: &VmRef) -> bool {
+    [&seen.source, &seen.target].into_iter().all(|side| {
+        out_of_sync(side, vm).is_none() && !side.resource(vm).present().is_some_and(|r| is_stale(r))
+    })
+}
+
 /// Whether DRBD on this side hears the other one, as far as its agent says and can say.
 pub fn hears_peer(side: &Side, vm: &VmRef) -> bool {
     let resource = side.resource(vm);
-    let status = resource.present().and_then(|r| r.status.as_ref());
+    let current = resource.present().filter(|r| !is_stale(r));
+    let status = current.and_then(|r| r.status.as_ref());
     status.is_some_and(|s| s.connection_state == Some(ConnectionState::Connected))
         && side.node(vm).is_some_and(|(_, reports)| reports)
 }
@@ -209,7 +242,8 @@ pub fn unreplicated(seen: &Observed) -> Vec<(VmRef, String)> {
 
 /// What the target lacks of each member. The source knows what it could not send, but for its last seconds as Primary:
 /// it counts, and tells, only now and then. The target knows it only while it is connected: alone, it was told of the last
-/// write by nobody. Unless its node is known to report, it may have been alone since its last word.
+/// write by nobody. Unless its node is known to report, it may have been alone since its last word. Where neither
+/// knows, what the replication monitor last knew is a lower bound.
 pub fn data_at_risk(seen: &Observed) -> (BTreeMap<VmRef, i64>, Vec<VmRef>) {
     let (mut missing, mut unknown) = (BTreeMap::new(), Vec::new());
     let told = |side: &Side, vm: &VmRef, alone: bool| {
@@ -236,12 +270,17 @@ pub fn data_at_risk(seen: &Observed) -> (BTreeMap<VmRef, i64>, Vec<VmRef>) {
         let stale = match connected(&seen.source, &vm) {
             Some(true) => connected(&seen.target, &vm) == Some(false),
             _ => gave_way() != Some(true),
-        };
+        } || seen
+            .source
+            .resource(&vm)
+            .present()
+            .is_some_and(|r| is_stale(r));
         let sides = [
             told(&seen.source, &vm, true).filter(|bytes| *bytes > 0 || !stale),
             told(&seen.target, &vm, false),
         ];
-        match sides.into_iter().flatten().max() {
+        let last_known = || seen.known_loss.get(&vm).copied();
+        match sides.into_iter().flatten().max().or_else(last_known) {
             Some(0) => {}
             Some(bytes) => {
                 missing.insert(vm, bytes);
@@ -308,7 +347,7 @@ pub fn group_reports(
     let Some(lagging) = status
         .vms
         .iter()
-        .filter(|vm| vm.state != state)
+        .filter(|vm| vm.state != state && !(desired == DesiredState::Running && is_off(vm)))
         .min_by_key(wave)
     else {
         return Err(unconfirmed(&format!("does not report {state}")));

@@ -1,16 +1,19 @@
 //! Hooks around a failover: Jobs on the target cluster, one after the other.
 
 use farshore_common::{Cause, ObjectRef, Seen, meta};
+use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_group::{Hook, Hooks, OnFailure};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
+use super::journal::Journal;
 use super::observed::Observed;
 use super::step::Step;
-use farshore_common::conditions::whole_second;
+use farshore_common::conditions::{self, Truth, whole_second};
 
 /// Before the source is stopped, or after the target runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +84,12 @@ pub fn follow(seen: &Observed, when: When, since: Timestamp, now: Timestamp) -> 
             step,
             passed_over: passed_over.clone(),
         };
+        let remembered = remembered(seen, when, index);
         let failure = match seen.jobs.get(&name) {
+            Some(Seen::Absent) if remembered.is_some() => match remembered {
+                Some(Err(why)) => format!("{title} failed: {why}"),
+                _ => continue,
+            },
             None => return running("is next", None),
             Some(Seen::Unknown(why)) => {
                 return running(&format!("cannot be read ({why})"), None);
@@ -128,7 +136,7 @@ pub fn cut_off(seen: &Observed, when: When) -> Result<Vec<String>, String> {
             .get(&name)
             .and_then(Seen::present)
             .and_then(outcome);
-        if ended.is_some() {
+        if ended.is_some() || remembered(seen, when, index) == Some(Ok(())) {
             continue;
         }
         let failure = format!(
@@ -141,6 +149,50 @@ pub fn cut_off(seen: &Observed, when: When) -> Result<Vec<String>, String> {
         }
     }
     Ok(passed_over)
+}
+
+/// Records the state of each hook's Job, so that a Job that is deleted is not run again.
+pub(super) fn remember(seen: &Observed, when: When, journal: &mut Journal) {
+    for index in 0..of(seen, when).len() {
+        let name = names::hook_job(seen.name(), seen.uid(), when.as_str(), index);
+        if let Some(Seen::Present(job)) = seen.jobs.get(&name) {
+            let (truth, why, message) = record(job);
+            journal.fact(&record_type(when.as_str(), index), truth, why, &message);
+        }
+    }
+}
+
+fn remembered(seen: &Observed, when: When, index: usize) -> Option<Result<(), String>> {
+    let all = &seen.request.status.as_ref()?.conditions;
+    outcome_of_deleted(all, &record_type(when.as_str(), index))
+}
+
+/// The type of the condition that records a hook.
+pub(crate) fn record_type(stage: &str, index: usize) -> String {
+    format!("{}.{stage}-{index}", reason::HOOK)
+}
+
+/// Status, reason and message of that condition.
+pub(crate) fn record(job: &Job) -> (Truth, &'static str, String) {
+    match outcome(job) {
+        Some(Ok(())) => (Truth::True, "Succeeded", "The Job succeeded.".into()),
+        Some(Err(why)) => (Truth::False, reason::HOOK_FAILED, why),
+        None => (
+            Truth::Unknown,
+            reason::IN_PROGRESS,
+            "The Job has started.".into(),
+        ),
+    }
+}
+
+/// The outcome of a Job that does not exist, by its record. None if it never existed.
+pub(crate) fn outcome_of_deleted(all: &[Condition], type_: &str) -> Option<Result<(), String>> {
+    let record = conditions::get(all, type_)?;
+    Some(match record.status.as_str() {
+        "True" => Ok(()),
+        "False" => Err(record.message.clone()),
+        _ => Err("it was deleted before it finished, and is not run again".into()),
+    })
 }
 
 /// Success, failure with its reason, or not ended.

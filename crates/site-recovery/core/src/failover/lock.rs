@@ -68,6 +68,17 @@ pub fn lock_state(lease: Option<&Lease>, uid: &str, now: Timestamp) -> LockState
     }
 }
 
+/// How the lock stands towards the observed request. The lock of a holder that no longer exists counts as expired: nothing
+/// would renew or release it. The requests are listed after the Lease is read, so a holder that exists is among them.
+pub fn observed_state(seen: &Observed, now: Timestamp) -> LockState {
+    match lock_state(seen.lease.as_ref(), seen.uid(), now) {
+        LockState::Held { holder, .. } if !seen.others.contains_key(&holder) => {
+            LockState::Expired { holder }
+        }
+        state => state,
+    }
+}
+
 /// Whether any request holds this lock now. While it does, nobody else writes the `desiredState`
 /// of the group's mirrors.
 pub fn is_held(lease: Option<&Lease>, now: Timestamp) -> bool {

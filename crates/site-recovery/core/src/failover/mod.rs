@@ -7,7 +7,7 @@
 //! | state | what it does | it is left when |
 //! | --- | --- | --- |
 //! | `Pending` | takes the Lease `failover-lock-<group>` ([`lock`]) | the Lease names this request |
-//! | `Validating` | nothing: it only looks ([`preflight`], [`safety`]) | both clusters answer, all disks are equal on both sides, nobody is in the way |
+//! | `Validating` | nothing: it only looks ([`preflight`], [`safety`]) | both clusters answer, their agents are alive, the disks are in sync, the VMs can start on the target, nobody is in the way |
 //! | `RunningPreHooks` | creates Jobs on the target ([`hooks`]); skipped without hooks | every Job has ended |
 //! | `StoppingOnSource` | mirror on the source: `desiredState: stopped` | that mirror reports `stopped` |
 //! | `RemovingTaints` | takes the quorum taints off the target's nodes | none is left, and the disks are still equal |
@@ -22,9 +22,11 @@
 //! - Once the source may have been stopped and until the role change, it goes through `RollingBack`: the
 //!   source is started again, and that must end too, within [`ROLLBACK_LIMIT`].
 //! - From `PromotingTarget` on it only goes forward: `Failed` with `resumable: true`, and a new
-//!   request to the same target continues. One exception: when it times out in `PromotingTarget`,
+//!   request to the same target continues. But when it times out in `PromotingTarget`,
 //!   the disks of the target do not let it be promoted, and it was seen that nothing was promoted or
 //!   started there ([`stages::may_return`]), the roles go back and `RollingBack` starts the source.
+//! - A planned failover that has stalled when it times out, in `PromotingTarget` or `StartingOnTarget`, is reversed by its
+//!   own rules: the target is stopped, the disks are seen in sync, and then the roles go back ([`stages::may_reverse`]).
 //! - A target whose DRBDResource was seen gone after the role change is not waited for: the roles go back at
 //!   once where nothing was started and the source holds everything ([`stages::may_return_without`]),
 //!   else it ends and names the way out.
@@ -50,12 +52,16 @@
 pub mod accepted;
 pub mod context;
 pub mod evidence;
+mod grace;
+pub mod guest;
 pub mod hooks;
 pub mod journal;
 pub mod lock;
 pub mod observed;
 pub mod plan;
 pub mod preflight;
+mod readiness;
+pub mod restored;
 pub mod safety;
 pub mod scheduling;
 pub mod stages;
@@ -74,7 +80,8 @@ use jiff::Timestamp;
 use journal::{Failure, Journal};
 use lock::LockState;
 pub use observed::{
-    Neighbour, Observed, Side, arriving, first_ahead, first_queued, last_move, resolve_members,
+    Neighbour, Observed, Side, Unrenewed, arriving, first_ahead, first_queued, last_move,
+    resolve_members,
 };
 use stages::{Next, Stage};
 pub use step::{Decision, LockPurpose, Step};
@@ -98,10 +105,15 @@ pub const QUEUE_AGAIN: Duration = Duration::from_secs(15);
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let seen = &FailoverContext::new(seen);
     let journal = Journal::open(seen, now);
-    let lock_state = lock::lock_state(seen.lease.as_ref(), seen.uid(), now);
+    let lock_state = lock::observed_state(seen, now);
     let stored = journal.state();
     if stored.is_terminal(seen.request.spec.queue) {
         return after_the_end(seen, &lock_state, journal, now);
+    }
+    if let Some(cause) = preflight::restored(seen, stored) {
+        let mut journal = journal;
+        journal.end(FailoverState::Failed, cause, None, None);
+        return journal.close(vec![], Some(Duration::ZERO));
     }
     let held = match stored {
         FailoverState::Pending => take_the_lock(seen, &lock_state, journal, now),
@@ -325,6 +337,8 @@ pub struct Needs {
     pub way_clear: bool,
     /// What counts before anything is stopped: the members' VirtualMachines on the target, and other failovers.
     pub begins: bool,
+    /// The Leases of the workload managers and agents: the stop may come next.
+    pub liveness: bool,
     /// Jobs of these hooks.
     pub hooks: Option<hooks::When>,
 }
@@ -342,6 +356,7 @@ pub fn needs(state: Option<FailoverState>, queue: bool) -> Needs {
                 S::RunningPreHooks | S::StoppingOnSource | S::RemovingTaints
             ),
         begins,
+        liveness: begins || state == S::RunningPreHooks,
         hooks: match state {
             S::RunningPreHooks => Some(hooks::When::Pre),
             S::RunningPostHooks => Some(hooks::When::Post),

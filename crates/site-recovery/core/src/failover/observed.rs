@@ -1,6 +1,7 @@
 //! Everything that the decision about a FailoverRequest reads.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use farshore_common::{Cause, ObjectRef, Seen, meta};
 use farshore_site_recovery_api::failover_request::{FailoverRequest, FailoverState};
@@ -14,6 +15,8 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 
+use super::guest::Guest;
+use super::restored;
 use crate::placement::{self, Constraints, Placed};
 
 /// The world as one fresh look showed it. What stands on the hub was read or the look failed as a
@@ -65,8 +68,29 @@ pub struct Observed {
     pub running: Seen<Vec<(Placed, placement::Node)>>,
     /// Jobs of the hooks on the target by name, while hooks run.
     pub jobs: BTreeMap<String, Seen<Job>>,
+    /// The members' instances on the source, as they were before the stop. Empty if they could not be read.
+    pub guests: BTreeMap<VmRef, Guest>,
+    /// The VMs whose pods the target refused in a dry run. Only a planned failover tries that.
+    pub refusals: Vec<(Vec<VmRef>, Cause)>,
+    /// The processes that were not seen to renew their Lease lately. Only a planned failover reads those.
+    pub unrenewed: Vec<Unrenewed>,
+    /// Bytes that the target lacked when the replication monitor last knew.
+    pub known_loss: BTreeMap<VmRef, i64>,
     /// What stopped the last round of steps, in words.
     pub trouble: Option<String>,
+}
+
+/// A workload manager or a node agent whose Lease was not seen to change.
+#[derive(Clone, Debug)]
+pub struct Unrenewed {
+    /// Its cluster.
+    pub cluster: String,
+    /// The node of an agent; none for the workload manager.
+    pub node: Option<String>,
+    /// Why the Lease could not be read.
+    pub error: Option<Cause>,
+    /// For how long it was watched without a change, by the manager's clock.
+    pub waited: Duration,
 }
 
 /// Another group on the target.
@@ -165,6 +189,15 @@ impl Observed {
     /// A kubectl command for the zone's namespace on the hub.
     pub fn hub_command(&self, arguments: &str) -> String {
         format!("kubectl -n {} {arguments}", self.namespace())
+    }
+
+    /// The request, to tell whether it was restored.
+    pub fn origin(&self) -> restored::Request<'_> {
+        restored::Request {
+            kind: "FailoverRequest",
+            metadata: &self.request.metadata,
+            group: self.group.as_ref(),
+        }
     }
 
     /// Whether the request carries the finalizer.

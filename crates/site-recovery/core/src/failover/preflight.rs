@@ -9,6 +9,7 @@ use farshore_site_recovery_api::conditions::{
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeStatusEntry;
+use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::{components, labels, taints};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
@@ -16,10 +17,10 @@ use farshore_site_recovery_api::{ProtectionRequest, VmRef, names};
 use k8s_openapi::api::core::v1::Node;
 
 use super::context::{FailoverContext, Member};
-use super::evidence::{about_disks, complete_mirror, is_primary, out_of_sync, reports};
+use super::evidence::{about_disks, complete_mirror, is_primary, kept_off, out_of_sync, reports};
 use super::journal::Failure;
 use super::observed::Side;
-use super::{scheduling, unplanned};
+use super::{readiness, scheduling, unplanned};
 use crate::zone::access;
 use crate::{message, placement, refs};
 
@@ -74,6 +75,18 @@ pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
     None
 }
 
+/// The request has run before, and came back from a backup or from Git.
+pub fn restored(seen: &FailoverContext, stored: FailoverState) -> Option<Failure> {
+    let origin = seen.origin();
+    let mirrors = [&seen.source, &seen.target].map(|side| side.mirror.present());
+    let mirrors: Vec<_> = mirrors.into_iter().flatten().collect();
+    let begins = matches!(stored, FailoverState::Pending | FailoverState::Validating);
+    let message = origin
+        .restored_from_backup(seen.request.status.is_none())
+        .or_else(|| origin.applied_again(&mirrors).filter(|_| begins))?;
+    Some(Failure::new(reason::RESTORED, message))
+}
+
 /// The group is already where the request wants it. A failover to the same target that ended half
 /// way does not count: members split between the clusters, or flipped but not running, go on.
 pub fn already_active(seen: &FailoverContext) -> Option<Failure> {
@@ -115,13 +128,42 @@ pub fn overtaken(seen: &FailoverContext, by: Option<&str>) -> Failure {
 pub fn obstacle(seen: &FailoverContext) -> Option<Obstacle> {
     reachable(seen)
         .or_else(|| behind(seen))
+        .or_else(|| adopted(seen))
         .or_else(|| stoppable(seen))
+        .or_else(|| equipped(seen))
         .or_else(|| protected(seen))
         .or_else(|| mirrored(seen))
         .or_else(|| standby_ready(seen))
         .or_else(|| at_rest(seen))
         .or_else(|| complete(seen))
+        .or_else(|| admitted(seen))
         .or_else(|| disks(seen))
+}
+
+/// The agents are alive, and the target's devices are ready.
+pub(super) fn equipped(seen: &FailoverContext) -> Option<Obstacle> {
+    let mut sides = asked(seen).into_iter();
+    match sides.find_map(|side| readiness::agent_down(seen, side)) {
+        Some(problem) => Some(Obstacle::new(reason::COMPONENT_DOWN, problem)),
+        None => Some(Obstacle::new(
+            reason::STANDBY_NOT_READY,
+            readiness::devices(seen)?,
+        )),
+    }
+}
+
+/// Nothing is known that would keep a VM from starting on the target. A site that is lost is left all the same.
+fn admitted(seen: &FailoverContext) -> Option<Obstacle> {
+    if unplanned::is(seen) {
+        return None;
+    }
+    match readiness::would_not_start(seen) {
+        Some(problem) => Some(Obstacle::new(reason::STANDBY_NOT_READY, problem)),
+        None => Some(Obstacle::new(
+            reason::START_REFUSED,
+            readiness::refused(seen)?,
+        )),
+    }
 }
 
 /// A hub that was restored from an older backup would stop VMs where they run.
@@ -147,6 +189,18 @@ fn behind(seen: &FailoverContext) -> Option<Obstacle> {
     let problem = Problem::new("The hub has older data than its clusters", cause)
         .advise("First create an unplanned failover to that cluster; it stops nothing there");
     Some(Obstacle::new(condition::HUB_BEHIND, problem))
+}
+
+/// A group that was restored with an outdated spec would start or stop its VMs by that.
+fn adopted(seen: &FailoverContext) -> Option<Obstacle> {
+    let all = &seen.group.as_ref()?.status.as_ref()?.conditions;
+    let adopted = conditions::get(all, group_condition::ADOPTED)?;
+    (adopted.reason == group_condition::SPEC_DIFFERS).then(|| {
+        let command = seen.hub_command(&format!("describe protectiongroup {}", seen.group_name()));
+        let cause = message::without_command(&adopted.message);
+        let problem = Problem::new("The restored group differs from its mirrors", cause);
+        Obstacle::new(reason::MIRROR_NOT_READY, problem.run(command))
+    })
 }
 
 /// The clusters that must answer before anything is stopped: an unplanned failover asks its target alone.
@@ -345,7 +399,9 @@ fn complete(seen: &FailoverContext) -> Option<Obstacle> {
             .and_then(|s| conditions::get(&s.conditions, condition::DEPENDENCIES_MISSING))
             .is_some()
     };
-    let bad: Vec<&Member> = seen.vms.iter().filter(lacks).collect();
+    let off = kept_off(&seen.source);
+    let starts = seen.vms.iter().filter(|m| !off.contains(&m.vm));
+    let bad: Vec<&Member> = starts.filter(lacks).collect();
     let first = bad.first().filter(|_| !unplanned::is(seen))?;
     let fact = format!(
         "VM {} cannot start on {}",
@@ -354,8 +410,13 @@ fn complete(seen: &FailoverContext) -> Option<Obstacle> {
     );
     let cause = Cause::from("objects that it refers to are missing there")
         .about(refs::object("ProtectionRequest", &first.request?.metadata));
-    let problem = Problem::new(fact, cause)
-        .advise("The condition DependenciesMissing of the ProtectionRequest lists them");
+    let all = &first.request?.status.as_ref()?.conditions;
+    let missing = conditions::get(all, condition::DEPENDENCIES_MISSING)?;
+    let problem = Problem::new(fact, cause).advise(format!(
+        "The condition DependenciesMissing of VM {} lists them: {}",
+        first.vm,
+        message::without_command(&missing.message)
+    ));
     Some(Obstacle::new(condition::DEPENDENCIES_MISSING, problem))
 }
 
@@ -395,8 +456,9 @@ fn standby_ready(seen: &FailoverContext) -> Option<Obstacle> {
             "kubectl --context {cluster} get vm,drbdresource -A"
         ))
     };
-    let mut bad = Vec::new();
+    let (mut bad, off) = (Vec::new(), kept_off(&seen.source));
     for Member { vm, .. } in &seen.vms {
+        let starts = !off.contains(vm);
         match &seen.standby {
             Seen::Present(there) if there.contains_key(vm) => {}
             Seen::Present(_) | Seen::Absent => bad.push(listed(format!("VM {vm} does not exist"))),
@@ -417,16 +479,21 @@ fn standby_ready(seen: &FailoverContext) -> Option<Obstacle> {
             continue;
         };
         match seen.nodes.get(node) {
-            // A lost site is left all the same: its other VMs start.
             Some(Seen::Present(found)) if !unplanned::is(seen) => {
-                let problem = closed(seen, node, found).or_else(|| without_agent(seen, node));
-                bad.extend(problem.or_else(|| unschedulable(seen, vm, found)));
+                let problem = closed(seen, node, found).filter(|_| starts);
+                let problem = problem.or_else(|| without_agent(seen, node));
+                bad.extend(problem.or_else(|| unschedulable(seen, vm, found).filter(|_| starts)));
             }
-            // Without its agent no disk there becomes Primary, and its status is stale.
-            Some(Seen::Present(_)) if seen.agents.unknown().is_none() => {
-                bad.extend(without_agent(seen, node))
+            // A lost site is left although a VM does not fit: the others start. A cordon is one command away.
+            Some(Seen::Present(found)) => {
+                let problem =
+                    cordoned(seen, node, found).filter(|_| starts && !seen.request.spec.force);
+                bad.extend(problem.map(|p| p.advise(
+                    "A request with force: true does not wait for that, but also accepts outdated or inconsistent disks",
+                )));
+                // Without its agent no disk there becomes Primary, and its status is stale.
+                bad.extend(without_agent(seen, node).filter(|_| seen.agents.unknown().is_none()));
             }
-            Some(Seen::Present(_)) => {}
             Some(Seen::Unknown(why)) => bad.push(about_node(
                 seen,
                 node,
@@ -490,14 +557,18 @@ fn unschedulable(seen: &FailoverContext, vm: &VmRef, node: &Node) -> Option<Prob
     ))
 }
 
+fn cordoned(seen: &FailoverContext, name: &str, node: &Node) -> Option<Problem> {
+    let command = format!("kubectl --context {} uncordon {name}", seen.target.cluster);
+    (node.spec.as_ref()?.unschedulable == Some(true))
+        .then(|| about_node(seen, name, format!("Node {name} is cordoned")).run(command))
+}
+
 /// Why no VM can start on a node.
 fn closed(seen: &FailoverContext, name: &str, node: &Node) -> Option<Problem> {
-    let spec = node.spec.as_ref()?;
-    if spec.unschedulable == Some(true) {
-        let command = format!("kubectl --context {} uncordon {name}", seen.target.cluster);
-        return Some(about_node(seen, name, format!("Node {name} is cordoned")).run(command));
+    if let Some(problem) = cordoned(seen, name, node) {
+        return Some(problem);
     }
-    let mut taints = spec.taints.iter().flatten();
+    let mut taints = node.spec.as_ref()?.taints.iter().flatten();
     let cause = format!(
         "Node {name} has the taint {} until its drbd-node-agent is ready",
         taints::NOT_READY

@@ -7,6 +7,7 @@ use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::drbd::Role;
 
 use super::context::{FailoverContext, Member};
+use super::evidence::kept_off;
 use super::observed::{Observed, Side};
 use crate::placement::{self, Constraints, Node, Placed};
 
@@ -52,9 +53,11 @@ pub(super) fn conflicts(seen: &FailoverContext) -> Vec<String> {
     let nodes: BTreeMap<&String, Node> = nodes
         .filter_map(|(name, node)| Some((name, Node::of(node.present()?))))
         .collect();
+    let off = kept_off(&seen.source);
     let all: Vec<Standby> = seen
         .vms
         .iter()
+        .filter(|m| !off.contains(&m.vm))
         .filter_map(|Member { vm, .. }| {
             let needs = seen.standby.present()?.get(vm)?;
             let node = nodes.get(

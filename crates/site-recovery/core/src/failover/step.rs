@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::Note;
+use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::failover_request::FailoverRequestStatus;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use k8s_openapi::api::coordination::v1::LeaseSpec;
@@ -44,6 +45,8 @@ pub enum Step {
         desired: DesiredState,
         resource_version: Option<String>,
     },
+    /// Kills a guest that is shutting down, by deleting its launcher pod. One that was not told to stop is left alone.
+    PowerOff { cluster: String, vm: VmRef },
     /// Leaves a node with these taints only.
     SetTaints {
         cluster: String,

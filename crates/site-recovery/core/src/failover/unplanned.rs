@@ -33,7 +33,7 @@ use crate::refs;
 
 /// How long a source must have been silent before the failover goes on without it.
 pub const UNREACHABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
-/// How long a source that answers has to stop its VMs.
+/// How long a source that answers has to stop its VMs, unless their grace periods are longer.
 pub const STOP_LIMIT: Duration = Duration::from_secs(60);
 
 /// Whether a failover is unplanned.
@@ -147,8 +147,9 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
             Truth::True,
             "BlocksMissing",
             format!(
-                "Data loss: at least {}. The data is still on the disks of {source}.",
-                missing_bytes(&missing)
+                "Data loss: at least {}{}. The data is still on the disks of {source}.",
+                list_all(&by_vm(&missing)),
+                last_in_sync(seen, missing.keys())
             ),
         )
     } else if unknown.is_empty() {
@@ -165,23 +166,10 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
                 "has not reported its writes since replication stopped",
             ),
         };
-        let in_sync = |vm: &VmRef| {
-            seen.members
-                .iter()
-                .find(|m| m.vm() == *vm)?
-                .status
-                .as_ref()?
-                .last_in_sync_time
-                .as_ref()
-                .map(|t| t.0)
-        };
-        let earliest = unknown.iter().filter_map(in_sync).min();
-        let last_seen = earliest
-            .map(|at| format!(" (last seen in sync at {})", moment(at)))
-            .unwrap_or_default();
+        let last_seen = last_in_sync(seen, &unknown);
         let mut sentence = format!(
             "Data loss is unknown for VM {}{last_seen}: {source} {state}. Cluster {target} has every write up to the disconnect; later writes are unknown.",
-            words::list_by(&unknown, VmRef::to_string)
+            list_all(&Vec::from_iter(unknown.iter().map(VmRef::to_string)))
         );
         let asynchronous = seen
             .members
@@ -196,6 +184,10 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
         }
         (Truth::Unknown, why, sentence)
     };
+    if !missing.is_empty() && !unknown.is_empty() {
+        let vms = list_all(&Vec::from_iter(unknown.iter().map(VmRef::to_string)));
+        sentence += &format!(" Data loss is unknown for VM {vms}.");
+    }
     let lost: Vec<String> = unreplicated(seen)
         .into_iter()
         .map(|(_, what)| what)
@@ -204,7 +196,7 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
         (truth, why) = (Truth::True, condition::UNREPLICATED_VOLUME);
         sentence = format!(
             "Cluster {target} has no replica of some disks: {}. For the replicated disks: {sentence}",
-            words::list(&lost)
+            list_all(&lost)
         );
     }
     if truth != Truth::False {
@@ -213,10 +205,37 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
     journal.fact(reason::DATA_AT_RISK, truth, why, &sentence);
 }
 
-/// `4 KiB of VM shop/db01, 1 MiB of VM shop/web01`.
-pub fn missing_bytes(missing: &BTreeMap<VmRef, i64>) -> String {
-    let all: Vec<_> = missing.iter().collect();
-    words::list_by(&all, |(vm, bytes)| {
-        format!("{} of VM {vm}", words::bytes(**bytes))
+/// `4 KiB of VM shop/db01`, for each VM.
+pub(super) fn by_vm(missing: &BTreeMap<VmRef, i64>) -> Vec<String> {
+    let one = |(vm, bytes): (&VmRef, &i64)| format!("{} of VM {vm}", words::bytes(*bytes));
+    missing.iter().map(one).collect()
+}
+
+/// ` (last seen in sync at …)`, with the earliest time of these VMs.
+pub(super) fn last_in_sync<'a>(
+    seen: &Observed,
+    vms: impl IntoIterator<Item = &'a VmRef>,
+) -> String {
+    let vms: BTreeSet<&VmRef> = vms.into_iter().collect();
+    let members = seen.members.iter().filter(|m| vms.contains(&m.vm()));
+    let times = members.filter_map(|m| Some(m.status.as_ref()?.last_in_sync_time.as_ref()?.0));
+    let earliest = times.min();
+    earliest.map_or_else(String::new, |at| {
+        format!(" (last seen in sync at {})", moment(at))
     })
+}
+
+/// After a disaster this condition is the only record of which VMs lost data, so it names as many as it has room for.
+fn list_all(items: &[String]) -> String {
+    const ROOM: usize = 9_000;
+    let mut length = 0;
+    let fits = |item: &&String| {
+        length += item.len() + 2;
+        length <= ROOM
+    };
+    let shown: Vec<&str> = items.iter().take_while(fits).map(String::as_str).collect();
+    match items.len() - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
 }

@@ -1,7 +1,7 @@
 //! Progress of each VM, as the mirrors and DRBD report it. Nothing here is a decision: it is what a
 //! person sees in `status.vmStatuses`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::meta;
 use farshore_site_recovery_api::VmRef;
@@ -15,6 +15,8 @@ use super::context::FailoverContext;
 use super::evidence;
 use super::journal::Journal;
 use super::observed::Side;
+
+const STAYS_OFF: &str = "stays off, as its owner left it";
 
 /// A VM by namespace and name.
 type Key<'a> = (&'a str, &'a str);
@@ -30,7 +32,10 @@ pub fn refresh(seen: &FailoverContext, journal: &mut Journal, now: Timestamp) {
         seen,
         source: states(&seen.source),
         target: states(&seen.target),
+        off_on_source: evidence::kept_off(&seen.source),
+        off_on_target: evidence::kept_off(&seen.target),
     };
+    let moved = seen.all_flipped() && state != State::RollingBack;
     let old = &journal.status().vm_statuses;
     let before: BTreeMap<Key, &FailoverVmStatus> = old
         .iter()
@@ -39,13 +44,15 @@ pub fn refresh(seen: &FailoverContext, journal: &mut Journal, now: Timestamp) {
     let entry = |vm: &VmRef| {
         let before = before.get(&key(vm)).copied();
         let done = before.is_some_and(|b| b.end_time.is_some());
+        let off = moved && look.off_on_target.contains(vm);
         let (phase, message) = match state {
+            _ if off => (Phase::Promoted, Some(STAYS_OFF.into())),
             State::Failed if rolled_back => look.on_source(vm),
             State::Failed => look.after_failure(vm, before),
             _ => look.during(vm, state, done),
         };
         let stopping = phase == Phase::Stopping;
-        let arrived = state.is_past_flip() && phase == look.end();
+        let arrived = state.is_past_flip() && (off || phase == look.end());
         FailoverVmStatus {
             vm_name: vm.name.clone(),
             vm_namespace: vm.namespace.clone(),
@@ -68,6 +75,8 @@ struct VmStates<'a> {
     seen: &'a FailoverContext<'a>,
     source: BTreeMap<Key<'a>, Reported<'a>>,
     target: BTreeMap<Key<'a>, Reported<'a>>,
+    off_on_source: BTreeSet<VmRef>,
+    off_on_target: BTreeSet<VmRef>,
 }
 
 impl VmStates<'_> {
@@ -127,6 +136,7 @@ impl VmStates<'_> {
         let source = &self.seen.source;
         let state = state_of(&self.source, source, vm);
         match state {
+            _ if self.off_on_source.contains(vm) => (Phase::Stopped, Some(STAYS_OFF.into())),
             Some((CurrentState::Running, _)) => (Phase::Running, said(state, source)),
             other => (Phase::Starting, said(other, source)),
         }

@@ -149,7 +149,9 @@ fn sentence(
         Some(seconds) => format!("RPO {seconds} s"),
         None => "RPO unknown (a VM was never in sync)".into(),
     };
-    let bytes = words::bytes(after.out_of_sync_bytes.unwrap_or(0));
+    let bytes = after
+        .out_of_sync_bytes
+        .map_or("an unknown amount".into(), words::bytes);
     let who = if affected.is_empty() {
         let which = if missing.is_empty() {
             "every VM"

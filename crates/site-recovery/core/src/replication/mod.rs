@@ -2,7 +2,9 @@
 //! now, and a record of each change of the answer.
 //!
 //! - A VM is **in sync** while every volume is Connected and Established with both disks UpToDate,
-//!   and both clusters say so, as far as they answer. Then nothing would be lost: its RPO is 0.
+//!   and both clusters say so, as far as they answer. Then nothing would be lost: its RPO is 0. A side whose agent is down
+//!   does not answer.
+//! - Bytes that are known to differ are remembered in the status until the sides are connected again.
 //! - Else its RPO is the time since both sides were last seen equal. It rises until they are again.
 //! - The group is `Violated` when a VM's RPO is above the objective, or a VM was never in sync;
 //!   `AtRisk` when a VM is not in sync and not yet above; `Compliant` when all are in sync;
@@ -13,7 +15,7 @@
 mod event;
 mod vm;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use event::{KEPT, is_event_of, surplus};
@@ -47,6 +49,9 @@ pub struct Observed {
     pub unresolved: Vec<String>,
     /// The zone's DRBDResources by VM, on each cluster.
     pub clusters: BTreeMap<String, Seen<BTreeMap<VmRef, DRBDResource>>>,
+    /// Nodes that are not Ready, as cluster and name. They are read only while the other cluster is unreachable: then no
+    /// peer would report their loss.
+    pub lost_nodes: BTreeSet<(String, String)>,
     /// When this process polled before; None after a restart.
     pub last_poll: Option<Timestamp>,
 }
@@ -92,6 +97,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         }
     }
     set_reachable(&mut status, seen, &unread, now);
+    set_stale(&mut status, seen, now);
     set_healthy(&mut status, seen, now);
     let event = event::of_change(seen, &before, &status, now);
     let notes = event.iter().map(event::note).collect();
@@ -102,6 +108,69 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         notes,
         requeue: Duration::from_secs(seconds.max(1)),
     }
+}
+
+/// Whether a status says more than the stored one and the passing of time. Between polls only that is written: the RPO
+/// rises every second.
+pub fn is_news(stored: &Status, new: &Status) -> bool {
+    let timeless = |status: &Status| {
+        let mut status = status.clone();
+        (
+            status.current_rpo_seconds,
+            status.last_poll_time,
+            status.missed_polls,
+        ) = (None, None, None);
+        for vm in &mut status.vms {
+            vm.current_rpo_seconds = None;
+        }
+        status
+    };
+    new.missed_polls.is_none() && timeless(stored) != timeless(new)
+}
+
+/// The bytes that the standby of each VM is known to lack.
+pub fn known_loss(monitor: &ReplicationGroupStatus) -> BTreeMap<VmRef, i64> {
+    let vms = monitor.status.iter().flat_map(|s| &s.vms);
+    vms.filter_map(|vm| {
+        let of = VmRef {
+            namespace: vm.vm_namespace.clone(),
+            name: vm.vm_name.clone(),
+        };
+        Some((
+            of,
+            vm.out_of_sync_bytes
+                .filter(|n| *n > 0 && !vm::is_in_sync(vm))?,
+        ))
+    })
+    .collect()
+}
+
+/// A standby that is connected reports for both sides.
+fn set_stale(status: &mut Status, seen: &Observed, now: Timestamp) {
+    let blind = status.missed_polls.is_some();
+    let members = seen.members.iter().zip(&status.vms);
+    let stale: Vec<(VmRef, String)> = members
+        .filter(|(_, vm)| blind || !vm::is_connected(vm))
+        .filter_map(|(member, _)| Some((member.vm(), vm::unobserved(seen, member)?)))
+        .collect();
+    if stale.is_empty() {
+        return conditions::remove(&mut status.conditions, condition::STALE);
+    }
+    let since = message::since(&status.conditions, condition::STALE, Truth::True, now);
+    let message = format!(
+        "These values are the last known, from before {}: {}. More data may be out of sync.",
+        words::moment(since),
+        message::by_cause(stale)
+    );
+    conditions::set(
+        &mut status.conditions,
+        condition::STALE,
+        Truth::True,
+        condition::PRIMARY_NOT_OBSERVED,
+        message,
+        status.observed_generation,
+        now,
+    );
 }
 
 fn look_at_vms(seen: &Observed, status: &mut Status, now: Timestamp) {
@@ -125,7 +194,10 @@ fn look_at_vms(seen: &Observed, status: &mut Status, now: Timestamp) {
     // A VM that was never in sync has no number, and then neither has the group.
     let all: Option<Vec<i64>> = vms.iter().map(|vm| vm.current_rpo_seconds).collect();
     status.current_rpo_seconds = all.map(|all| all.into_iter().max().unwrap_or(0));
-    status.out_of_sync_bytes = Some(vms.iter().filter_map(|vm| vm.out_of_sync_bytes).sum());
+    let known: i64 = vms.iter().filter_map(|vm| vm.out_of_sync_bytes).sum();
+    let uncounted =
+        |vm: &VmReplication| vm.out_of_sync_bytes.is_none() && vm.last_in_sync_time.is_some();
+    status.out_of_sync_bytes = (known > 0 || !vms.iter().any(uncounted)).then_some(known);
     status.connected_vms = Some(count(vms.iter().filter(|vm| vm::is_connected(vm))));
     status.total_vms = Some(count(vms.iter()) + i32::try_from(seen.unresolved.len()).unwrap_or(0));
 }

@@ -1,5 +1,6 @@
 //! Replication of one VM, from what both clusters say.
 
+use farshore_common::Seen;
 use farshore_common::conditions::{self, whole_second};
 use farshore_site_recovery_api::conditions::{request as request_condition, resource as condition};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol, ReplicationState};
@@ -10,12 +11,13 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::Observed;
+use crate::failover::evidence::is_stale;
 
 /// What protocol A may keep back while all is well: a write is acknowledged when it is in the buffer of the connection.
 /// Nobody can tell how much that is; no smaller number than this can be said.
 const KEPT_BACK_SECONDS: i64 = 1;
 
-/// A request without the bulk that a poll does not read: the monitor keeps those of a whole zone.
+/// A request without the bulk that a poll does not read: a group may have a thousand.
 pub fn brief_request(mut request: ProtectionRequest) -> ProtectionRequest {
     request.metadata = ObjectMeta {
         name: request.metadata.name,
@@ -44,6 +46,64 @@ pub fn brief_resource(mut resource: DRBDResource) -> DRBDResource {
     resource
 }
 
+/// What one cluster reports of a VM.
+#[derive(Clone, Copy)]
+enum Report<'a> {
+    /// The cluster is unreachable.
+    Unread,
+    /// The agent or its node is down, and this is what it reported last.
+    Stale(&'a DRBDResource),
+    /// Its resource, if it has one.
+    Current(Option<&'a DRBDResource>),
+}
+
+impl<'a> Report<'a> {
+    fn of(seen: &'a Observed, member: &ProtectionRequest, primary: bool) -> Self {
+        let mut clusters = seen.clusters.iter();
+        let side = clusters.find(|(name, _)| (**name == member.spec.source_cluster) == primary);
+        let Some((cluster, Seen::Present(resources))) = side else {
+            return Self::Unread;
+        };
+        let is_lost = |r: &DRBDResource| {
+            let node = r.spec.node_name.clone().unwrap_or_default();
+            seen.lost_nodes.contains(&(cluster.clone(), node))
+        };
+        match resources.get(&member.vm()) {
+            Some(resource) if is_stale(resource) || is_lost(resource) => Self::Stale(resource),
+            resource => Self::Current(resource),
+        }
+    }
+
+    fn current(self) -> Option<Option<&'a DRBDResource>> {
+        match self {
+            Self::Current(resource) => Some(resource),
+            Self::Unread | Self::Stale(_) => None,
+        }
+    }
+}
+
+fn volumes(resource: Option<&DRBDResource>) -> &[DRBDVolumeStatusEntry] {
+    let status = resource.and_then(|r| r.status.as_ref());
+    status.map_or(&[], |s| &s.volumes)
+}
+
+fn bytes(volumes: &[DRBDVolumeStatusEntry]) -> Option<i64> {
+    (!volumes.is_empty()).then(|| volumes.iter().map(|v| v.out_of_sync_bytes).sum())
+}
+
+/// Why the primary of a VM cannot be observed, if it cannot.
+pub(super) fn unobserved(seen: &Observed, member: &ProtectionRequest) -> Option<String> {
+    let cluster = &member.spec.source_cluster;
+    match Report::of(seen, member, true) {
+        Report::Unread => Some(format!("cluster {cluster} cannot be read")),
+        Report::Stale(resource) => Some(format!(
+            "the drbd-node-agent on Node {} of {cluster} is not reporting",
+            resource.spec.node_name.as_deref().unwrap_or("?")
+        )),
+        Report::Current(_) => None,
+    }
+}
+
 /// Looks at a VM; `before` is what the status says of it.
 pub(super) fn look(
     seen: &Observed,
@@ -52,27 +112,21 @@ pub(super) fn look(
     now: Timestamp,
 ) -> VmReplication {
     let vm = member.vm();
-    let on = |active: bool| {
-        seen.clusters
-            .iter()
-            .filter(move |(cluster, _)| (**cluster == member.spec.source_cluster) == active)
-            .filter_map(|(_, look)| look.present())
-            .map(|resources| resources.get(&vm))
-            .next()
-    };
-    // None: the cluster did not answer; Some(None): it has no resource of this VM.
-    let (active, standby) = (on(true), on(false));
+    let primary = Report::of(seen, member, true);
+    let (active, standby) = (primary.current(), Report::of(seen, member, false).current());
     let answers: Vec<Option<&DRBDResource>> = [active, standby].into_iter().flatten().collect();
-    let volumes = |side: Option<Option<&DRBDResource>>| -> Vec<DRBDVolumeStatusEntry> {
-        let status = side.flatten().and_then(|r| r.status.clone());
-        status.map_or_else(Vec::new, |s| s.volumes)
-    };
-    // The active side counts what differs; without it the standby does.
-    let (of_active, of_standby) = (volumes(active), volumes(standby));
-    let told = if active.is_some() {
-        &of_active
-    } else {
-        &of_standby
+    let (of_active, of_standby) = (volumes(active.flatten()), volumes(standby.flatten()));
+    // A side that has just died still reports Connected, so the worse of the two counts.
+    let connection = of_active
+        .iter()
+        .chain(of_standby)
+        .map(|v| v.connection_state)
+        .min();
+    let established =
+        |v: &DRBDVolumeStatusEntry| v.replication_state == ReplicationState::Established;
+    let told = match of_active.iter().all(established) && !of_standby.is_empty() {
+        true => of_standby,
+        false => of_active,
     };
     let standby_disk = match standby {
         Some(_) => of_standby.iter().map(|v| v.disk_state).min(),
@@ -81,6 +135,30 @@ pub(super) fn look(
     let in_sync = !answers.is_empty()
         && answers.iter().all(|side| side.is_some_and(is_synced))
         && !bypassed(member);
+    // The primary counts what differs. The standby knows it only while it is connected.
+    let counted = bytes(of_active);
+    let out_of_sync_bytes = match counted {
+        _ if connection == Some(ConnectionState::Connected) => counted.or(bytes(of_standby)),
+        Some(1..) => counted,
+        // Only a resync makes it less.
+        _ => {
+            let last_report = match primary {
+                Report::Stale(resource) => bytes(volumes(Some(resource))),
+                _ => None,
+            };
+            let known = [
+                before.and_then(|b| b.out_of_sync_bytes),
+                last_report,
+                bytes(of_standby),
+            ];
+            known
+                .into_iter()
+                .flatten()
+                .max()
+                .filter(|n| *n > 0)
+                .or(counted)
+        }
+    };
     let last = before
         .and_then(|b| b.last_in_sync_time.clone())
         .map(|t| t.0);
@@ -107,9 +185,8 @@ pub(super) fn look(
     VmReplication {
         vm_name: vm.name.clone(),
         vm_namespace: vm.namespace.clone(),
-        out_of_sync_bytes: (!told.is_empty())
-            .then(|| told.iter().map(|v| v.out_of_sync_bytes).sum()),
-        connection_state: told.iter().map(|v| v.connection_state).min(),
+        out_of_sync_bytes,
+        connection_state: connection,
         replication_state: told.iter().map(|v| v.replication_state).max_by_key(|r| {
             (
                 *r != ReplicationState::Established,
@@ -179,9 +256,13 @@ pub(super) fn is_connected(vm: &VmReplication) -> bool {
 
 /// The connection and the standby disk of a VM, for messages.
 pub(super) fn state(vm: &VmReplication) -> String {
+    let unreported = match vm.last_in_sync_time {
+        Some(_) => "not reported",
+        None => "not replicated yet",
+    };
     let connection = vm
         .connection_state
-        .map_or("not replicated yet", ConnectionState::as_str);
+        .map_or(unreported, ConnectionState::as_str);
     let disk = vm
         .disk_state
         .map_or_else(String::new, |d| format!(", standby disk {d}"));

@@ -25,6 +25,7 @@ pub mod isolation;
 pub mod objects;
 pub mod preflight;
 pub mod snapshots;
+mod state;
 pub mod test_vms;
 pub mod verify;
 
@@ -49,6 +50,7 @@ pub use preflight::target;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::failover::restored;
 use crate::message;
 use crate::needs::Need;
 
@@ -78,6 +80,17 @@ pub struct Observed {
     pub trouble: Option<String>,
 }
 
+impl Observed {
+    /// The test, to tell whether it was restored.
+    pub fn origin(&self) -> restored::Request<'_> {
+        restored::Request {
+            kind: "TestFailover",
+            metadata: &self.test.metadata,
+            group: self.group.as_ref(),
+        }
+    }
+}
+
 /// What is seen of the target. Snapshots are read before the DRBDResources: what is held after they were seen cut was
 /// held when they were cut.
 #[derive(Clone, Debug)]
@@ -96,6 +109,10 @@ pub struct Target {
     pub snapshot_classes: Seen<Vec<Value>>,
     /// The nodes.
     pub nodes: Seen<Vec<Node>>,
+    /// The labels of the members' namespaces. Read until the test has its own.
+    pub namespace_labels: Seen<BTreeMap<String, BTreeMap<String, String>>>,
+    /// The group's mirror. Read while the test is pending.
+    pub mirror: Seen<ProtectionGroup>,
 }
 
 impl Target {
@@ -110,6 +127,8 @@ impl Target {
             storage_classes: Seen::Unknown(why.into()),
             snapshot_classes: Seen::Unknown(why.into()),
             nodes: Seen::Unknown(why.into()),
+            namespace_labels: Seen::Unknown(why.into()),
+            mirror: Seen::Unknown(why.into()),
         }
     }
 
@@ -121,6 +140,8 @@ impl Target {
             self.storage_classes.unknown(),
             self.snapshot_classes.unknown(),
             self.nodes.unknown(),
+            self.namespace_labels.unknown(),
+            self.mirror.unknown(),
         ];
         parts.into_iter().flatten().next()
     }
@@ -290,6 +311,19 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         .start_time
         .get_or_insert(Time(whole_second(now)));
     let chosen = preflight::choose(&mut ctx);
+    if let Some(failure) = preflight::restored(seen, phase) {
+        // The objects of the original have the same labels, and nothing else would remove them.
+        if seen
+            .target
+            .made
+            .present()
+            .is_some_and(|made| !made.is_empty())
+        {
+            decision.status.test_namespace = Some(ctx.namespace.clone());
+        }
+        conclude(&ctx, &mut decision, Err(failure));
+        return note_phase(&ctx, decision, phase);
+    }
     if !ctx.has_finalizer() {
         if deleting {
             // Nothing was made: the finalizer comes first.

@@ -18,6 +18,8 @@ pub const INSTANCE: Kind = kind(
     "VirtualMachineInstance",
     "virtualmachineinstances",
 );
+/// Stands in for the account of a VM's `serviceAccount` volume. It goes with the namespace, and is never listed.
+pub const ACCOUNT: Kind = kind("v1", "ServiceAccount", "serviceaccounts");
 /// Verifies the copies.
 pub const JOB: Kind = kind("batch/v1", "Job", "jobs");
 /// A snapshot of a standby disk, and its like in the test's namespace.

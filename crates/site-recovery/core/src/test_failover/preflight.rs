@@ -5,9 +5,10 @@ use farshore_common::words::{self};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
-use farshore_site_recovery_api::test_failover::NetworkIsolation;
+use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
 
 use super::{Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, snapshots};
+use crate::drbd::options::Options;
 use crate::failover::resolve_members;
 
 /// The cluster that runs the group.
@@ -99,6 +100,16 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The test has run before, and came back from a backup or from Git.
+pub(super) fn restored(seen: &Observed, phase: TestPhase) -> Option<Failure> {
+    let origin = seen.origin();
+    let mirror = Vec::from_iter(seen.target.mirror.present());
+    let message = origin
+        .restored_from_backup(seen.test.status.is_none())
+        .or_else(|| origin.applied_again(&mirror))?;
+    (phase != TestPhase::CleaningUp).then(|| Failure::new(condition::RESTORED, message))
+}
+
 /// The FailoverRequest that moves the group now.
 pub(super) fn failover_that_runs(ctx: &TestContext) -> Option<String> {
     let runs = |f: &&farshore_site_recovery_api::FailoverRequest| {
@@ -168,6 +179,15 @@ fn lacks(ctx: &TestContext) -> Result<(), NotReady> {
                 ctx.target
             )));
         };
+        if Options::of(resource).strict {
+            let message = format!(
+                "Cannot test VM {vm}: it is in strict mode, so its writes would freeze while replication is held for the snapshots. Turn off spec.strict of its DRBDReplicationPolicy for the test, then create a new TestFailover."
+            );
+            return Err(NotReady::Never(Failure::new(
+                condition::STRICT_MODE,
+                message,
+            )));
+        }
         let status = resource.status.clone().unwrap_or_default();
         for volume in &resource.spec.volumes {
             if snapshots::class(ctx, &volume.storage_class).is_none() {

@@ -3,19 +3,31 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::words;
+use farshore_common::object::items;
+use farshore_common::{quantity, words};
 use farshore_site_recovery_api::conditions::test as condition;
+use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
-use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::objects::{CLAIM, CONTENT, INSTANCE, NAMESPACE, SNAPSHOT, TestObjects, VM, text, title};
-use super::{Decision, Next, Step, TestContext, isolation, set, snapshots};
+use super::objects::{
+    ACCOUNT, CLAIM, CONTENT, INSTANCE, NAMESPACE, SNAPSHOT, TestObjects, VM, text, title,
+};
+use super::{Decision, Next, Step, TestContext, isolation, set, snapshots, state};
+use crate::drbd::options::Options;
+use crate::group::local::complaint;
 use crate::needs::{self, Need};
+use crate::placement::{self, HOSTNAME};
 use crate::protection::disks;
 use crate::vm;
+
+/// Pods of a namespace with this label start only on a user-defined network.
+const PRIMARY_NETWORK: &str = "k8s.ovn.org/primary-user-defined-network";
+/// On a VolumeSnapshotContent: a claim of the other volume mode may be restored from it.
+const ALLOW_MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
 
 impl TestContext<'_> {
     /// Labels of everything that the test makes.
@@ -48,7 +60,8 @@ impl TestContext<'_> {
 }
 
 /// `Provisioning`: makes what is missing.
-pub(super) fn make(ctx: &TestContext, _decision: &mut Decision) -> Next {
+pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
+    state::report(ctx, decision);
     let (Some(made), Some(resources), Some(vms)) = (
         ctx.seen.target.made.present(),
         ctx.seen.target.resources.present(),
@@ -61,7 +74,7 @@ pub(super) fn make(ctx: &TestContext, _decision: &mut Decision) -> Next {
     };
     let mut wanted = vec![json!({
         "apiVersion": NAMESPACE.api_version, "kind": NAMESPACE.kind,
-        "metadata": { "name": ctx.namespace, "labels": ctx.labels() },
+        "metadata": { "name": ctx.namespace, "labels": namespace_labels(ctx) },
     })];
     wanted.extend(isolation::policies(ctx));
     let mut missing: Vec<Step> = steps(made, wanted);
@@ -95,6 +108,20 @@ pub(super) fn make(ctx: &TestContext, _decision: &mut Decision) -> Next {
     )
 }
 
+/// Those of the VMs' namespaces that decide how pods run. Where they differ, the first VM's count.
+fn namespace_labels(ctx: &TestContext) -> BTreeMap<String, String> {
+    let known = ctx.seen.target.namespace_labels.present();
+    let of_vms = ctx
+        .vms
+        .iter()
+        .rev()
+        .filter_map(|vm| known?.get(&vm.namespace));
+    let all = of_vms.flat_map(needs::namespace_labels);
+    // Argo CD would add the namespace to what it manages.
+    let all = all.filter(|(key, _)| !key.starts_with("argocd.argoproj.io/"));
+    all.chain(ctx.labels()).collect()
+}
+
 /// Creates what is not there.
 fn steps(made: &TestObjects, wanted: Vec<Value>) -> Vec<Step> {
     let is_there = |o: &Value| {
@@ -122,7 +149,12 @@ fn disks_of(
     resource: &DRBDResource,
 ) -> Result<Vec<Value>, String> {
     let mut all = vec![];
+    let options = Options::of(resource);
     for volume in &resource.spec.volumes {
+        let is_state = state::volume(resource) == Some(volume);
+        if is_state && state::obstacle(ctx, of, volume).is_some() {
+            continue;
+        }
         let name = snapshots::name(ctx, resource, volume);
         let Some(taken) = made.get(SNAPSHOT, &of.namespace, &name) else {
             return Err(format!("VolumeSnapshot {}/{name} is gone", of.namespace));
@@ -145,8 +177,28 @@ fn disks_of(
             }
             metadata
         };
+        let (mut of_content, mut of_claim) = (metadata(false), metadata(true));
+        let mut mode = volume.volume_mode;
+        if is_state {
+            of_content["annotations"][ALLOW_MODE_CHANGE] = json!("true");
+            of_claim["labels"][state::LABEL] = json!(of.name);
+            mode = VolumeMode::Filesystem;
+        }
+        // A class may have rounded the replica up, and nothing smaller is restored from its snapshot.
+        let sizes = [
+            options
+                .volumes
+                .get(&volume.pvc_name)
+                .and_then(|v| v.claim_bytes),
+            quantity::bytes(text(taken, "/status/restoreSize")),
+            content["status"]["restoreSize"].as_i64(),
+        ];
+        let size = sizes
+            .into_iter()
+            .flatten()
+            .fold(volume.size_bytes, i64::max);
         all.push(json!({
-            "apiVersion": CONTENT.api_version, "kind": CONTENT.kind, "metadata": metadata(false),
+            "apiVersion": CONTENT.api_version, "kind": CONTENT.kind, "metadata": of_content,
             "spec": {
                 "deletionPolicy": "Retain",
                 "driver": content["spec"]["driver"],
@@ -160,10 +212,10 @@ fn disks_of(
             "spec": { "source": { "volumeSnapshotContentName": name } },
         }));
         all.push(json!({
-            "apiVersion": CLAIM.api_version, "kind": CLAIM.kind, "metadata": metadata(true),
+            "apiVersion": CLAIM.api_version, "kind": CLAIM.kind, "metadata": of_claim,
             "spec": {
-                "accessModes": ["ReadWriteOnce"], "volumeMode": volume.volume_mode, "storageClassName": volume.storage_class,
-                "resources": { "requests": { "storage": volume.size_bytes.to_string() } },
+                "accessModes": ["ReadWriteOnce"], "volumeMode": mode, "storageClassName": volume.storage_class,
+                "resources": { "requests": { "storage": size.to_string() } },
                 "dataSource": { "apiGroup": "snapshot.storage.k8s.io", "kind": SNAPSHOT.kind, "name": name },
             },
         }));
@@ -173,13 +225,39 @@ fn disks_of(
 
 /// What the VM refers to in its namespace, and needs in that of the test.
 fn references(ctx: &TestContext, standby: &Value) -> Vec<Step> {
-    let needs = needs::of(standby).into_iter().filter(Need::is_portable);
-    let copied = |need| Step::CopyNeed {
-        need,
-        to: ctx.namespace.clone(),
-        labels: ctx.labels(),
+    let step = |need: Need| {
+        if need.kind == ACCOUNT {
+            // Only its name: with production's permissions the test could change production.
+            return Some(Step::Create(json!({
+                "apiVersion": ACCOUNT.api_version, "kind": ACCOUNT.kind,
+                "metadata": { "name": need.name, "namespace": ctx.namespace, "labels": ctx.labels() },
+            })));
+        }
+        need.is_portable().then(|| Step::CopyNeed {
+            need,
+            to: ctx.namespace.clone(),
+            labels: ctx.labels(),
+        })
     };
-    needs.map(copied).collect()
+    needs::of(standby).into_iter().filter_map(step).collect()
+}
+
+/// Removes what would collide with production, displace other pods, or refer to the VM's own namespace.
+fn set_apart(copy: &mut Value) {
+    vm::leave_other_networks(copy);
+    let interfaces = copy.pointer_mut("/spec/template/spec/domain/devices/interfaces");
+    for interface in interfaces
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+    {
+        vm::remove(interface, &["macAddress"]);
+    }
+    vm::remove(copy, &["spec", "template", "spec", "priorityClassName"]);
+    for matcher in ["instancetype", "preference"] {
+        vm::remove(copy, &["spec", matcher, "revisionName"]);
+    }
+    vm::annotate(copy, annotations::RUN_STRATEGY, None);
 }
 
 fn copy(ctx: &TestContext, of: &VmRef, resource: &DRBDResource, standby: &Value) -> Value {
@@ -190,7 +268,24 @@ fn copy(ctx: &TestContext, of: &VmRef, resource: &DRBDResource, standby: &Value)
         .map(|v| (v.name.clone(), snapshots::name(ctx, resource, v)))
         .collect();
     let mut copy = disks::detached(standby, &claims);
-    vm::leave_other_networks(&mut copy);
+    set_apart(&mut copy);
+    let volumes = copy
+        .pointer_mut("/spec/template/spec/volumes")
+        .and_then(Value::as_array_mut);
+    let originals = items(&standby["spec"]["template"]["spec"]["volumes"]);
+    for (volume, original) in volumes.into_iter().flatten().zip(originals) {
+        if original["persistentVolumeClaim"]["readOnly"] == true {
+            volume["persistentVolumeClaim"]["readOnly"] = json!(true);
+        }
+    }
+    // Node-local storage restores a snapshot only on its own node.
+    if let Some(node) = placement::hostname(resource) {
+        vm::set(
+            &mut copy,
+            &["spec", "template", "spec", "nodeSelector", HOSTNAME],
+            json!(node),
+        );
+    }
     copy["metadata"]["name"] = json!(ctx.copy(of));
     copy["metadata"]["namespace"] = json!(ctx.namespace);
     for (key, value) in ctx.labels() {
@@ -227,12 +322,18 @@ pub(super) fn started(ctx: &TestContext, decision: &mut Decision) -> Next {
         let phase = instance.map_or("", |i| text(i, "/status/phase"));
         let runs = phase == "Running";
         if !runs {
+            let machine = made.and_then(|m| m.get(VM, &ctx.namespace, &name));
+            let cause = instance.or(machine).and_then(complaint);
+            let cause = cause.map_or(String::new(), |cause| format!(" ({cause})"));
             waits.push(match phase {
                 "" => format!(
-                    "VirtualMachine {}/{name} has no instance yet",
+                    "VirtualMachine {}/{name} has no instance yet{cause}",
                     ctx.namespace
                 ),
-                phase => format!("VirtualMachineInstance {}/{name} is {phase}", ctx.namespace),
+                phase => format!(
+                    "VirtualMachineInstance {}/{name} is {phase}{cause}",
+                    ctx.namespace
+                ),
             });
         }
         let now = Time(whole_second(ctx.now));
@@ -276,7 +377,20 @@ pub(super) fn started(ctx: &TestContext, decision: &mut Decision) -> Next {
         return Next::Done;
     }
     if !waits.is_empty() {
-        return Next::Wait(words::list(&waits), vec![]);
+        let mut why = words::list(&waits);
+        let namespace = ctx
+            .seen
+            .target
+            .made
+            .present()
+            .and_then(|m| m.get(NAMESPACE, "", &ctx.namespace));
+        if namespace.is_some_and(|n| n["metadata"]["labels"][PRIMARY_NETWORK].is_string()) {
+            why += &format!(
+                ". Namespace {} has the label {PRIMARY_NETWORK}: create a primary UserDefinedNetwork in it",
+                ctx.namespace
+            );
+        }
+        return Next::Wait(why, vec![]);
     }
     let message = format!(
         "{vms} started in namespace {} on {}.",

@@ -29,7 +29,18 @@ pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
         let name = format!("test-{}-verify-{index}", names::test_mark(ctx.uid()));
         let made = ctx.seen.target.made.present();
         let timeout = SignedDuration::from_secs(hook.timeout_seconds.into());
+        let record = hooks::record_type("verify", index);
         let Some(job) = made.and_then(|m| m.get(JOB, &ctx.namespace, &name)) else {
+            if let Some(outcome) = hooks::outcome_of_deleted(&decision.status.conditions, &record) {
+                let failure = |why| {
+                    format!(
+                        "Hook {}: Job {}/{name} failed: {why}",
+                        hook.name, ctx.namespace
+                    )
+                };
+                failed.extend(outcome.err().map(failure));
+                continue;
+            }
             let marks = ctx.labels();
             let marks = marks
                 .iter()
@@ -48,6 +59,8 @@ pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
             );
         };
         let ended = serde_json::from_value(job.clone()).ok().and_then(|job| {
+            let (truth, reason, message) = hooks::record(&job);
+            set(ctx, decision, &record, truth, reason, &message);
             let late = hooks::deadline(&job).is_some_and(|at| at <= ctx.now);
             let in_time =
                 || late.then(|| Err(format!("timed out after {} s", hook.timeout_seconds)));

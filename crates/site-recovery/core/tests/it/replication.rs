@@ -6,7 +6,9 @@ use farshore_common::{Seen, conditions, status_differs};
 use farshore_site_recovery_api::drbd::{ConnectionState, Protocol, ReplicationState, Role};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::rpo_event::RpoEventType;
-use farshore_site_recovery_core::replication::{Decision, Observed, decide, is_event_of, surplus};
+use farshore_site_recovery_core::replication::{
+    Decision, Observed, decide, is_event_of, is_news, known_loss, surplus,
+};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -43,6 +45,7 @@ impl Monitor {
                 ("east".into(), resources("east", Role::Primary)),
                 ("west".into(), resources("west", Role::Secondary)),
             ]),
+            lost_nodes: Default::default(),
             last_poll: None,
         };
         Self {
@@ -394,4 +397,128 @@ fn a_vm_that_left_its_replicated_disks_is_not_compliant_however_equal_they_are()
         monitor.now,
     );
     assert_ne!(monitor.poll().status.rpo_status, Some(RpoStatus::Compliant));
+}
+
+fn resources<'a>(
+    monitor: &'a mut Monitor,
+    cluster: &str,
+) -> impl Iterator<Item = &'a mut farshore_site_recovery_api::DRBDResource> {
+    match monitor.seen.clusters.get_mut(cluster) {
+        Some(Seen::Present(all)) => all.values_mut(),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn kill_agent(monitor: &mut Monitor, cluster: &str) {
+    for resource in resources(monitor, cluster) {
+        let all = &mut resource.status.as_mut().unwrap().conditions;
+        conditions::set(
+            all,
+            "AgentReady",
+            conditions::Truth::False,
+            "AgentDown",
+            "",
+            None,
+            at(0),
+        );
+    }
+}
+
+fn lose_east(monitor: &mut Monitor) {
+    monitor
+        .seen
+        .clusters
+        .insert("east".into(), Seen::Unknown("timed out".into()));
+}
+
+/// A standby that is disconnected does not know what it lacks.
+fn cut_link(monitor: &mut Monitor) {
+    monitor.link(false);
+    resources(monitor, "west")
+        .for_each(|r| r.status.as_mut().unwrap().volumes[0].out_of_sync_bytes = 0);
+}
+
+#[test]
+fn known_loss_is_kept_with_its_age_until_the_sides_are_connected() {
+    for lose in [lose_east, |m: &mut Monitor| kill_agent(m, "east")] {
+        let mut monitor = Monitor::new(0);
+        monitor.poll();
+        let healthy = monitor.seen.clusters.clone();
+        cut_link(&mut monitor);
+        assert_eq!(monitor.poll().status.out_of_sync_bytes, Some(8192));
+        lose(&mut monitor);
+        monitor.poll();
+        monitor.seen.last_poll = None;
+        let status = monitor.poll().status;
+        assert_eq!(status.out_of_sync_bytes, Some(8192));
+        assert_eq!(
+            Vec::from_iter(known_loss(&monitor.seen.monitor).into_values()),
+            [4096, 4096]
+        );
+        let stale = conditions::get(&status.conditions, "Stale").unwrap();
+        assert!(
+            stale.message.contains("from before 2026-01-01T00:00:30Z"),
+            "{}",
+            stale.message
+        );
+        monitor.seen.clusters = healthy;
+        let status = monitor.poll().status;
+        assert_eq!(status.out_of_sync_bytes, Some(0));
+        assert_eq!(conditions::get(&status.conditions, "Stale"), None);
+    }
+}
+
+#[test]
+fn loss_that_was_never_counted_is_not_zero() {
+    let mut monitor = Monitor::new(0);
+    monitor.poll();
+    cut_link(&mut monitor);
+    lose_east(&mut monitor);
+    assert_eq!(monitor.poll().status.out_of_sync_bytes, None);
+}
+
+#[test]
+fn the_last_report_of_a_dead_standby_proves_no_rpo_of_zero() {
+    let lose_node = |m: &mut Monitor| m.seen.lost_nodes = [("west".into(), "west-1".into())].into();
+    for kill in [lose_node, |m: &mut Monitor| kill_agent(m, "west")] {
+        let mut monitor = Monitor::new(0);
+        monitor.poll();
+        lose_east(&mut monitor);
+        kill(&mut monitor);
+        let status = monitor.poll().status;
+        assert_eq!(
+            (
+                status.rpo_status,
+                status.current_rpo_seconds,
+                status.connected_vms
+            ),
+            (Some(RpoStatus::Violated), Some(15), Some(0))
+        );
+    }
+}
+
+#[test]
+fn a_vm_is_connected_only_if_both_sides_report_it() {
+    let mut monitor = Monitor::new(0);
+    monitor.poll();
+    let east = monitor.seen.clusters["east"].clone();
+    monitor.link(false);
+    monitor.seen.clusters.insert("east".into(), east);
+    let vm = monitor.poll().status.vms.remove(0);
+    assert_eq!(
+        (vm.connection_state, vm.replication_state),
+        (
+            Some(ConnectionState::Connecting),
+            Some(ReplicationState::Off)
+        )
+    );
+}
+
+#[test]
+fn a_rising_rpo_alone_is_no_news() {
+    let mut monitor = Monitor::new(0);
+    let healthy = monitor.poll().status;
+    monitor.link(false);
+    let (first, second) = (monitor.poll().status, monitor.poll().status);
+    assert!(is_news(&healthy, &first) && !is_news(&first, &second));
 }

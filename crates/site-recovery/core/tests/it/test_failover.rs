@@ -81,6 +81,8 @@ impl World {
                     json!({ "metadata": { "name": "snaps" }, "driver": "csi" }),
                 ]),
                 nodes: Seen::Present(nodes.into_iter().map(from).collect()),
+                namespace_labels: Seen::Absent,
+                mirror: Seen::Absent,
             },
             trouble: None,
         };
@@ -141,7 +143,7 @@ impl World {
                         self.torn +=
                             usize::from(!self.resources.values().find(of).is_some_and(held));
                     }
-                    object["status"] = json!({ "creationTime": "now", "readyToUse": true, "boundVolumeSnapshotContentName": format!("content-of-{name}") });
+                    object["status"] = json!({ "creationTime": "now", "readyToUse": true, "restoreSize": "2Gi", "boundVolumeSnapshotContentName": format!("content-of-{name}") });
                 }
                 "VirtualMachine" if object["spec"]["runStrategy"] == "Always" => {
                     let mut instance = object.clone();
@@ -372,10 +374,11 @@ fn a_copy_knows_nothing_of_protection_nor_of_other_networks() {
     );
     let spec = &copy["spec"]["template"]["spec"];
     assert_eq!(spec["networks"], json!([{ "name": "default", "pod": {} }]));
-    assert!(
-        spec["nodeSelector"].is_null()
-            && copy["metadata"]["annotations"]["siterecovery.trilio.io/protected-by"].is_null()
+    assert_eq!(
+        spec["nodeSelector"],
+        json!({ "kubernetes.io/hostname": "west-1" })
     );
+    assert!(copy["metadata"]["annotations"]["siterecovery.trilio.io/protected-by"].is_null());
     let claims: Vec<&str> = spec["volumes"]
         .as_array()
         .unwrap()
@@ -621,5 +624,144 @@ fn everything_that_is_made_carries_the_label_that_finds_it() {
     assert_eq!(
         (world.objects(NAMESPACE).len(), world.objects(CONTENT).len()),
         (1, 4)
+    );
+}
+
+impl World {
+    /// Changes the standby of db01 and its DRBDResource, which gets these options.
+    fn db01(&mut self, options: Value, change: impl FnOnce(&mut Value, &mut DRBDResource)) {
+        let Seen::Present(vms) = &mut self.seen.target.vms else {
+            panic!("no VMs")
+        };
+        let resource = self.resources.values_mut().next().unwrap();
+        resource.metadata.annotations =
+            Some([("siterecovery.trilio.io/options".into(), options.to_string())].into());
+        change(vms.values_mut().next().unwrap(), resource);
+    }
+}
+
+#[test]
+fn a_test_vm_has_what_it_needs_and_nothing_that_collides_with_production() {
+    let mut world = World::new(json!({ "vmNames": ["db01"] }));
+    world.db01(
+        json!({ "volumes": { "db01-1": { "claimBytes": 3_i64 << 30 } } }),
+        |vm, resource| {
+            resource.spec.volumes[1].volume_mode = from(json!("Filesystem"));
+            let spec = &mut vm["spec"]["template"]["spec"];
+            spec["domain"]["devices"]["interfaces"] =
+                json!([{ "name": "default", "macAddress": "02:00:00:aa:bb:01" }]);
+            spec["priorityClassName"] = json!("high");
+            spec["volumes"][1]["persistentVolumeClaim"]["readOnly"] = json!(true);
+            spec["volumes"][2] =
+                json!({ "name": "token", "serviceAccount": { "serviceAccountName": "db" } });
+        },
+    );
+    let labels = json!({ "pod-security.kubernetes.io/enforce": "privileged", "kubernetes.io/metadata.name": "shop", "argocd.argoproj.io/managed-by": "x" });
+    world.seen.target.namespace_labels = Seen::Present(from(json!({ "shop": labels })));
+    world.until(TestPhase::Running);
+    let spec = &world.objects(VM)[0]["spec"]["template"]["spec"];
+    assert_eq!(
+        spec["domain"]["devices"]["interfaces"],
+        json!([{ "name": "default" }])
+    );
+    assert!(spec["priorityClassName"].is_null());
+    assert_eq!(
+        spec["volumes"][1]["persistentVolumeClaim"]["readOnly"],
+        true
+    );
+    let claim = |c: &Value| {
+        (
+            text(c, "/spec/volumeMode").to_owned(),
+            text(c, "/spec/resources/requests/storage").parse().unwrap(),
+        )
+    };
+    let claims: Vec<(String, i64)> = world.objects(CLAIM).into_iter().map(claim).collect();
+    assert_eq!(
+        claims,
+        [("Block".into(), 2 << 30), ("Filesystem".into(), 3 << 30)]
+    );
+    let account = world.objects(objects::ACCOUNT)[0];
+    assert_eq!(
+        objects::title(account),
+        format!(
+            "ServiceAccount {}/db",
+            world.status().test_namespace.unwrap()
+        )
+    );
+    assert_eq!(
+        world.objects(NAMESPACE)[0]["metadata"]["labels"],
+        json!({ "pod-security.kubernetes.io/enforce": "privileged", "siterecovery.trilio.io/zone": "m", "siterecovery.trilio.io/test-failover": "friday" })
+    );
+}
+
+#[test]
+fn persistent_state_is_restored_where_it_can_be_mounted_and_named_otherwise() {
+    for (mode, fs_type, restored) in [
+        ("Block", "ext4", true),
+        ("Block", "xfs", false),
+        ("Filesystem", "ext4", false),
+    ] {
+        let mut world = World::new(json!({ "vmNames": ["db01"] }));
+        let class = json!({ "metadata": { "name": "fast" }, "provisioner": "csi", "parameters": { "csi.storage.k8s.io/fstype": fs_type } });
+        world.seen.target.storage_classes = Seen::Present(vec![from(class)]);
+        let origin = json!({ "state": { "claim": "plain", "storageClass": "fast" } });
+        world.db01(
+            json!({ "volumes": { "db01-1": { "origin": origin } } }),
+            |_, resource| {
+                resource.spec.volumes[1].name = "persistent-state".into();
+                resource.spec.volumes[1].volume_mode = from(json!(mode));
+            },
+        );
+        world.until(TestPhase::Running);
+        let claims = world.objects(CLAIM);
+        let state = claims
+            .iter()
+            .find(|c| c["metadata"]["labels"]["persistent-state-for"] == "db01");
+        assert_eq!(
+            state.map(|c| text(c, "/spec/volumeMode")),
+            restored.then_some("Filesystem")
+        );
+        assert_eq!(
+            world.said("StateRestored").0 == "True",
+            restored,
+            "{mode} {fs_type}"
+        );
+    }
+}
+
+#[test]
+fn a_test_is_refused_in_strict_mode_and_when_it_comes_from_a_backup() {
+    let mut strict = World::new(json!({}));
+    strict.db01(json!({ "strict": true }), |_, _| {});
+    let mut restored = World::new(json!({}));
+    restored.seen.test.metadata.annotations = Some(
+        [(
+            "siterecovery.trilio.io/accepted-as".into(),
+            "friday/old".into(),
+        )]
+        .into(),
+    );
+    for (mut world, reason) in [(strict, "StrictMode"), (restored, "Restored")] {
+        world.until(TestPhase::Failed);
+        assert_eq!(world.said("Failed").1, reason);
+        assert!(
+            world.steps.iter().all(|s| *s == Step::AddFinalizer),
+            "{:?}",
+            world.steps
+        );
+    }
+}
+
+#[test]
+fn a_deleted_verification_is_not_run_again() {
+    let mut world = World::new(json!({ "hooks": serde_json::from_str::<Value>(VERIFY).unwrap() }));
+    world.until(TestPhase::Verifying);
+    world.look();
+    world.seen.test.status = Some(decide(&world.seen, world.now).status);
+    world.objects.retain(|(kind, ..), _| kind != "Job");
+    world.until(TestPhase::Running);
+    assert_eq!(
+        (world.objects(JOB).len(), world.said("Verified").0),
+        (0, "False".into())
     );
 }

@@ -1,11 +1,13 @@
 //! Runs the steps of a failover, in order. A step whose object has changed since it was read ends the round.
 
-use farshore_common::kind::{JOB, NODE};
+use farshore_common::kind::{JOB, NODE, POD};
+use farshore_common::object::{self, text};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest};
 use farshore_site_recovery_core::failover::{Observed, Step};
+use farshore_site_recovery_core::kinds::INSTANCE;
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::ObjectMeta;
@@ -13,7 +15,7 @@ use serde_json::json;
 
 use crate::hub::Hub;
 
-/// Members whose source cluster is set at the same time.
+/// Members that are written at the same time.
 const AT_ONCE: usize = 16;
 
 /// `request` is the request's metadata as last written.
@@ -23,7 +25,8 @@ pub(super) async fn act(
     request: &ObjectMeta,
     steps: &[Step],
 ) -> Result<(), ReconcileError> {
-    let independent = |step: &Step| matches!(step, Step::SetSourceCluster { .. });
+    let independent =
+        |step: &Step| matches!(step, Step::SetSourceCluster { .. } | Step::PowerOff { .. });
     for chunk in steps.chunk_by(|a, b| independent(a) && independent(b)) {
         let writes = Vec::from_iter(
             chunk
@@ -95,6 +98,24 @@ async fn run(
             let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"desiredState": desired}});
             mirrors.merge(seen.group_name(), &patch).await
         }
+        Step::PowerOff { cluster, vm } => {
+            let cluster = workload(hub, seen, cluster).await?;
+            let instance = cluster.json(INSTANCE, &vm.namespace).get(&vm.name).await?;
+            let Some(instance) = instance.filter(object::is_deleted) else {
+                return Ok(());
+            };
+            let pods = cluster.json(POD, &vm.namespace);
+            let selector = format!(
+                "kubevirt.io/created-by={}",
+                text(&instance["metadata"]["uid"])
+            );
+            for pod in pods.list(&selector).await? {
+                // With 0 the pod would vanish before its processes have ended.
+                let uid = text(&pod["metadata"]["uid"]);
+                pods.delete_within(object::name(&pod), uid, Some(1)).await?;
+            }
+            Ok(())
+        }
         Step::SetTaints {
             cluster,
             node,
@@ -118,6 +139,24 @@ async fn run(
             hub.objects::<ProtectionRequest>()
                 .merge(protection_request, &patch)
                 .await
+        }
+    }
+}
+
+/// Has the mirrors remember the request's name. A failure must not hold up a failover.
+pub(super) async fn remember(hub: &Hub, seen: &Observed) {
+    for side in [&seen.source, &seen.target] {
+        let mirror = side.mirror.present();
+        let Some(patch) = mirror.and_then(|m| seen.origin().reminder(m, hub.now())) else {
+            continue;
+        };
+        let written = async {
+            let cluster = workload(hub, seen, &side.cluster).await?;
+            let mirrors = cluster.objects::<ProtectionGroup>(&hub.namespace);
+            mirrors.merge(seen.group_name(), &patch).await
+        };
+        if let Err(error) = written.await {
+            tracing::warn!(request = seen.name(), %error, "cannot record the request on a mirror");
         }
     }
 }

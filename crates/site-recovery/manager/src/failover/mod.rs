@@ -6,17 +6,22 @@
 
 mod act;
 mod observe;
+mod survey;
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_runtime::frame::{Controller, Pace};
+use farshore_runtime::frame::{Controller, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_core::failover::plan::plan;
-use farshore_site_recovery_core::failover::{LOOK_AGAIN, decide};
+use farshore_site_recovery_core::failover::{LOOK_AGAIN, decide, needs};
 use kube::ResourceExt;
+use survey::Survey;
+use tokio::time::timeout;
 
 use crate::hub::Hub;
 
@@ -24,12 +29,38 @@ use crate::hub::Hub;
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
 /// How long the plan of an unplanned failover waits for a cluster: a site is probably lost, and a user is waiting.
 const UNPLANNED_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a plan waits for instances and dry runs. It is still of use without them.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone)]
+struct Failovers {
+    hub: Hub,
+    /// By name, with the request's UID.
+    surveys: Arc<Mutex<BTreeMap<String, (String, Survey)>>>,
+}
+
+impl AsMut<Frame> for Failovers {
+    fn as_mut(&mut self) -> &mut Frame {
+        self.hub.as_mut()
+    }
+}
 
 /// The controller of FailoverRequests.
 pub fn controller(hub: &Hub) -> Controller {
-    Controller::with_pace(hub, pace, |hub, request| Box::pin(reconcile(hub, request)))
-        .named(managers::FAILOVER)
-        .concurrency(8)
+    let context = Failovers {
+        hub: hub.clone(),
+        surveys: Arc::default(),
+    };
+    let surveys = context.surveys.clone();
+    Controller::with_pace(&context, pace, |context, request| {
+        Box::pin(reconcile(context, request))
+    })
+    .named(managers::FAILOVER)
+    .concurrency(8)
+    .on_gone(move |_, name| {
+        lock(&surveys).remove(&name);
+        Box::pin(async {})
+    })
 }
 
 /// A request that has ended releases its lock at once: others wait for that.
@@ -54,11 +85,27 @@ pub(crate) async fn planned(
         FailoverType::Unplanned => UNPLANNED_TIMEOUT,
         FailoverType::Planned => Duration::MAX,
     };
-    let seen = observe::observe(hub, request, limit).await?;
+    let mut seen = observe::observe(hub, request, limit).await?;
+    let mut survey = Survey::default();
+    let surveyed = timeout(
+        SURVEY_TIMEOUT,
+        observe::add_guests(hub, &mut seen, &mut survey),
+    )
+    .await;
+    if surveyed.is_err() {
+        tracing::warn!(
+            request = seen.name(),
+            "planning without dry runs: they timed out"
+        );
+    }
     Ok(plan(&seen, hub.now()).lines(&seen))
 }
 
-async fn reconcile(hub: &Hub, request: FailoverRequest) -> Result<Requeue, ReconcileError> {
+async fn reconcile(
+    context: &Failovers,
+    request: FailoverRequest,
+) -> Result<Requeue, ReconcileError> {
+    let hub = &context.hub;
     let status = request.status.as_ref();
     let running = status.is_some_and(|s| s.start_time.is_some() && s.completion_time.is_none());
     // VMs may be down, and must not wait until a watch that hangs is noticed.
@@ -66,7 +113,7 @@ async fn reconcile(hub: &Hub, request: FailoverRequest) -> Result<Requeue, Recon
         hub.confirm().await;
     }
     let name = request.name_any();
-    match round(hub, request).await {
+    match round(context, request).await {
         Err(error) if error.is_conflict() => Ok(Requeue::After(AFTER_CONFLICT)),
         // A failover has a timeout, so its pauses must not grow.
         Err(error) if running => {
@@ -77,18 +124,37 @@ async fn reconcile(hub: &Hub, request: FailoverRequest) -> Result<Requeue, Recon
     }
 }
 
-async fn round(hub: &Hub, request: FailoverRequest) -> Result<Requeue, ReconcileError> {
+async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue, ReconcileError> {
+    let hub = &context.hub;
     let (mut metadata, before) = (
         request.metadata.clone(),
         request.status.clone().unwrap_or_default(),
     );
-    let seen = observe::observe(hub, request, Duration::MAX).await?;
+    let needs = needs(before.state, request.spec.queue);
+    let mut seen = observe::observe(hub, request, Duration::MAX).await?;
+    let (name, uid) = (seen.name().to_owned(), seen.uid().to_owned());
+    let kept = lock(&context.surveys)
+        .remove(&name)
+        .filter(|(of, _)| *of == uid);
+    if needs.clusters {
+        let mut survey = kept.map(|(_, survey)| survey).unwrap_or_default();
+        observe::add_guests(hub, &mut seen, &mut survey).await;
+        observe::add_liveness(hub, &mut seen, &mut survey).await;
+        lock(&context.surveys).insert(name, (uid, survey));
+    }
     let decision = decide(&seen, hub.now());
     let requests = hub.objects::<FailoverRequest>();
     requests
         .patch_status(&mut metadata, &before, &decision.status)
         .await?;
     hub.publish(&seen.request, &decision.notes).await;
+    // After the status, which records that a request was restored: these writes remove the evidence.
+    if let Some(patch) = seen.origin().mark() {
+        requests.patch(&mut metadata, patch).await?;
+    }
+    if needs.begins {
+        act::remember(hub, &seen).await;
+    }
     let acted = act::act(hub, &seen, &metadata, &decision.steps).await;
     hub.record_steps(&acted);
     match acted {

@@ -13,7 +13,8 @@ use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::zone::{SafetyCheckScope, ZoneCluster};
 use farshore_site_recovery_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef, names,
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus,
+    VmRef, names,
 };
 use farshore_site_recovery_core::failover::{
     Needs, Neighbour, Observed, Side, accepted, first_ahead, first_queued, hooks, last_move, lock,
@@ -21,6 +22,7 @@ use farshore_site_recovery_core::failover::{
 };
 use farshore_site_recovery_core::kinds::{INSTANCE, VM};
 use farshore_site_recovery_core::placement::{self, Constraints, Placed};
+use farshore_site_recovery_core::replication::known_loss;
 use futures::StreamExt;
 use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
@@ -29,6 +31,7 @@ use kube::{Resource, ResourceExt};
 use serde_json::Value;
 use tokio::time::timeout;
 
+use super::survey::Survey;
 use crate::hub::Hub;
 use crate::reads::{self, vm_of};
 
@@ -74,6 +77,10 @@ pub(super) async fn observe(
         standby: Seen::Unknown("it was not read".into()),
         running: Seen::Absent,
         jobs: BTreeMap::new(),
+        guests: BTreeMap::new(),
+        refusals: vec![],
+        unrenewed: vec![],
+        known_loss: BTreeMap::new(),
         request,
         changed,
         zone,
@@ -122,13 +129,23 @@ pub(super) async fn observe(
             .iter()
             .for_each(|member| requests.subscribe("/metadata/name", &member.name_any()));
     }
+    if unplanned::is(&seen) {
+        let monitors = hub.objects::<ReplicationGroupStatus>().unwatched();
+        let monitor = monitors
+            .get(&names::replication_status(&group_name))
+            .await?;
+        seen.known_loss = monitor.as_ref().map(known_loss).unwrap_or_default();
+    }
     let clusters = seen.zone.spec.clusters.clone();
     let target = clusters.iter().find(|c| c.name == target_name);
     let source = clusters.iter().find(|c| c.name != target_name);
     if let (Some(source), Some(target)) = (source, target) {
         seen.source.cluster = source.name.clone();
         // A request that waits for another's lock has no business on the clusters yet.
-        if !matches!(holder, lock::LockState::Held { .. }) {
+        if !matches!(
+            lock::observed_state(&seen, hub.now()),
+            lock::LockState::Held { .. }
+        ) {
             let of_source =
                 async { side(hub, &seen, &hub.cluster(&seen.zone, source).await).await };
             let of_target = look_at_target(hub, &seen, needs, target, &arriving);
@@ -146,6 +163,53 @@ pub(super) async fn observe(
         }
     }
     Ok(seen)
+}
+
+/// Adds the source's instances, and for a planned failover what the target says to their pods.
+pub(super) async fn add_guests(hub: &Hub, seen: &mut Observed, survey: &mut Survey) {
+    let state = seen.request.status.as_ref().and_then(|s| s.state);
+    let begins = needs(state, seen.request.spec.queue).begins;
+    if (begins || state == Some(FailoverState::StoppingOnSource))
+        && let Some(source) = reachable(hub, seen, &seen.source).await
+    {
+        let vms = seen.members.iter().map(|m| m.vm()).collect();
+        survey.read_guests(&source, vms, begins).await;
+    }
+    seen.guests.clone_from(&survey.guests);
+    if begins
+        && !unplanned::is(seen)
+        && let Some(target) = reachable(hub, seen, &seen.target).await
+    {
+        survey.probe(&target).await;
+        seen.refusals.clone_from(&survey.refusals);
+    }
+}
+
+/// Adds the processes that have shown no sign of life, while a planned failover has stopped nothing.
+pub(super) async fn add_liveness(hub: &Hub, seen: &mut Observed, survey: &mut Survey) {
+    let state = seen.request.status.as_ref().and_then(|s| s.state);
+    if !needs(state, seen.request.spec.queue).liveness || unplanned::is(seen) {
+        return;
+    }
+    let mut all = Vec::new();
+    for side in [&seen.source, &seen.target] {
+        if let Some(cluster) = reachable(hub, seen, side).await {
+            all.extend(survey.unrenewed(&cluster, pinned(seen, side)).await);
+        }
+    }
+    seen.unrenewed = all;
+}
+
+/// The cluster of a side that has just answered.
+async fn reachable(hub: &Hub, seen: &Observed, side: &Side) -> Option<ClusterClient> {
+    side.resources.present()?;
+    let cluster = seen
+        .zone
+        .spec
+        .clusters
+        .iter()
+        .find(|c| c.name == side.cluster)?;
+    Some(hub.cluster(&seen.zone, cluster).await.unwatched())
 }
 
 /// The nodes of a side that hold members.

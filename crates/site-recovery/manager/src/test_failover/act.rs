@@ -6,7 +6,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::{DRBDResource, TestFailover};
 use farshore_site_recovery_core::test_failover::Step;
-use farshore_site_recovery_core::test_failover::objects::KINDS;
+use farshore_site_recovery_core::test_failover::objects::{ACCOUNT, KINDS};
 use kube::api::ObjectMeta;
 use serde_json::json;
 
@@ -25,6 +25,7 @@ pub(super) async fn run(
     let objects = |api_version: &str, kind: &str, namespace: &str| {
         let known = KINDS
             .iter()
+            .chain([&ACCOUNT])
             .find(|k| k.api_version == api_version && k.kind == kind);
         let known = known.ok_or_else(|| ReconcileError::new(format!("tests create no {kind}")))?;
         there().map(|cluster| cluster.json(*known, namespace))

@@ -1,16 +1,17 @@
 //! Reads what a test needs. What it has created is read before the DRBDResources: see `core::test_failover::Target`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::Seen;
 use farshore_common::kind::{Kind, kind};
 use farshore_common::object::text;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{ProtectionRequest, TestFailover, VmRef};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::test_failover::objects::{
-    CONTENT, KINDS, SNAPSHOT, TestObjects, selector,
+    CONTENT, KINDS, NAMESPACE, SNAPSHOT, TestObjects, selector,
 };
 use farshore_site_recovery_core::test_failover::{Observed, Target, target};
 use futures::future::join_all;
@@ -61,6 +62,16 @@ pub(super) async fn observe(
         &seen.requests,
     )
     .await;
+    let phase = seen.test.status.as_ref().and_then(|s| s.phase);
+    if let Some(made) = seen.target.made.present() {
+        if made.of(NAMESPACE).next().is_none() {
+            seen.target.namespace_labels = namespace_labels(&cluster, &seen.requests).await;
+        }
+        if matches!(phase, None | Some(TestPhase::Pending)) {
+            let group = &seen.test.spec.protection_group_ref.name;
+            seen.target.mirror = cluster.objects(&hub.namespace).look(group).await;
+        }
+    }
     Ok((seen, Some(cluster)))
 }
 
@@ -98,7 +109,27 @@ async fn read_target(
         storage_classes,
         snapshot_classes,
         nodes,
+        namespace_labels: Seen::Absent,
+        mirror: Seen::Absent,
     }
+}
+
+async fn namespace_labels(
+    cluster: &ClusterClient,
+    requests: &[ProtectionRequest],
+) -> Seen<BTreeMap<String, BTreeMap<String, String>>> {
+    let names: BTreeSet<&String> = requests.iter().map(|r| &r.spec.vm_namespace).collect();
+    let mut all = BTreeMap::new();
+    for name in names {
+        match cluster.json(NAMESPACE, "").look_metadata(name).await {
+            Seen::Present(found) => {
+                drop(all.insert(name.clone(), found.labels.unwrap_or_default()))
+            }
+            Seen::Absent => {}
+            Seen::Unknown(cause) => return Seen::Unknown(cause),
+        }
+    }
+    Seen::Present(all)
 }
 
 async fn created(cluster: &ClusterClient, selector: &str) -> Seen<TestObjects> {

@@ -62,6 +62,7 @@ pub fn take(seen: &mut Observed, step: &Step) {
                 mirror.metadata.generation = mirror.metadata.generation.map(|g| g + 1);
             }
         }
+        Step::PowerOff { .. } => {}
         Step::SetTaints { node, taints, .. } => {
             if let Some(Seen::Present(node)) = seen.nodes.get_mut(node) {
                 node.spec.get_or_insert_default().taints = Some(taints.clone());

@@ -5,15 +5,16 @@ pub mod dry_run;
 
 use std::collections::BTreeMap;
 
-use farshore_common::words;
+use farshore_common::{conditions, words};
+use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{VmRef, names};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::evidence::{data_at_risk, unreplicated};
-use super::{LockPurpose, Observed, Step, decide, unplanned};
+use super::evidence::{data_at_risk, kept_off, unreplicated};
+use super::{LockPurpose, Observed, Step, decide, grace, readiness, unplanned};
 use crate::message;
 
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
@@ -54,6 +55,8 @@ pub struct Plan {
     pub if_lost: Option<Box<Plan>>,
     /// For how long the VMs will be down, as far as the group's last move tells: its name and the seconds.
     pub downtime: Option<(String, i64)>,
+    /// What the failover would warn of before it stops the guests.
+    pub grace_warning: Option<String>,
     /// Bytes by VM that the target did not hold when this was planned, where that is known.
     pub missing: BTreeMap<VmRef, i64>,
     /// What is written to disks of which the target has no copy.
@@ -105,7 +108,9 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
     };
     let ends = status.state.unwrap_or(FailoverState::Pending);
     let (missing, unknown) = data_at_risk(seen);
+    let grace_warning = conditions::get(&status.conditions, reason::GRACE_PERIOD_TOO_LONG);
     Plan {
+        grace_warning: grace_warning.map(|c| c.message.clone()),
         steps,
         ends,
         if_lost: None,
@@ -167,23 +172,40 @@ impl Plan {
             .map(|why| format!("{how}{}. {why}", self.ends))
             .collect();
         if self.ends == FailoverState::Completed {
-            lines.push(match &self.downtime {
+            let expected = match &self.downtime {
                 Some((name, seconds)) => {
                     format!("{DOWNTIME}{seconds} s, as in the group's last failover ({name}).")
                 }
-                None => format!("{DOWNTIME}unknown, because the group has not failed over yet; at most the failover timeout."),
+                None => format!(
+                    "{DOWNTIME}unknown, because the group has not failed over yet; at most the failover timeout."
+                ),
+            };
+            lines.push(match (&self.grace_warning, grace::seconds(seen)) {
+                (Some(warning), _) => format!("{expected} {warning}"),
+                (None, 0) => expected,
+                (None, seconds) => {
+                    format!("{expected} The guests may take up to {seconds} s to shut down.")
+                }
             });
         }
         let [not_on, cluster] = RISKS;
         if !self.missing.is_empty() {
             lines.push(format!(
-                "{not_on}{target} yet, and therefore at risk: at least {}.",
-                unplanned::missing_bytes(&self.missing)
+                "{not_on}{target} yet, and therefore at risk: at least {}{}.",
+                words::list(&unplanned::by_vm(&self.missing)),
+                unplanned::last_in_sync(seen, self.missing.keys())
             ));
         }
         // Of what stands still before anything is stopped, not everything was looked at.
         let known = self.ends == FailoverState::Completed && self.unknown.is_empty();
-        if known && self.missing.is_empty() && self.unreplicated.is_empty() {
+        let left_behind =
+            readiness::left_behind(seen).filter(|_| self.ends == FailoverState::Completed);
+        if let Some(what) = left_behind {
+            lines.push(format!(
+                "{cluster}{target} does not have everything of {what}. Run: {}",
+                seen.hub_command("get protectionrequests")
+            ));
+        } else if known && self.missing.is_empty() && self.unreplicated.is_empty() {
             lines.push(format!(
                 "{NO_RISK}. Cluster {target} has every write so far."
             ));
@@ -196,8 +218,9 @@ impl Plan {
         }
         if !self.unknown.is_empty() {
             lines.push(format!(
-                "{cluster}{target} has every write of VM {} up to its disconnect from {source}. Later writes are unknown and at risk. Run: kubectl --context {target} get drbdresource -A",
+                "{cluster}{target} has every write of VM {} up to its disconnect from {source}{}. Later writes are unknown and at risk. Run: kubectl --context {target} get drbdresource -A",
                 words::list_by(&self.unknown, VmRef::to_string),
+                unplanned::last_in_sync(seen, &self.unknown),
             ));
         }
         // A plan that only locks and unlocks has no steps worth listing.
@@ -233,8 +256,13 @@ fn is_alike(one: &Step, next: &Step) -> bool {
 /// The VMs of the group in the order in which they do as they are told: a wave begins when the one before it is there.
 fn in_waves(seen: &Observed, desired: DesiredState) -> String {
     let mut waves: BTreeMap<i32, (i32, Vec<String>)> = BTreeMap::new();
-    for member in &seen.members {
-        let vm = member.vm();
+    let off = kept_off(&seen.source);
+    for vm in seen
+        .members
+        .iter()
+        .map(|m| m.vm())
+        .filter(|vm| !off.contains(vm))
+    {
         let mirrors = [&seen.source, &seen.target].map(|side| side.mirror.present());
         let mut written = mirrors.into_iter().flatten().flat_map(|m| &m.spec.members);
         let written = written.find(|m| m.vm_ref.as_ref() == Some(&vm));
@@ -259,7 +287,7 @@ fn in_waves(seen: &Observed, desired: DesiredState) -> String {
 fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
     let vms = if seen.members.len() == 1 { "VM" } else { "VMs" };
     Some(match steps.first()? {
-        Step::AddFinalizer | Step::RemoveFinalizer => return None,
+        Step::AddFinalizer | Step::RemoveFinalizer | Step::PowerOff { .. } => return None,
         Step::WriteLock { purpose, .. } => {
             let lease = format!("Lease {}/{}", seen.namespace(), seen.lease_name());
             match purpose {
@@ -283,6 +311,7 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
         } => {
             let names = in_waves(seen, *desired);
             match desired {
+                _ if names.is_empty() => return None,
                 DesiredState::Stopped => {
                     format!("Stop {vms} {names} on {cluster}.")
                 }

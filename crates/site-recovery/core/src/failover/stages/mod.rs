@@ -11,15 +11,16 @@ use farshore_common::conditions::Truth;
 use farshore_common::text::shell;
 use farshore_common::words::{self};
 use farshore_common::{Cause, Note, Problem, Seen};
-use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::failover as reason;
-use farshore_site_recovery_api::failover_request::FailoverState as State;
+use farshore_site_recovery_api::failover_request::{FailoverState as State, FailoverVmStatus};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
-use jiff::Timestamp;
+use farshore_site_recovery_api::{ProtectionGroup, VmRef};
+use jiff::{SignedDuration, Timestamp};
 
 use super::context::{FailoverContext, Member};
 use super::evidence::{
-    complete_mirror, is_up_to_date, may_have_been_primary, out_of_sync, reports,
+    complete_mirror, is_in_sync, is_up_to_date, kept_off, may_have_been_primary, out_of_sync,
+    reports,
 };
 use super::hooks::When;
 use super::journal::{Failure, Journal};
@@ -28,6 +29,9 @@ use super::preflight::Obstacle;
 use super::step::Step;
 use super::{LOOK_AGAIN, unplanned};
 use crate::message;
+
+/// How long nothing must have happened for a failover to count as stalled, and not as slow.
+const STALLED: SignedDuration = SignedDuration::from_secs(30);
 
 /// Where a state leads after one look.
 #[derive(Clone, Debug, PartialEq)]
@@ -133,7 +137,7 @@ impl<'a> Stage<'a> {
             return self.wait(reason::IN_PROGRESS, problem, steps);
         };
         let reported = mirror.status.iter().flat_map(|s| &s.vms);
-        let done = reported.filter(|vm| vm.state == state).count();
+        let done = reported.filter(|vm| vm.state == state).count() + kept_off(side).len();
         let verb = if state == CurrentState::Stopped {
             "Stopping"
         } else {
@@ -155,6 +159,11 @@ impl<'a> Stage<'a> {
             Problem::new(format!("Hook {hook} has not finished"), cause),
             step.into_iter().collect(),
         )
+    }
+
+    /// Seconds from this time to the deadline.
+    fn seconds_left(&self, from: Timestamp) -> i64 {
+        self.deadline.duration_since(from).as_secs()
     }
 
     /// When to look again: soon, and not only after the deadline.
@@ -362,6 +371,47 @@ pub fn may_return(stage: &Stage) -> bool {
     nothing_was_started(stage)
         && vms().all(|vm| !may_have_been_primary(target, vm) && is_up_to_date(source, vm))
         && vms().any(|vm| out_of_sync(target, vm).is_some())
+}
+
+/// Whether a planned failover that has timed out after the role change is reversed. All of this must be seen:
+///
+/// - this request changed every role, and the source is still stopped;
+/// - both agents of each VM are alive and report its disks in sync, so the way back is open;
+/// - nothing has happened for a while. A failover that is merely slow goes forward;
+/// - once VMs were started, one that ran on the source does not run on the target.
+///
+/// The rollback then follows the rules of a planned failover, so that what was written on the target is kept.
+pub fn may_reverse(stage: &Stage) -> bool {
+    let seen = stage.seen;
+    let source = seen.source.mirror.present();
+    let open = !unplanned::is(seen)
+        && stage.flipped_all
+        && source.is_some_and(|m| reports(m, DesiredState::Stopped, CurrentState::Stopped))
+        && seen
+            .vms
+            .iter()
+            .all(|m| m.in_group && is_in_sync(seen, &m.vm));
+    let Some(target) = seen.target.mirror.present().filter(|_| open) else {
+        return false;
+    };
+    if stage.state == State::PromotingTarget {
+        // Promotions have no times of their own, and a large group needs longer for them.
+        let per_vm = SignedDuration::from_millis(100) * i32::try_from(seen.vms.len()).unwrap_or(0);
+        return nothing_was_started(stage) && stage.now >= stage.since + STALLED + per_vm;
+    }
+    let vms = || seen.request.status.iter().flat_map(|s| &s.vm_statuses);
+    let is_down = |vm: &FailoverVmStatus| {
+        let guest = seen.guests.get(&VmRef {
+            namespace: vm.vm_namespace.clone(),
+            name: vm.vm_name.clone(),
+        });
+        vm.start_time.is_some() && vm.end_time.is_none() && guest.is_none_or(|g| g.running)
+    };
+    let arrivals = vms().filter_map(|vm| Some(vm.end_time.as_ref()?.0));
+    let last = arrivals.max().unwrap_or(stage.since);
+    let delays = target.spec.members.iter().map(|m| m.start_delay_seconds);
+    let delay = SignedDuration::from_secs(delays.max().unwrap_or(0).into());
+    vms().any(is_down) && stage.now >= last + STALLED + delay
 }
 
 /// Whether this request changed every role itself, and no VM was started on the target since.

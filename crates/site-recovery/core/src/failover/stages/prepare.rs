@@ -1,5 +1,7 @@
 //! Before anything is stopped: `Validating`, `RunningPreHooks`, and `Blocked` for a request that queues.
 
+use std::time::Duration;
+
 use farshore_common::conditions::Truth;
 use farshore_common::{Cause, ObjectRef, Problem};
 use farshore_site_recovery_api::conditions::failover as reason;
@@ -12,7 +14,10 @@ use crate::failover::journal::Failure;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
-use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN};
+use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness};
+
+/// How often Leases are read while a sign of life is awaited. They wake nobody.
+const LEASES_AGAIN: Duration = Duration::from_secs(1);
 
 /// Looks before anything is touched. Does nothing itself.
 pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
@@ -47,6 +52,10 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
         }
         Verdict::NothingToRemove | Verdict::Clear { .. } => {}
     }
+    if let Some(next) = wait_for_signs_of_life(stage) {
+        return next;
+    }
+    grace::warn(seen, stage.seconds_left(stage.now), journal);
     if hooks::of(seen, When::Pre).is_empty() {
         return Next::Enter(State::StoppingOnSource, "preflight checks passed".into());
     }
@@ -58,6 +67,22 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
         );
     }
     Next::Enter(State::RunningPreHooks, "preflight checks passed".into())
+}
+
+/// Stays until the workload managers and agents have renewed their Leases. A status says nothing of whether its writer
+/// still lives, and after the role change neither side could start the VMs without them.
+fn wait_for_signs_of_life(stage: &Stage) -> Option<Next> {
+    let (problem, is_down) = readiness::no_sign_of_life(stage.seen)?;
+    if is_down {
+        let problem = problem.advise("To retry, create a new FailoverRequest");
+        return Some(stage.fail_or_roll_back(reason::COMPONENT_DOWN, problem));
+    }
+    let line = "Checking that the agents and workload managers are alive";
+    let mut next = stage.progress(line.into(), problem, vec![]);
+    if let Next::Wait(wait, _) = &mut next {
+        wait.again = wait.again.min(LEASES_AGAIN);
+    }
+    Some(next)
 }
 
 /// Waits for what may go away by itself, but not for long: nothing was stopped yet, and the lock
@@ -88,8 +113,17 @@ fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
 
 /// Runs the group's Jobs on the target, while the source still runs.
 pub(super) fn running_pre_hooks(stage: &Stage, journal: &mut Journal) -> Next {
-    match hooks::follow(stage.seen, When::Pre, stage.since, stage.now) {
+    let seen = stage.seen;
+    hooks::remember(seen, When::Pre, journal);
+    match hooks::follow(seen, When::Pre, stage.since, stage.now) {
         Progress::Ended { passed_over } => {
+            // The hooks may have taken minutes.
+            if let Some(obstacle) = preflight::equipped(seen).or_else(|| preflight::disks(seen)) {
+                return stage.wait(obstacle.reason, obstacle.problem, vec![]);
+            }
+            if let Some(next) = wait_for_signs_of_life(stage) {
+                return next;
+            }
             passed_hooks(&passed_over, journal);
             Next::Enter(
                 State::StoppingOnSource,

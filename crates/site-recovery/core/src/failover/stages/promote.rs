@@ -1,6 +1,6 @@
 //! The role change and what follows it: `PromotingTarget`, `StartingOnTarget`, `RunningPostHooks`. From here a failover
-//! only goes forward, and another request can continue one that fails. The exception is a target that cannot be promoted
-//! and was seen not to have been: then it rolls back.
+//! only goes forward, and another request can continue one that fails. The exceptions are a target that cannot be promoted
+//! and was seen not to have been, and a planned failover that has stalled: these roll back.
 
 use farshore_common::Problem;
 use farshore_common::conditions::Truth;
@@ -11,7 +11,8 @@ use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::DesiredState;
 
 use super::{
-    Next, Stage, may_return, may_return_without, passed_hooks, set_desired_state, timed_out, wanted,
+    Next, Stage, may_return, may_return_without, may_reverse, passed_hooks, set_desired_state,
+    timed_out, wanted,
 };
 use crate::failover::context::{FailoverContext, Member};
 use crate::failover::evidence::{all_primary, group_reports, is_primary};
@@ -149,6 +150,7 @@ pub(super) fn starting_on_target(stage: &Stage, journal: &mut Journal) -> Next {
 /// it may be: the VMs run, and that is what the failover is for.
 pub(super) fn running_post_hooks(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
+    hooks::remember(seen, When::Post, journal);
     let failure = match hooks::follow(seen, When::Post, stage.since, stage.now) {
         Progress::Ended { passed_over } => {
             passed_hooks(&passed_over, journal);
@@ -332,6 +334,10 @@ fn wait_after_role_change(
             "The failover rolls back to {} on timeout, or when you set spec.abort",
             stage.seen.source.cluster
         ))),
+        (false, false) if may_reverse(stage) => Next::RollBack(Failure::new(
+            reason::BUDGET_EXCEEDED,
+            timed_out(stage, problem),
+        )),
         (false, false) => {
             stage.fail_or_roll_back(reason::BUDGET_EXCEEDED, timed_out(stage, problem))
         }

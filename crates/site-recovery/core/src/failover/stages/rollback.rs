@@ -1,16 +1,18 @@
-//! `RollingBack`: restarts the source after a failover that ended before the role change, or whose target could not be
-//! promoted.
+//! `RollingBack`: restarts the source after a failover that ended before the role change, whose target could not be
+//! promoted, or whose VMs did not start there.
 
-use farshore_common::Problem;
 use farshore_common::conditions::Truth;
+use farshore_common::{Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
-use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::failover_request::FailoverState as State;
+use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use jiff::SignedDuration;
 
 use super::{Next, Stage, may_have_flipped, set_desired_state, wanted};
-use crate::failover::ROLLBACK_LIMIT;
-use crate::failover::evidence::{all_primary, group_reports};
+use crate::failover::evidence::{all_primary, group_reports, is_in_sync};
 use crate::failover::journal::{Failure, Journal};
 use crate::failover::step::Step;
+use crate::failover::{ROLLBACK_LIMIT, grace};
 
 /// Reason of `RolesFlipped` when the roles go back.
 pub(super) const RETURNED: &str = "Returned";
@@ -32,6 +34,24 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
             rolled_back: Some(false),
             resumable: Some(true),
         };
+    }
+    // The target was told to start, so its guests have to shut down first.
+    let mut passed = journal.status().steps.iter();
+    let was_started = passed.any(|step| step.name == State::StartingOnTarget);
+    let guests = if was_started { grace::seconds(seen) } else { 0 };
+    let limit = ROLLBACK_LIMIT.as_secs().cast_signed() + guests;
+    let timed_out = stage.now >= stage.since + SignedDuration::from_secs(limit);
+    if was_started && flipped {
+        if let Err(problem) = target_released(stage) {
+            return wait_for_target(stage, cause, problem, timed_out);
+        }
+        let sentence = format!("The VMs on {} were stopped again.", seen.target.cluster);
+        journal.fact(
+            reason::TARGET_RUNNING,
+            Truth::False,
+            "StoppedAgain",
+            &sentence,
+        );
     }
     if stage.has_flipped {
         let sentence = format!("Setting sourceCluster back to {}.", source.cluster);
@@ -69,8 +89,7 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
             resumable: None,
         };
     };
-    let limit = ROLLBACK_LIMIT.as_secs();
-    if stage.now >= stage.since + ROLLBACK_LIMIT {
+    if timed_out {
         let fact = format!(
             "The rollback after {cause} did not finish within {limit} s. {}",
             problem.fact
@@ -106,6 +125,56 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
         problem,
         steps,
     )
+}
+
+/// Whether the roles may leave a target that was told to start: it has stopped, and the source has all that it wrote.
+fn target_released(stage: &Stage) -> Result<(), Problem> {
+    let seen = stage.seen;
+    group_reports(
+        seen,
+        &seen.target,
+        DesiredState::Stopped,
+        CurrentState::Stopped,
+    )?;
+    let there = seen
+        .vms
+        .iter()
+        .filter(|m| m.request.is_some_and(|r| seen.flipped(r)));
+    let behind: Vec<_> = there.filter(|m| !is_in_sync(seen, &m.vm)).collect();
+    if behind.is_empty() {
+        return Ok(());
+    }
+    let cause = format!("VM {}", words::list_by(&behind, |m| m.vm.to_string()));
+    Err(Problem::new("The disks are not in sync", cause)
+        .run(seen.hub_command("get protectionrequests")))
+}
+
+/// Stops the target. On timeout the group stays there, and is started again when the lock is released.
+fn wait_for_target(stage: &Stage, cause: &'static str, problem: Problem, timed_out: bool) -> Next {
+    let (source, target) = (&stage.seen.source.cluster, &stage.seen.target);
+    if !timed_out {
+        let steps = set_desired_state(target, DesiredState::Stopped);
+        return stage.progress(
+            format!("Rolling back to {source} ({cause})"),
+            problem,
+            steps,
+        );
+    }
+    let fact = format!("Cannot roll back to {source}. {}", problem.fact);
+    let problem = Problem { fact, ..problem }
+        .advise(format!(
+            "The group stays on {0}. Create a new FailoverRequest to {0} to continue, or to {source} to fail back",
+            target.cluster
+        ))
+        .advise(format!(
+            "The failover had failed with: {}",
+            crate::message::without_command(&stage.cause.1)
+        ));
+    Next::Fail {
+        cause: Failure::new(cause, problem),
+        rolled_back: Some(false),
+        resumable: Some(true),
+    }
 }
 
 /// The source runs again: that it had stopped is no longer true. A group that shall be stopped stays so.

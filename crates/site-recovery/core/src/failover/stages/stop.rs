@@ -3,6 +3,7 @@
 use farshore_common::conditions::Truth;
 use farshore_common::words::{self};
 use farshore_common::{Cause, Problem, meta};
+use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
@@ -13,7 +14,8 @@ use crate::failover::evidence::source_stopped;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self};
 use crate::failover::safety::{self, Verdict};
-use crate::failover::unplanned;
+use crate::failover::step::Step;
+use crate::failover::{grace, unplanned};
 use crate::{refs, remedy};
 
 /// Tells the source's mirror to stop, and waits until it says that it has.
@@ -49,11 +51,8 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
         "Stopping",
         &format!("Stopping VMs on {source}."),
     );
-    let own = seen.group.as_ref().and_then(|g| g.spec.failover.as_ref());
-    let mut limit = own.map_or(120, |f| i64::from(f.vm_stop_timeout_seconds));
-    if unplanned::is(seen) {
-        limit = limit.min(unplanned::STOP_LIMIT.as_secs().cast_signed());
-    }
+    let grace::StopTimeouts { limit, power_off } =
+        grace::timeouts(seen, stage.seconds_left(stage.since));
     if stage.now >= stage.since + SignedDuration::from_secs(limit) {
         problem.fact = format!("The VMs did not stop within {limit} s. {}", problem.fact);
         if unplanned::is(seen) {
@@ -63,15 +62,27 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
         }
         return stage.fail_or_roll_back(reason::VM_STOP_TIMEOUT, problem);
     }
-    let problem = problem.advise(format!(
-        "The failover waits up to {limit} s for the VMs to stop, then rolls back"
-    ));
-    stage.wait_for_vms(
-        &seen.source,
-        CurrentState::Stopped,
-        problem,
-        set_desired_state(&seen.source, DesiredState::Stopped),
-    )
+    let problem = problem.advise(match power_off {
+        Some(after) => format!("Guests that still run after {after} s are powered off"),
+        None => format!(
+            "The failover waits up to {} s for the VMs to stop, then rolls back",
+            limit.min(stage.seconds_left(stage.since))
+        ),
+    });
+    let mut steps = set_desired_state(&seen.source, DesiredState::Stopped);
+    if power_off.is_some_and(|after| stage.now >= stage.since + SignedDuration::from_secs(after)) {
+        let mirror = seen.source.mirror.present().into_iter();
+        let vms = mirror.flat_map(|m| &m.status).flat_map(|s| &s.vms);
+        let stopping = vms.filter(|vm| vm.state == CurrentState::Mixed);
+        steps.extend(stopping.map(|vm| Step::PowerOff {
+            cluster: source.clone(),
+            vm: VmRef {
+                namespace: vm.namespace.clone(),
+                name: vm.name.clone(),
+            },
+        }));
+    }
+    stage.wait_for_vms(&seen.source, CurrentState::Stopped, problem, steps)
 }
 
 /// Continues without a source that has been unreachable for long enough.

@@ -80,9 +80,11 @@ pub fn cases() -> Vec<(&'static str, World)> {
             pending_for_an_hour(w);
         },
     );
-    case("pending_waits_for_a_holder_that_is_gone", fresh(), &|w| {
-        w.hold_lock("uid-nobody", at(-10))
-    });
+    case(
+        "pending_takes_the_lock_of_a_holder_that_is_gone",
+        fresh(),
+        &|w| w.hold_lock("uid-nobody", at(-10)),
+    );
     case("pending_takes_over_an_expired_lock", fresh(), &|w| {
         w.hold_lock("uid-of-shop-0", at(-300))
     });

@@ -1,8 +1,12 @@
 //! Failover decisions.
 
 mod cases;
+mod checks;
+mod grace;
 mod plan;
 mod properties;
+mod restored;
+mod reversal;
 mod story;
 mod terms;
 mod unplanned;

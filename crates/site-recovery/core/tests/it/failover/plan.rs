@@ -168,6 +168,7 @@ fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_wh
         obstacle: Some("a hook failed".into()),
         if_lost: None,
         downtime: None,
+        grace_warning: None,
         unreplicated: vec![],
         missing: vms.clone().map(|vm| (vm, 5 << 20)).collect(),
         unknown: vms.collect(),

@@ -251,6 +251,19 @@ fn nothing_ran_on_target(world: &World) -> bool {
         })
 }
 
+fn all_in_sync(world: &World) -> bool {
+    let good = |r: &farshore_site_recovery_api::DRBDResource| {
+        let status = r.status.as_ref().unwrap();
+        status.connection_state == Some(ConnectionState::Connected)
+            && status.disk_state == Some(DiskState::UpToDate)
+    };
+    [&world.seen.source, &world.seen.target].iter().all(|side| {
+        side.resources
+            .present()
+            .is_some_and(|all| all.len() == 2 && all.values().all(good))
+    })
+}
+
 fn entered(world: &World, decision: &Decision, state: FailoverState) -> bool {
     let before = world.status().steps.len();
     decision
@@ -323,11 +336,13 @@ proptest! {
             prop_assert!(stored == RemovingTaints && stopped && (free || world.seen.request.spec.force));
             prop_assert!(world.seen.neighbours.unknown().is_none());
         }
-        // From the flip on nothing turns back, unless the target was seen never promoted nor started.
+        // From the flip on nothing turns back, unless the target was seen never promoted nor started, or never
+        // started and in sync. No VM of these worlds was seen to stop, so no start is reversed: see `reversal`.
         if (stored.is_past_flip() || any_flipped) && entered(&world, &decision, RollingBack) {
             let lost = lost_on_target(&world);
             prop_assert!(stored == PromotingTarget && (lost || world.now >= at(300)));
-            prop_assert!(!any_flipped || nothing_ran_on_target(&world) || (lost && returns_without(&world)));
+            let in_sync = reports(&world, false, DesiredState::Stopped, CurrentState::Stopped) && stopped && all_in_sync(&world);
+            prop_assert!(!any_flipped || nothing_ran_on_target(&world) || in_sync || (lost && returns_without(&world)));
         }
         // What ends says how it ends.
         if decision.status.state == Some(Failed) && stored != Failed {

@@ -22,6 +22,7 @@ fn kinds(world: &World) -> Vec<String> {
         Step::SetDesiredState {
             cluster, desired, ..
         } => format!("{cluster} {desired}"),
+        Step::PowerOff { vm, .. } => format!("power off {vm}"),
         Step::SetTaints { node, removed, .. } => format!("untaint {node} {}", removed.join(",")),
         Step::SetSourceCluster {
             protection_request,

@@ -11,7 +11,8 @@ use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, ProtectionGroupStatus,
 };
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
-use farshore_site_recovery_core::failover::plan::dry_run;
+use farshore_site_recovery_core::failover::guest::Guest;
+use farshore_site_recovery_core::failover::plan::{self, dry_run};
 use farshore_site_recovery_core::failover::{Decision, Neighbour, Observed, Side, Step, decide};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -89,6 +90,10 @@ impl World {
             neighbours: Seen::Present(vec![]),
             standby: Seen::Present(vms().into_iter().map(|vm| (vm, tolerant())).collect()),
             jobs: BTreeMap::new(),
+            guests: BTreeMap::new(),
+            refusals: vec![],
+            unrenewed: vec![],
+            known_loss: BTreeMap::new(),
             trouble: None,
         };
         Self {
@@ -178,6 +183,38 @@ impl World {
 
     pub fn state(&self) -> FailoverState {
         self.status().state.unwrap_or(FailoverState::Pending)
+    }
+
+    /// Reason and message of a condition of the request.
+    pub fn condition(&self, type_: &str) -> (String, String) {
+        let status = self.status();
+        let found = conditions::get(&status.conditions, type_);
+        let found = found.unwrap_or_else(|| panic!("no {type_}: {status:#?}"));
+        (found.reason.clone(), found.message.clone())
+    }
+
+    /// Whether a mirror or a role was written.
+    pub fn touched_production(&self) -> bool {
+        let touches = |s: &Step| {
+            matches!(
+                s,
+                Step::SetDesiredState { .. } | Step::SetSourceCluster { .. }
+            )
+        };
+        self.trace.iter().any(touches)
+    }
+
+    /// Every VM has an instance on the source with this spec.
+    pub fn guests(&mut self, spec: &Value) {
+        let guest = Guest::of(&json!({"spec": spec, "status": {"phase": "Running"}}));
+        self.seen.guests = vms().into_iter().map(|vm| (vm, guest.clone())).collect();
+    }
+
+    /// The plan as a user reads it.
+    pub fn plan(&self) -> String {
+        plan::plan(&self.seen, self.now)
+            .lines(&self.seen)
+            .join("\n")
     }
 
     pub fn ended(&self) -> bool {
@@ -312,6 +349,22 @@ pub fn told(side: &mut Side, desired: DesiredState) {
         mirror.spec.desired_state = desired;
         mirror.metadata.generation = mirror.metadata.generation.map(|g| g + 1);
     }
+}
+
+/// The first resource of a side has this condition False.
+pub fn fault(side: &mut Side, type_: &str, reason: &str) {
+    let resource = World::resources(side).values_mut().next().unwrap();
+    let all = &mut resource.status.as_mut().unwrap().conditions;
+    let message = format!("It reports {reason}.");
+    conditions::set(
+        all,
+        type_,
+        conditions::Truth::False,
+        reason,
+        message,
+        None,
+        at(0),
+    );
 }
 
 pub fn set_role(side: &mut Side, role: Role) {

@@ -194,3 +194,24 @@ async fn a_death_at_any_write_neither_loses_nor_doubles_an_event() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_change_is_shown_between_polls_and_a_rising_rpo_only_by_them() {
+    let world = with_monitor().await;
+    world.start();
+    world.pass(31).await;
+    link(&world, false).await;
+    world.pass(3).await;
+    assert_eq!(seen(&world).await.connected_vms, Some(0));
+    let mark = world.mark();
+    world.pass(60).await;
+    assert_eq!(
+        world
+            .writes_since(&mark)
+            .iter()
+            .filter(|w| w.contains("replicationgroupstatuses"))
+            .count(),
+        4,
+        "one for each poll"
+    );
+}

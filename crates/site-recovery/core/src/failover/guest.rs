@@ -1,0 +1,128 @@
+//! What a failover learns from the instances on the source: how long each may take to stop, and what its pod asks for.
+//! An instance has the VM's instance type and preference applied.
+
+use std::collections::BTreeMap;
+
+use farshore_common::object::{phase, text};
+use farshore_common::quantity;
+use farshore_site_recovery_api::VmRef;
+use serde_json::{Value, json};
+
+use crate::placement::Constraints;
+
+/// KubeVirt's default for `terminationGracePeriodSeconds`.
+const DEFAULT_GRACE_SECONDS: i64 = 30;
+/// Less than KubeVirt adds to the memory of any launcher pod.
+const MEMORY_OVERHEAD: i64 = 200 << 20;
+
+/// The instance of a VM.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Guest {
+    /// Whether it runs.
+    pub running: bool,
+    /// Seconds that it may take to shut down.
+    pub grace_seconds: i64,
+    requests: BTreeMap<String, String>,
+    labels: BTreeMap<String, String>,
+    image: String,
+    priority_class: Option<String>,
+}
+
+impl Guest {
+    /// Reads a VirtualMachineInstance.
+    pub fn of(instance: &Value) -> Self {
+        let spec = &instance["spec"];
+        let template =
+            json!({"metadata": {"labels": instance["metadata"]["labels"]}, "spec": spec});
+        let Constraints {
+            mut requests,
+            mut labels,
+            ..
+        } = Constraints::of_vm(&json!({"spec": {"template": template}}));
+        let memory = requests.get("memory").and_then(|m| quantity::bytes(m));
+        let memory = memory.unwrap_or(0).saturating_add(MEMORY_OVERHEAD);
+        requests.insert("memory".into(), memory.to_string());
+        let cpu = &spec["domain"]["cpu"];
+        let counts = ["sockets", "cores", "threads"].map(|n| cpu[n].as_u64().unwrap_or(1).max(1));
+        let vcpus = counts.into_iter().fold(1, u64::saturating_mul);
+        // KubeVirt's default allocation ratio is 10.
+        let millicores = format!("{}m", vcpus.saturating_mul(100));
+        requests.entry("cpu".into()).or_insert(millicores);
+        labels.insert("kubevirt.io".into(), "virt-launcher".into());
+        let grace = spec["terminationGracePeriodSeconds"].as_i64();
+        Self {
+            running: phase(instance) == "Running",
+            grace_seconds: grace
+                .unwrap_or(DEFAULT_GRACE_SECONDS)
+                .clamp(0, i32::MAX.into()),
+            requests,
+            labels,
+            image: match text(&instance["status"]["launcherContainerImageVersion"]) {
+                "" => "virt-launcher".into(),
+                image => image.into(),
+            },
+            priority_class: spec["priorityClassName"].as_str().map(Into::into),
+        }
+    }
+
+    /// Limits equal the requests: KubeVirt adds limits where a quota demands them, and never lower ones.
+    fn container(&self, index: usize) -> Value {
+        json!({
+            "name": format!("compute-{index}"), "image": self.image,
+            "resources": {"requests": self.requests, "limits": self.requests},
+            "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+        })
+    }
+}
+
+/// A pod that stands for launcher pods in a dry run on the target.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Probe {
+    /// The VMs that it stands for.
+    pub vms: Vec<VmRef>,
+    /// The pod.
+    pub pod: Value,
+    /// Whether it requests the sum of several VMs. Only a quota's refusal of it says anything about them.
+    pub is_sum: bool,
+}
+
+/// For each namespace, one probe for each size of VM and one for their sum.
+pub fn probes(guests: &BTreeMap<VmRef, Guest>) -> Vec<Probe> {
+    // A quota can be scoped to a priority class.
+    let mut scopes: BTreeMap<_, Vec<(&VmRef, &Guest)>> = BTreeMap::new();
+    for (vm, guest) in guests {
+        let scope = (&vm.namespace, &guest.priority_class);
+        scopes.entry(scope).or_default().push((vm, guest));
+    }
+    let mut all = Vec::new();
+    for ((namespace, priority_class), members) in scopes {
+        let probe = |members: &[(&VmRef, &Guest)], is_sum: bool| {
+            let guests = members.iter().map(|(_, guest)| *guest);
+            let counted = guests.take(if is_sum { usize::MAX } else { 1 });
+            let containers = counted.enumerate().map(|(n, guest)| guest.container(n));
+            let labels = members.first().map(|(_, guest)| &guest.labels);
+            Probe {
+                vms: members.iter().map(|(vm, _)| (*vm).clone()).collect(),
+                is_sum,
+                pod: json!({
+                    "apiVersion": "v1", "kind": "Pod",
+                    "metadata": {"name": "virt-launcher-dry-run", "namespace": namespace, "labels": labels},
+                    "spec": {
+                        "containers": containers.collect::<Vec<_>>(), "priorityClassName": priority_class,
+                        "automountServiceAccountToken": false,
+                        "securityContext": {"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}},
+                    },
+                }),
+            }
+        };
+        let mut sizes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for member in &members {
+            sizes.entry(&member.1.requests).or_default().push(*member);
+        }
+        all.extend(sizes.values().map(|alike| probe(alike, false)));
+        if members.len() > 1 {
+            all.push(probe(&members, true));
+        }
+    }
+    all
+}

@@ -1,0 +1,177 @@
+//! Whether the processes and devices that a failover relies on are ready, and whether the target would admit the VMs.
+
+use farshore_common::text::shell;
+use farshore_common::{Cause, Problem, conditions, words};
+use farshore_site_recovery_api::conditions::{request, resource};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels};
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, VmRef};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::context::FailoverContext;
+use super::evidence::{is_stale, kept_off};
+use super::observed::{Observed, Side, Unrenewed};
+use super::unplanned;
+use crate::drbd::node_report::EXPIRY;
+use crate::{message, refs};
+
+/// Reasons of `Recoverable=False` with which a VM would not start.
+const PREVENTS_START: [&str; 2] = [request::DEPENDENCIES_MISSING, request::NO_ELIGIBLE_NODE];
+
+fn pods(cluster: &str, component: &str) -> String {
+    format!(
+        "kubectl --context {} -n {WORKLOAD_NAMESPACE} get pods -o wide -l {}={component}",
+        shell(cluster),
+        labels::COMPONENT
+    )
+}
+
+fn cannot_fail_over(seen: &Observed) -> String {
+    format!("Cannot fail over to {}", seen.target.cluster)
+}
+
+/// A node agent on this side that its workload manager reports as down.
+pub(super) fn agent_down(seen: &FailoverContext, side: &Side) -> Option<Problem> {
+    let resources = seen.vms.iter().map(|m| side.resource(&m.vm));
+    let stale = resources.filter_map(|r| r.present().copied().filter(|r| is_stale(r)));
+    let mut nodes: Vec<&String> = stale.filter_map(|r| r.spec.node_name.as_ref()).collect();
+    nodes.sort();
+    nodes.dedup();
+    let cause = format!(
+        "the drbd-node-agent on Node {} (cluster {}) is not reporting",
+        words::list(&nodes),
+        side.cluster
+    );
+    let command = pods(&side.cluster, components::DRBD_NODE_AGENT);
+    (!nodes.is_empty()).then(|| Problem::new(cannot_fail_over(seen), cause).run(command))
+}
+
+/// The process that has not been seen to renew its Lease for the longest time, and whether it counts as down. Nothing is
+/// required where nothing runs that could be stopped.
+pub(super) fn no_sign_of_life(seen: &Observed) -> Option<(Problem, bool)> {
+    let runs = seen.source.mirror.present()?.spec.desired_state == DesiredState::Running;
+    let Unrenewed {
+        cluster,
+        node,
+        error,
+        waited,
+    } = seen
+        .unrenewed
+        .iter()
+        .filter(|_| runs)
+        .max_by_key(|u| u.waited)?;
+    let (process, component) = match node {
+        Some(node) => (
+            format!("the drbd-node-agent on Node {node} (cluster {cluster})"),
+            components::DRBD_NODE_AGENT,
+        ),
+        None => (
+            format!("the workload manager on {cluster}"),
+            components::WORKLOAD_CONTROL_PLANE,
+        ),
+    };
+    let cause = match error {
+        Some(error) => format!("the Lease of {process} cannot be read ({error})"),
+        None => format!("{process} is not renewing its Lease"),
+    };
+    let problem = Problem::new(cannot_fail_over(seen), cause).run(pods(cluster, component));
+    Some((problem, *waited >= EXPIRY))
+}
+
+/// A claim, an anchor or a frontend on the target that is not ready.
+pub(super) fn devices(seen: &FailoverContext) -> Option<Problem> {
+    let needed = [
+        resource::BACKING_READY,
+        resource::METADATA_READY,
+        resource::FRONTEND_READY,
+    ];
+    let lacks = |r: &DRBDResource| {
+        let all = &r.status.as_ref()?.conditions;
+        let mut found = needed
+            .iter()
+            .filter_map(|type_| conditions::get(all, type_));
+        // With `force`, the other VMs of a lost site start. A drained node has no disk to promote.
+        let forced = unplanned::is(seen) && seen.request.spec.force;
+        found
+            .find(|c| c.status != "True" && (!forced || c.reason == resource::NODE_DRAINED))
+            .cloned()
+    };
+    let bad: Vec<(&VmRef, &DRBDResource, Condition)> = seen
+        .vms
+        .iter()
+        .filter_map(|m| {
+            let resource = *seen.target.resource(&m.vm).present()?;
+            Some((&m.vm, resource, lacks(resource)?))
+        })
+        .collect();
+    let (_, first, condition) = bad.first()?;
+    let causes = bad.iter().map(|(vm, _, c)| (vm, quoted(c)));
+    let cause = Cause::from(message::by_cause(causes)).about(refs::resource(first));
+    let cluster = &seen.target.cluster;
+    let problem = Problem::new(format!("The disks on {cluster} are not ready"), cause);
+    Some(match &first.spec.node_name {
+        Some(node) if condition.reason == resource::NODE_DRAINED => {
+            problem.run(format!("kubectl --context {cluster} uncordon {node}"))
+        }
+        _ => problem,
+    })
+}
+
+fn quoted(condition: &Condition) -> String {
+    let text = message::without_command(&condition.message);
+    text.trim_end_matches('.').to_owned()
+}
+
+/// The condition `Recoverable` of the members that are still on the source, where it names something.
+fn unrecoverable(seen: &Observed) -> impl Iterator<Item = (&ProtectionRequest, &Condition)> {
+    let stay = seen.members.iter().filter(|m| !seen.flipped(m));
+    stay.filter_map(|member| {
+        let found = conditions::get(&member.status.as_ref()?.conditions, request::RECOVERABLE)?;
+        (found.status == "False" && found.reason != request::NOT_PROTECTED)
+            .then_some((member, found))
+    })
+}
+
+/// VMs whose ProtectionRequest reports that they would not start on the target.
+pub(super) fn would_not_start(seen: &Observed) -> Option<Problem> {
+    let off = kept_off(&seen.source);
+    let bad: Vec<_> = unrecoverable(seen)
+        .filter(|(m, c)| PREVENTS_START.contains(&c.reason.as_str()) && !off.contains(&m.vm()))
+        .collect();
+    let object = refs::object("ProtectionRequest", &bad.first()?.0.metadata);
+    let causes = message::by_cause(bad.iter().map(|(m, c)| (m.vm(), quoted(c))));
+    Some(Problem::new(
+        format!("Not every VM can start on {}", seen.target.cluster),
+        Cause::from(causes).about(object),
+    ))
+}
+
+/// What the VMs would lack on the target, or what would differ there.
+pub(super) fn left_behind(seen: &Observed) -> Option<String> {
+    let all: Vec<_> = unrecoverable(seen)
+        .map(|(m, c)| (m.vm(), quoted(c)))
+        .collect();
+    (!all.is_empty()).then(|| message::by_cause(all))
+}
+
+/// The first pod that the target refused in a dry run.
+pub(super) fn refused(seen: &Observed) -> Option<Problem> {
+    let (vms, why) = seen.refusals.first().filter(|_| !seen.request.spec.force)?;
+    let cluster = &seen.target.cluster;
+    let fact = format!(
+        "VM {} cannot start on {cluster}",
+        words::list_by(vms, VmRef::to_string)
+    );
+    let problem = Problem::new(
+        fact,
+        format!("a dry run of the launcher pod was refused: {why}"),
+    )
+    .advise(
+        "If that does not apply to KubeVirt's pods, a request with force: true skips this check",
+    )
+    .run(format!(
+        "kubectl --context {cluster} describe namespace {}",
+        vms.first()?.namespace
+    ));
+    Some(problem)
+}
