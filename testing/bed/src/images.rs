@@ -16,7 +16,8 @@ use crate::shell::{progress, quote, run};
 /// The registry that `docs/install/site-recovery.md` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
 pub const LAUNCHER: &str = "localhost/launcher:latest";
-pub const LOADER: &str = "localhost/loader:latest";
+/// Not `latest`, which a kubelet would try to pull.
+pub const LOADER: &str = "localhost/loader:1";
 const PRODUCT: &str = "protectionzone tsr-manager workload-manager drbd-node-agent anchor";
 
 /// Builds the programs in release mode and returns their folder.
@@ -103,9 +104,10 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
             build --target $image --tag $image --build-arg BASE=localhost/base --build-context programs=programs {repository}
             buildah push --quiet $image docker-archive:archives/$image:{REGISTRY}/$image:{version}
         done
-        for image in pause launcher loader; do
-            build --target $image --tag localhost/$image own
-            buildah push --quiet localhost/$image docker-archive:archives/$image:localhost/$image:latest
+        for name in localhost/pause:latest {LAUNCHER} {LOADER}; do
+            image=${{name#*/}} && image=${{image%:*}}
+            build --target $image --tag $name own
+            buildah push --quiet $name docker-archive:archives/$image:$name
         done"#
     );
     fs::write(work.join("images.sh"), images)?;

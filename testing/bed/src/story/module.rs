@@ -34,24 +34,25 @@ pub async fn missing() -> anyhow::Result<()> {
     })
     .await?;
     progress("  ok  its agent is not ready");
-    reported(ZONE, "ModulesLoaded", "False", &[&node.name()]).await?;
+    reported(ZONE, "ModulesLoaded", Some(false), &[&node.name()]).await?;
 
     command("kubectl apply -f testing/bed/files/request.yaml").await?;
-    let cause = ["module", &node.name()];
-    reported("protectionrequests/web01", "Validated", "False", &cause).await?;
+    // The request may wait or fail.
+    let cause = ["has no DRBD module", &node.name()];
+    reported("protectionrequests/web01", "Validated", None, &cause).await?;
     command("kubectl -n dr-metro delete protectionrequest web01 --timeout 5m").await?;
     checks::vms(&["web01"], East, &Cluster::SITES, &[East]).await?;
     specs::unchanged(East, "web01").await?;
     checks::same_instances(&before)
 }
 
-/// Turns the loader on. It stays on, and loads the module again whenever a node has booted.
+/// Turns east's loader on. It stays on, and loads the module again whenever a node has booted.
 pub async fn load() -> anyhow::Result<()> {
     command(&format!(
-        r#"kubectl -n dr-metro patch protectionzone metro --type merge -p '{{"spec":{{"moduleLoader":{{"enabled":true,"image":"{LOADER}"}}}}}}'"#
+        r#"kubectl -n dr-metro patch protectionzone metro --type merge -p '{{"spec":{{"moduleLoader":{{"east":{{"enabled":true,"image":"{LOADER}"}}}}}}}}'"#
     ))
     .await?;
-    for node in Cluster::SITES.into_iter().flat_map(Cluster::nodes) {
+    for node in East.nodes() {
         let what = format!("the loader and the agent on {}", node.hostname());
         until(&what, async || {
             let agent = agent(node).await?;
@@ -70,7 +71,7 @@ pub async fn load() -> anyhow::Result<()> {
         })
         .await?;
     }
-    reported(ZONE, "ModulesLoaded", "True", &[]).await
+    reported(ZONE, "ModulesLoaded", Some(true), &[]).await
 }
 
 /// The agent's pod on a node.

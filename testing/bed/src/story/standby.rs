@@ -24,7 +24,7 @@ pub async fn drain_and_reboot() -> anyhow::Result<()> {
         "kubectl --context east drain {node} --ignore-daemonsets --delete-emptydir-data --timeout 5m"
     ))
     .await?;
-    reported("protectionrequests/web01", "Protected", "False", &[]).await?;
+    reported("protectionrequests/web01", "Protected", Some(false), &[]).await?;
     checks::vms(&["web01"], West, BOTH, &[West]).await?;
     let path = format!("{CORE}/namespaces/shop/pods?fieldSelector=spec.nodeName%3D{node}");
     let pods = api.list(&path).await?;

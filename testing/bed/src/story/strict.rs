@@ -33,15 +33,7 @@ pub async fn run() -> anyhow::Result<()> {
 
     progress("  The link between the sites is cut");
     set_link(false).await?;
-    for vm in VMS {
-        reported(
-            &format!("protectionrequests/{vm}"),
-            "Connected",
-            "False",
-            &[],
-        )
-        .await?;
-    }
+    both_report(&["suspended"]).await?;
     // DRBD has given up on its peer. Without strict mode, each guest would now complete 20 writes.
     tokio::time::sleep(Duration::from_secs(10)).await;
     let ledger = ledger::read()?;
@@ -57,8 +49,24 @@ pub async fn run() -> anyhow::Result<()> {
     checks::vms(VMS, West, BOTH, &[West]).await?;
     progress("  The link is back");
     set_link(true).await?;
+    // The permission ends with the resync.
+    both_report(&["No write"]).await?;
     set_strict(false).await?;
     checks::same_instances(&before)
+}
+
+/// Waits until both requests report strict mode as in force.
+async fn both_report(words: &[&str]) -> anyhow::Result<()> {
+    for vm in VMS {
+        reported(
+            &format!("protectionrequests/{vm}"),
+            "Strict",
+            Some(true),
+            words,
+        )
+        .await?;
+    }
+    Ok(())
 }
 
 /// Changes the policy, and waits until the kernel of the Primary has followed for every device.
@@ -77,7 +85,7 @@ async fn set_strict(strict: bool) -> anyhow::Result<()> {
         let settings = user(&show).await?;
         let found = settings
             .lines()
-            .filter(|line| line.split_whitespace().next() == Some("quorum"))
+            .filter(|line| line.trim().starts_with("quorum ") && !line.contains("off;"))
             .count();
         ensure!(
             found == expected,

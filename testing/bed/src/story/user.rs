@@ -1,7 +1,6 @@
 //! What a user types, and what Farshore shows in return.
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
 
 use crate::api::{Api, items, text};
 use crate::images::REGISTRY;
@@ -21,30 +20,33 @@ pub async fn output(line: &str) -> anyhow::Result<String> {
     shell::user(&format!("export REGISTRY={REGISTRY}\n{line}")).await
 }
 
-/// Waits until an object of the zone has a condition with this status and these words in its message, and shows that.
+/// Waits until an object of the zone has a condition with these words in its message and this status, if any, and shows that.
 pub async fn reported(
     object: &str,
     kind: &str,
-    status: &str,
+    status: Option<bool>,
     words: &[&str],
 ) -> anyhow::Result<()> {
     let api = Api::new(Cluster::Hub, "admin").await?;
     let path = format!("/apis/siterecovery.trilio.io/v1alpha1/namespaces/dr-metro/{object}");
-    let what = format!("{object} to report {kind}={status} with {words:?}");
-    let message = until(&what, async || {
+    let status = status.map(|status| if status { "True" } else { "False" });
+    let what = format!(
+        "{object} to report {kind}={} with {words:?}",
+        status.unwrap_or("any")
+    );
+    let shown = until(&what, async || {
         let object = api.get(&path).await?;
         let mut conditions = items(&object, "/status/conditions").iter();
-        let found: &Value = conditions
+        let found = conditions
             .find(|condition| condition["type"] == kind)
             .context("it has no such condition")?;
-        let message = text(found, "/message");
-        let fits = found["status"] == status && words.iter().all(|word| message.contains(word));
-        ensure!(fits, "it is {}: {message}", text(found, "/status"));
-        Ok(message.to_owned())
+        let [now, message] = ["/status", "/message"].map(|field| text(found, field));
+        let fits = status.is_none_or(|status| status == now)
+            && words.iter().all(|word| message.contains(word));
+        ensure!(fits, "it is {now}: {message}");
+        Ok(format!("{kind}={now}: {message}"))
     })
     .await?;
-    progress(&format!(
-        "  ok  {object} reports {kind}={status}: {message}"
-    ));
+    progress(&format!("  ok  {object} reports {shown}"));
     Ok(())
 }
