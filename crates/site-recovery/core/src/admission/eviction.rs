@@ -167,3 +167,220 @@ fn vm(resource: &DRBDResource) -> String {
 fn node(resource: &DRBDResource) -> &str {
     resource.spec.node_name.as_deref().unwrap_or("(unknown)")
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::Requester;
+    use super::*;
+
+    const ANCHOR: &str = "drbd-anchor-0011aabb";
+
+    /// A standby that is in sync, with these values at these JSON pointers.
+    fn facts(pod: Value, changes: &[(&str, Value)]) -> Facts {
+        let at = "2026-01-01T00:00:00Z";
+        let mut resource = json!({
+            "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "DRBDResource",
+            "metadata": {"name": "drbd-shop-db01-0011aabb", "namespace": "shop", "annotations": {}, "deletionTimestamp": null},
+            "spec": {
+                "vmRef": {"name": "db01.prod"}, "zone": "metro", "cluster": "west", "peerCluster": "east", "nodeName": "n1",
+                "role": "Secondary", "roleEpoch": 1, "heldUntil": null,
+                "volumes": [{"index": 0, "name": "root", "pvcName": "root", "storageClass": "c", "sizeBytes": 1, "port": 7000}],
+            },
+            "status": {
+                "role": "Secondary",
+                "conditions": [
+                    {"type": "UpToDate", "status": "True", "reason": "UpToDate", "message": "", "lastTransitionTime": at},
+                    {"type": "BackingReady", "status": "True", "reason": "Attached", "message": "", "lastTransitionTime": at},
+                ],
+                "volumes": [{
+                    "index": 0, "minor": 1000, "role": "Secondary", "connectionState": "Connected", "diskState": "UpToDate",
+                    "peerDiskState": "UpToDate", "replicationState": "Established", "outOfSyncBytes": 0, "syncPercent": 100,
+                }],
+            },
+        });
+        for (pointer, value) in changes {
+            *resource.pointer_mut(pointer).unwrap() = value.clone();
+        }
+        Facts {
+            pod: Seen::Present(serde_json::from_value(pod).unwrap()),
+            resources: Seen::Present(vec![serde_json::from_value(resource).unwrap()]),
+            mirrors: Seen::Present(Vec::new()),
+        }
+    }
+
+    fn anchor(changes: &[(&str, Value)]) -> Facts {
+        facts(json!({"metadata": {"name": ANCHOR}}), changes)
+    }
+
+    fn verdict(facts: &Facts) -> Verdict {
+        let new = json!({"kind": "Eviction", "metadata": {"name": "p", "namespace": "shop"}});
+        let by = Requester {
+            username: "anna".into(),
+            groups: Vec::new(),
+        };
+        let (change, dry_run) = (Change::Create { new }, false);
+        judge(
+            &Asked {
+                change,
+                by,
+                dry_run,
+            },
+            facts,
+        )
+    }
+
+    fn assert_refused(facts: &Facts, code: u16, why: &str) {
+        let refusal = verdict(facts).refusal.unwrap();
+        assert_eq!(refusal.reason.code(), code, "{refusal:?}");
+        assert!(refusal.message.contains(why), "{refusal:?}");
+        assert!(
+            refusal
+                .message
+                .ends_with("Run: pgctl node evacuate n1 --cluster west"),
+            "{refusal:?}"
+        );
+    }
+
+    fn primary() -> (&'static str, Value) {
+        ("/spec/role", json!("Primary"))
+    }
+
+    #[test]
+    fn standby_disks_may_leave_also_while_they_resync_or_are_disconnected() {
+        for changes in [
+            vec![],
+            vec![
+                ("/status/volumes/0/diskState", json!("Inconsistent")),
+                ("/status/conditions/0/status", json!("False")),
+            ],
+            vec![
+                ("/status/volumes/0/connectionState", json!("Connecting")),
+                ("/status/volumes/0/peerDiskState", json!("Outdated")),
+            ],
+        ] {
+            let verdict = verdict(&anchor(&changes));
+            assert!(verdict.is_allowed(), "{verdict:?}");
+            assert_eq!(
+                verdict.warnings,
+                ["VirtualMachine shop/db01.prod is not replicated until node n1 is uncordoned"]
+            );
+        }
+    }
+
+    #[test]
+    fn what_passes_by_itself_is_retried_and_the_rest_ends_the_drain() {
+        let option = |name: &str| {
+            let options = json!({name: true}).to_string();
+            (
+                "/metadata/annotations",
+                json!({annotations::OPTIONS: options}),
+            )
+        };
+        for (changes, code, why) in [
+            (
+                vec![primary()],
+                403,
+                "is protected by Site Recovery and pinned to it",
+            ),
+            (vec![option("strict")], 403, "strict mode"),
+            (
+                vec![("/status/conditions/1/reason", json!("VolumeTerminating"))],
+                403,
+                "is being deleted",
+            ),
+            (vec![primary(), option("staged")], 429, "is being protected"),
+            (vec![("/status/conditions", json!([]))], 429, "first sync"),
+            (
+                vec![("/status/role", json!("Primary"))],
+                429,
+                "being demoted",
+            ),
+            (
+                vec![("/spec/heldUntil", json!("2026-01-01T00:01:00Z"))],
+                429,
+                "test failover",
+            ),
+            (
+                vec![("/status/volumes/0/peerDiskState", json!("Diskless"))],
+                429,
+                "only up-to-date data",
+            ),
+        ] {
+            assert_refused(&anchor(&changes), code, why);
+        }
+    }
+
+    #[test]
+    fn both_sides_wait_for_a_failover_of_their_own_group() {
+        let locked = |vm: &str| {
+            let mirror = json!({
+                "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionGroup",
+                "metadata": {"name": "shop", "annotations": {FAILOVER: "go"}},
+                "spec": {"members": [{"vmRef": {"namespace": "shop", "name": vm}}]},
+            });
+            Seen::Present(vec![serde_json::from_value(mirror).unwrap()])
+        };
+        for changes in [vec![], vec![primary()]] {
+            let mirrors = locked("db01.prod");
+            assert_refused(
+                &Facts {
+                    mirrors,
+                    ..anchor(&changes)
+                },
+                429,
+                "FailoverRequest go",
+            );
+        }
+        let mirrors = locked("web01");
+        assert!(
+            verdict(&Facts {
+                mirrors,
+                ..anchor(&[])
+            })
+            .is_allowed()
+        );
+    }
+
+    #[test]
+    fn a_launcher_is_known_by_its_instance_and_not_by_its_host_name() {
+        let launcher = |instance: &str, host: &str, phase: &str| {
+            let owner = json!({"apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "name": instance, "uid": "u"});
+            let metadata = json!({"name": "p", "labels": {"vm.kubevirt.io/name": host}, "ownerReferences": [owner]});
+            json!({"metadata": metadata, "status": {"phase": phase}})
+        };
+        let hotplug = json!({"containers": [], "volumes": [{"name": "v", "persistentVolumeClaim": {"claimName": "root-drbd"}}]});
+        for (pod, allowed) in [
+            (launcher("db01.prod", "db01", "Running"), false),
+            (
+                json!({"metadata": {"annotations": {"kubevirt.io/domain": "db01.prod"}}}),
+                false,
+            ),
+            (
+                json!({"metadata": {"name": "hp-volume-x"}, "spec": hotplug}),
+                false,
+            ),
+            (launcher("web01", "db01.prod", "Running"), true),
+            (launcher("db01.prod", "db01", "Succeeded"), true),
+        ] {
+            assert_eq!(
+                verdict(&facts(pod.clone(), &[primary()])).is_allowed(),
+                allowed,
+                "{pod}"
+            );
+        }
+    }
+
+    #[test]
+    fn neither_a_resource_that_is_leaving_nor_what_cannot_be_read_refuses() {
+        let leaving = ("/metadata/deletionTimestamp", json!("2026-01-01T00:00:00Z"));
+        assert_eq!(verdict(&anchor(&[primary(), leaving])), Verdict::default());
+        let pod = Seen::Unknown("timed out".into());
+        let blind = verdict(&Facts {
+            pod,
+            ..anchor(&[primary()])
+        });
+        assert!(blind.is_allowed() && blind.warnings.len() == 1, "{blind:?}");
+    }
+}

@@ -31,11 +31,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use liveness::{AgentState, Liveness};
 pub use observed::{Anchor, Claim, Observed, VolumeClaims, Warning};
 use serde::{Deserialize, Serialize};
-pub use sizing::{
-    FALLBACKS, Fallback, is_outgrown, is_stuck, metadata_bytes, origin_claim, sizes_to_try,
-};
+pub use sizing::{FALLBACKS, Fallback, is_outgrown, is_stuck, origin_claim, sizes_to_try};
 pub use step::{Mount, NewAnchor, NewClaim, Step};
 pub use users::{User, UserKind, vm_of_launcher};
+
+pub use crate::drbd::model::metadata_bytes;
 
 /// Condition of a DRBDResource, only while it is False: its node would not be chosen now. The binding stays.
 pub const NODE_ELIGIBLE: &str = "NodeEligible";

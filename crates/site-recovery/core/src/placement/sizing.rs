@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
 use super::{Claim, NewClaim, Observed, resource_name};
+use crate::drbd::model::metadata_bytes;
 use crate::drbd::options::{Options, Origin};
 use crate::message::STUCK_AFTER;
 
@@ -28,23 +29,9 @@ const SHARED_TIMEOUT: SignedDuration = SignedDuration::from_secs(120);
 /// Annotation of a DRBDResource: JSON of the [`Fallback`] of each PVC that was recreated, by name.
 pub const FALLBACKS: &str = "siterecovery.trilio.io/claim-fallbacks";
 
-/// Size of the external metadata of a volume for one peer, in bytes: 36 KiB and one bit for each
-/// 4 KiB of data (DRBD user's guide, "Estimating metadata size"), in whole MiB.
-pub fn metadata_bytes(data_bytes: i64) -> i64 {
-    whole_mib(36 * 1024 + div_ceil(data_bytes.max(0), 32 * 1024))
-}
-
-fn div_ceil(n: i64, by: i64) -> i64 {
-    n / by + i64::from(n % by != 0)
-}
-
-fn whole_mib(bytes: i64) -> i64 {
-    div_ceil(bytes, MIB).saturating_mul(MIB)
-}
-
 /// Size of a file system with room for a file.
 fn with_overhead(file_bytes: i64) -> i64 {
-    whole_mib(file_bytes.saturating_add(file_bytes / 16 + 32 * MIB))
+    file_bytes.saturating_add(file_bytes / 16 + 33 * MIB - 1) / MIB * MIB
 }
 
 /// The sizes to ask for in turn while the API server refuses a PVC. Only a LimitRange accepts a larger one, and no zone

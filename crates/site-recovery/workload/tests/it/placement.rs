@@ -1,15 +1,27 @@
+mod limits;
+mod monitor;
+mod staging;
+
 use std::time::Duration;
 
 use farshore_common::conditions;
 use farshore_runtime::reconcile::Requeue;
 use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use farshore_workload::placement;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::support::{self, Cluster, RESOURCE};
+
+const ANCHOR: &str = "drbd-anchor-0011aabb";
+const ADDED: &str = "drbd-anchor-0011aabb-0";
+const DATA: &str = "db01-root";
+const METADATA: &str = "drbdmd-0011aabb-0";
+const BLOCK: (&str, &str) = ("Block", "ReadWriteOnce");
 
 async fn reconcile(cluster: &Cluster) -> Requeue {
     let cx = cluster.context();
@@ -23,14 +35,133 @@ async fn get(cluster: &Cluster) -> DRBDResource {
     cluster.api::<DRBDResource>().get(RESOURCE).await.unwrap()
 }
 
-async fn source_pvc(cluster: &Cluster, size: &str) {
+/// Reconciles, with storage and kubelets doing their part in between.
+async fn settle(cluster: &Cluster) {
+    for _ in 0..2 {
+        reconcile(cluster).await;
+        cluster.provide().await;
+    }
+    reconcile(cluster).await;
+}
+
+async fn standby(cluster: &Cluster) {
+    let resource = support::resource(RESOURCE, "db01", "Secondary");
+    cluster
+        .create(&cluster.api::<DRBDResource>(), resource)
+        .await;
+    settle(cluster).await;
+}
+
+async fn condition(cluster: &Cluster, type_: &str) -> Option<Condition> {
+    conditions::get(&get(cluster).await.status?.conditions, type_).cloned()
+}
+
+/// Empty if there is no such condition.
+async fn reason(cluster: &Cluster, type_: &str) -> String {
+    condition(cluster, type_)
+        .await
+        .map(|c| c.reason)
+        .unwrap_or_default()
+}
+
+async fn merge<K>(api: &Api<K>, name: &str, patch: Value)
+where
+    K: Clone + serde::de::DeserializeOwned + std::fmt::Debug,
+{
+    api.patch(name, &PatchParams::default(), &Patch::Merge(patch))
+        .await
+        .unwrap();
+}
+
+async fn change(cluster: &Cluster, patch: Value) {
+    merge(&cluster.api::<DRBDResource>(), RESOURCE, patch).await;
+}
+
+async fn resize(cluster: &Cluster, bytes: i64) {
+    let mut volumes = get(cluster).await.spec.volumes;
+    volumes[0].size_bytes = bytes;
+    change(cluster, json!({"spec": {"volumes": volumes}})).await;
+}
+
+async fn pod(cluster: &Cluster, name: &str) -> Value {
+    json!(cluster.api::<Pod>().get_opt(name).await.unwrap())
+}
+
+async fn delete_pod(cluster: &Cluster, name: &str) {
+    let now = DeleteParams::default().grace_period(0);
+    cluster.api::<Pod>().delete(name, &now).await.unwrap();
+}
+
+/// The claims of a pod.
+async fn attached(cluster: &Cluster, name: &str) -> Vec<String> {
+    let pod = cluster.api::<Pod>().get(name).await.unwrap();
+    let volumes = pod.spec.unwrap().volumes.unwrap().into_iter();
+    volumes
+        .map(|v| v.persistent_volume_claim.unwrap().claim_name)
+        .collect()
+}
+
+async fn claim(cluster: &Cluster, name: &str) -> Value {
+    json!(
+        cluster
+            .api::<PersistentVolumeClaim>()
+            .get_opt(name)
+            .await
+            .unwrap()
+    )
+}
+
+/// What a claim asks for: `10Gi Block ReadWriteOnce`.
+async fn request(cluster: &Cluster, name: &str) -> String {
+    let spec = &claim(cluster, name).await["spec"];
+    let parts = [
+        &spec["resources"]["requests"]["storage"],
+        &spec["volumeMode"],
+        &spec["accessModes"][0],
+    ];
+    parts.map(|part| part.as_str().unwrap()).join(" ")
+}
+
+/// What Kubernetes does for a claim that is being deleted, once no pod uses it.
+async fn release(cluster: &Cluster, name: &str) {
+    if claim(cluster, name).await["metadata"]["deletionTimestamp"].is_string() {
+        let claims = cluster.api::<PersistentVolumeClaim>();
+        merge(&claims, name, json!({"metadata": {"finalizers": null}})).await;
+    }
+}
+
+async fn class(cluster: &Cluster, expands: bool) {
+    let classes: Api<k8s_openapi::api::storage::v1::StorageClass> =
+        Api::all(cluster.client.clone());
+    let class = json!({"metadata": {"name": "lab-block"}, "provisioner": "lab", "allowVolumeExpansion": expands});
+    cluster.create(&classes, class).await;
+}
+
+async fn pending_claim(cluster: &Cluster, name: &str, size: &str, (mode, access): (&str, &str)) {
+    let spec = json!({"accessModes": [access], "volumeMode": mode, "storageClassName": "lab-block", "resources": {"requests": {"storage": size}}});
     let claims: Api<PersistentVolumeClaim> = cluster.api();
     cluster
-        .create(&claims, json!({
-            "metadata": {"name": "db01-root"},
-            "spec": {"accessModes": ["ReadWriteOnce"], "volumeMode": "Block", "storageClassName": "lab-block", "resources": {"requests": {"storage": size}}},
-        }))
+        .create(&claims, json!({"metadata": {"name": name}, "spec": spec}))
         .await;
+}
+
+/// A bound claim of the VM's owner.
+async fn own_claim(cluster: &Cluster, name: &str, size: &str, modes: (&str, &str)) {
+    pending_claim(cluster, name, size, modes).await;
+    cluster.provide().await;
+}
+
+async fn source_pvc(cluster: &Cluster, size: &str) {
+    pending_claim(cluster, DATA, size, BLOCK).await;
+}
+
+async fn instance(cluster: &Cluster, name: &str, node: &str, claim: &str) {
+    let instance = json!({
+        "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "metadata": {"name": name},
+        "spec": {"volumes": [{"name": "root", "dataVolume": {"name": claim}}]},
+        "status": {"phase": "Running", "nodeName": node},
+    });
+    cluster.create(&cluster.instances(), instance).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -61,7 +192,7 @@ async fn a_standby_is_placed_and_then_left_alone() {
     };
     assert_eq!(
         (size(&backing), size(&metadata)),
-        ("10Gi".to_string(), "1Mi".to_string())
+        ("10Gi".to_string(), "16Mi".to_string())
     );
     assert!(
         backing.owner_references().is_empty(),

@@ -32,6 +32,19 @@ async fn it_refuses_to_start_without_watch_namespace() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn it_refuses_to_start_with_an_invalid_setting() {
+    for variable in ["ANCHOR_RESOURCES", "METADATA_MIN_SIZE", "REPLICATION_CIDR"] {
+        let mut cluster = Cluster::new().await;
+        cluster.process.env.insert(variable.into(), "plenty".into());
+        let error = farshore_workload::run(cluster.process)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(&format!("{variable} is invalid")), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn it_follows_changes_everywhere_and_writes_nothing_when_all_is_well() {
     let cluster = Cluster::new().await;
     let run = tokio::spawn(farshore_workload::run(cluster.process.clone()));

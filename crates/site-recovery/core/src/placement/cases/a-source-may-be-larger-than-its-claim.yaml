@@ -1,4 +1,4 @@
-# The disk of the VM itself is smaller than what is asked for: its owner decides about it.
+# The agent checks the size of the device.
 resource:
   apiVersion: siterecovery.trilio.io/v1alpha1
   kind: DRBDResource
