@@ -115,7 +115,8 @@ impl User<'_> {
             match or_null(pods.post(name, "eviction", eviction.clone()).await) {
                 Err(kube::Error::Api(status)) if status.code == 429 && tries > 0 => tries -= 1,
                 answer => {
-                    break answer.with_context(|| format!("evicting pod {namespace}/{name}"))?;
+                    answer.with_context(|| format!("evicting pod {namespace}/{name}"))?;
+                    break;
                 }
             }
             tokio::time::sleep(pause).await;
