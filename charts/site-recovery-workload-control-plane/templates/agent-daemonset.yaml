@@ -29,10 +29,11 @@ spec:
       {{- if .Values.moduleLoader.enabled }}
       # Neither fails: an agent without a module still has to report that, and to release deleted resources.
       initContainers:
-        {{- with .Values.moduleLoader.driverToolkitImage }}
+        {{- if .Values.moduleLoader.driverToolkitImage }}
         # RHEL CoreOS has no kernel headers.
         - name: kernel-headers
-          image: {{ . | quote }}
+          image: {{ .Values.moduleLoader.driverToolkitImage | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
           command:
             - /bin/sh
             - -c
@@ -45,6 +46,7 @@ spec:
         {{- end }}
         - name: drbd-module-loader
           image: {{ required "moduleLoader.image: name a DRBD module loader image" .Values.moduleLoader.image | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
           command:
             - /bin/sh
             - -c

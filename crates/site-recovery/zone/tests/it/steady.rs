@@ -95,7 +95,9 @@ async fn both_stacks_are_installed_with_the_documented_names() {
             "ManagerDeployed",
             "WorkloadsDeployed",
             "DefaultPolicyReady",
-            "Ready"
+            "Ready",
+            "ModulesLoaded",
+            "LinkHealthy"
         ]
     );
 }

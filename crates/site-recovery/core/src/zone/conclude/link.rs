@@ -92,7 +92,7 @@ fn reachable(millis: u64) -> NewCondition {
         return NewCondition::new(Truth::True, "Reachable", fact);
     }
     let message = format!(
-        "{fact} That is above {LIMIT} ms, and with protocol C every write of a VM waits for it. Consider protocol A, which can lose the last seconds of writes."
+        "{fact} That is above {LIMIT} ms, the limit for synchronous replication: every write of a protected VM waits that long."
     );
     NewCondition::new(Truth::False, types::HIGH_LATENCY, message)
 }

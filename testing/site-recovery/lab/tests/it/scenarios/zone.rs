@@ -282,3 +282,47 @@ async fn swapped_kubeconfigs_are_refused_and_nothing_moves() {
         .unwrap();
     assert_no_data_loss(&lab, "west", &vms).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_hub_whose_claims_were_handed_over_writes_nothing_to_the_clusters() {
+    let (lab, vms) = lab_with_group().await;
+    let claim = json!({"metadata": {"annotations": {meta::annotations::OWNER_ZONE_NAMESPACE_UID: "new-hub"}}});
+    // Paused, its zone stays validated, as on a hub that has just returned.
+    let zones: Api<ProtectionZone> = user(&lab).api();
+    let (params, pause) = (PatchParams::default(), json!({"spec": {"paused": true}}));
+    zones
+        .patch(ZONE, &params, &Patch::Merge(pause))
+        .await
+        .unwrap();
+    for cluster in ["east", "west"] {
+        let namespaces: Api<Namespace> = Api::all(lab.cluster(cluster).admin.clone());
+        namespaces
+            .patch(meta::WORKLOAD_NAMESPACE, &params, &Patch::Merge(&claim))
+            .await
+            .unwrap();
+    }
+    pass(10).await;
+    let writes = || {
+        let all = ["east", "west"].map(|cluster| lab.cluster(cluster).server.requests());
+        let of_hub = all
+            .iter()
+            .flatten()
+            .filter(|e| e.user.contains("site-recovery-access"));
+        of_hub.filter(|e| e.changed).count()
+    };
+    let before = writes();
+    assert!(before > 0);
+    let mut failover = user(&lab).failover_manifest("to-west", "shop", "west");
+    failover["spec"]["failoverType"] = json!("unplanned");
+    failover["spec"]["force"] = json!(true);
+    user(&lab).apply("hub", &failover).await.unwrap();
+    pass(120).await;
+    assert_eq!(writes(), before);
+    let requests: Api<ProtectionRequest> = user(&lab).api();
+    let status = json!(requests.get("db01").await.unwrap().status).to_string();
+    assert!(
+        status.contains("in another namespace (UID new-hub)"),
+        "{status}"
+    );
+    assert_no_data_loss(&lab, "east", &vms).await;
+}
