@@ -34,7 +34,7 @@ use crate::replication_group_status::RpoStatus;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionGroupSpec {
-    /// Whether the VMs should run on the active cluster.
+    /// Whether the VMs should run on the active cluster. A VM that its owner keeps powered off stays off in a running group.
     #[serde(default = "running")]
     pub desired_state: DesiredState,
     /// Service level of the group.
@@ -61,7 +61,7 @@ fn running() -> DesiredState {
 }
 
 string_enum! {
-    /// State of a group's VMs: all running, all stopped, mixed (some of each, or in transition), or unknown.
+    /// State of a group's VMs: running (all but those that their owners keep off), all stopped, mixed (some of each, or in transition), or unknown.
     pub enum CurrentState { Running = "running", Stopped = "stopped", Mixed = "mixed", Unknown = "unknown" }
 }
 
@@ -188,7 +188,7 @@ pub struct ProtectionGroupStatus {
     /// Name of the last FailoverRequest that passed its preflight checks and ended (hub only).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<String>,
-    /// Conditions: Synced, MembersProtected, Ready, FailoverInProgress.
+    /// Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -210,7 +210,7 @@ pub struct GroupVmStatus {
     /// Node that it runs on or is pinned to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// What the VM is waiting for.
+    /// What the VM is waiting for, or that its owner keeps it off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use farshore_site_recovery_api::meta::annotations;
 use serde_json::{Map, Value, json};
 
 /// One volume of a VM.
@@ -21,8 +20,6 @@ pub struct Volume {
 pub enum Source {
     /// A PVC of this name: a `persistentVolumeClaim`, or a `dataVolume` (whose PVC has its name).
     Claim(String),
-    /// A PVC that was plugged into the running VM.
-    Hotplugged,
     /// Anything else: it stays on its side (containerDisk, cloudInitNoCloud, configMap, …).
     Other(String),
 }
@@ -95,10 +92,12 @@ pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 
 /// Whether the VM shall not run: `running: false`, `runStrategy: Halted`, or neither is set.
 pub fn is_halted(vm: &Value) -> bool {
-    match run_state(vm) {
-        Some((_, Value::Bool(running))) => !running,
-        Some((_, Value::String(strategy))) => strategy == "Halted",
-        _ => true,
+    match (
+        vm["spec"]["running"].as_bool(),
+        vm["spec"]["runStrategy"].as_str(),
+    ) {
+        (Some(running), _) => !running,
+        (None, strategy) => strategy.is_none_or(|name| name == "Halted"),
     }
 }
 
@@ -107,65 +106,6 @@ pub fn is_halted(vm: &Value) -> bool {
 pub fn has_start_request(vm: &Value) -> bool {
     let requests = vm["status"]["stateChangeRequests"].as_array();
     requests.is_some_and(|all| all.iter().any(|request| request["action"] == "Start"))
-}
-
-/// The field that says whether the VM shall run, with its value.
-fn run_state(vm: &Value) -> Option<(&'static str, &Value)> {
-    let spec = vm.get("spec")?;
-    ["running", "runStrategy"].into_iter().find_map(|field| {
-        let value = spec.get(field).filter(|v| !v.is_null())?;
-        Some((field, value))
-    })
-}
-
-/// The run state as the annotation `run-strategy` keeps it: `running:true`, `runStrategy:Always`.
-pub fn remembered_run_state(vm: &Value) -> Option<String> {
-    if is_halted(vm) {
-        return annotation(vm, annotations::RUN_STRATEGY).map(Into::into);
-    }
-    let (field, value) = run_state(vm)?;
-    Some(format!(
-        "{field}:{}",
-        value.as_str().map_or_else(|| value.to_string(), Into::into)
-    ))
-}
-
-/// Makes the VM stop; remembers what it did in the annotation `run-strategy`.
-pub fn halt(vm: &mut Value) {
-    if is_halted(vm) {
-        return;
-    }
-    if let Some(before) = remembered_run_state(vm) {
-        annotate(vm, annotations::RUN_STRATEGY, Some(&before));
-    }
-    let running = run_state(vm).is_some_and(|(field, _)| field == "running");
-    let (field, value) = if running {
-        ("running", json!(false))
-    } else {
-        ("runStrategy", json!("Halted"))
-    };
-    set(vm, &["spec", field], value);
-}
-
-/// Makes the VM do again what the annotation `run-strategy` remembers; `running: true` or
-/// `runStrategy: Always` when it remembers nothing.
-pub fn resume(vm: &mut Value) {
-    let uses_running = run_state(vm).is_some_and(|(field, _)| field == "running");
-    let remembered = annotation(vm, annotations::RUN_STRATEGY).map(str::to_owned);
-    let strategy = remembered
-        .as_deref()
-        .and_then(|r| r.strip_prefix("runStrategy:"));
-    if uses_running && strategy.is_none() {
-        set(vm, &["spec", "running"], json!(true));
-    } else {
-        set(
-            vm,
-            &["spec", "runStrategy"],
-            json!(strategy.unwrap_or("Always")),
-        );
-        remove(vm, &["spec", "running"]);
-    }
-    annotate(vm, annotations::RUN_STRATEGY, None);
 }
 
 /// Sets or removes an annotation.
@@ -264,34 +204,6 @@ pub fn difference(old: &Value, new: &Value) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn stop_and_start_restore_either_kind_of_run_state() {
-        for (field, value, halted) in [
-            ("running", json!(true), json!(false)),
-            ("runStrategy", json!("Always"), json!("Halted")),
-            ("runStrategy", json!("RerunOnFailure"), json!("Halted")),
-        ] {
-            let mut vm = json!({"metadata": {"name": "a"}, "spec": {}});
-            vm["spec"][field] = value;
-            let before = vm.clone();
-            halt(&mut vm);
-            assert_eq!(vm["spec"][field], halted);
-            assert!(is_halted(&vm));
-            resume(&mut vm);
-            assert_eq!(vm, before);
-        }
-    }
-
-    #[test]
-    fn a_stopped_vm_without_memory_starts_as_always() {
-        let mut vm = json!({"spec": {"runStrategy": "Halted"}});
-        resume(&mut vm);
-        assert_eq!(vm["spec"]["runStrategy"], "Always");
-        let mut vm = json!({"spec": {"running": false}});
-        resume(&mut vm);
-        assert_eq!(vm["spec"], json!({"running": true}));
-    }
 
     #[test]
     fn other_networks_go_with_their_interfaces() {

@@ -3,6 +3,12 @@
 pub const SYNCED: &str = "Synced";
 pub const MEMBERS_PROTECTED: &str = "MembersProtected";
 pub const READY: &str = "Ready";
+/// Whether a failover now would bring up every member with all that it needs.
+pub const RECOVERABLE: &str = "Recoverable";
+/// Whether every VM has the run strategy of its owner. A mirror without it was last reconciled by release 0.1.0.
+pub const RUN_STATE_KEPT: &str = "RunStateKept";
+/// False while a recreated group leaves the mirrors of its predecessor as they are; absent otherwise.
+pub const ADOPTED: &str = "Adopted";
 /// Also the reason of `Ready=False` meanwhile.
 pub const FAILOVER_IN_PROGRESS: &str = "FailoverInProgress";
 
@@ -12,3 +18,7 @@ pub const MIRRORS_NOT_IN_STEP: &str = "MirrorsNotInStep";
 pub const NAME_TOO_LONG: &str = "NameTooLong";
 /// The clusters have later roles than this hub knows of.
 pub const HUB_BEHIND: &str = "HubBehind";
+/// A powered-off VM is Halted, because setting its own run strategy would boot it.
+pub const STRATEGY_WITHHELD: &str = "StrategyWithheld";
+/// The spec of a recreated group would start or stop VMs.
+pub const SPEC_DIFFERS: &str = "SpecDiffers";

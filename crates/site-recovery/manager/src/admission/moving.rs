@@ -6,7 +6,8 @@ use std::sync::{Mutex, PoisonError};
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, names};
-use farshore_site_recovery_core::group::hub::{contains, locked_by};
+use farshore_site_recovery_core::failover::lock;
+use farshore_site_recovery_core::group::hub::contains;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
 
@@ -53,5 +54,8 @@ impl Moving {
 /// Who is seen to hold the lock of a group.
 async fn holder(look: &Look, group: &str) -> Option<String> {
     let lease = look.one::<Lease>(&names::failover_lock(group)).await;
-    locked_by(lease.present(), &[], look.hub.now())
+    let held = lease
+        .present()
+        .filter(|lease| lock::is_held(Some(lease), look.hub.now()))?;
+    held.spec.as_ref()?.holder_identity.clone()
 }

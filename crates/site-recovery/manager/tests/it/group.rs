@@ -148,9 +148,18 @@ async fn the_hub_shows_what_the_active_mirror_reports() {
 #[tokio::test(start_paused = true)]
 async fn a_held_lock_keeps_the_hub_from_starting_a_stopped_source() {
     let world = grouped().await;
+    let failover: farshore_site_recovery_api::FailoverRequest = from(json!({
+        "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest", "metadata": {"name": "move"},
+        "spec": {"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"},
+    }));
+    let holder = world
+        .on_hub()
+        .create(&PostParams::default(), &failover)
+        .await
+        .unwrap();
     let lease: Lease = from(json!({
         "metadata": {"name": "failover-lock-shop"},
-        "spec": {"holderIdentity": "uid", "leaseDurationSeconds": 300,
+        "spec": {"holderIdentity": holder.metadata.uid, "leaseDurationSeconds": 300,
             "acquireTime": "2026-01-01T00:00:00.000000Z", "renewTime": "2026-01-01T01:00:00.000000Z"},
     }));
     world

@@ -74,7 +74,10 @@ async fn act(cx: &Context, steps: &[Step]) -> Result<(), ReconcileError> {
             .local::<Value>(VM, &step.vm.namespace)
             .merge(&step.vm.name, &step.patch)
             .await;
-        written.during(format!("making VirtualMachine {} {}", step.vm, step.to))
+        written.during(match step.to {
+            Some(to) => format!("making VirtualMachine {} {to}", step.vm),
+            None => format!("keeping the run strategy of VirtualMachine {}", step.vm),
+        })
     }));
     let results: Vec<Result<(), ReconcileError>> = futures::stream::iter(writes)
         .buffered(WRITES)

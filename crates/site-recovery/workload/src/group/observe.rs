@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::kind::Kind;
-use farshore_common::object::{is_deleted, items, name};
+use farshore_common::object::name;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::group::local::{self, Instance, Observed};
 use farshore_site_recovery_core::kinds::{INSTANCE, VM};
 use futures::{StreamExt, TryStreamExt};
-use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
 
@@ -22,11 +21,17 @@ const AT_ONCE: usize = 16;
 const OF_VM: &[&str] = &[
     "/spec/running",
     "/spec/runStrategy",
+    "/status/conditions",
+    "/status/printableStatus",
+    "/status/runStrategy",
+    "/status/stateChangeRequests",
+    "/metadata/annotations",
     "/metadata/deletionTimestamp",
 ];
 const OF_INSTANCE: &[&str] = &[
     "/status/phase",
     "/status/nodeName",
+    "/metadata/finalizers",
     "/status/conditions",
     "/metadata/deletionTimestamp",
 ];
@@ -71,7 +76,7 @@ pub async fn observe(cx: &Context, group: ProtectionGroup) -> Result<Observed, R
     while let Some((namespace, mut vms, instances, mut resources)) = reads.try_next().await? {
         for member in members.iter_mut().filter(|m| m.vm.namespace == *namespace) {
             member.object = vms.remove(&member.vm.name);
-            member.instance = instances.get(&member.vm.name).map(instance);
+            member.instance = instances.get(&member.vm.name).map(Instance::of);
             member.resource = resources.remove(&member.vm.name);
         }
     }
@@ -105,32 +110,4 @@ async fn named(
     Ok(BTreeMap::from_iter(
         objects.unwatched().filter_map_if_served("", keep).await?,
     ))
-}
-
-fn instance(object: &Value) -> Instance {
-    let status = &object["status"];
-    let ready = items(&status["conditions"]).find(|c| c["type"] == "Ready");
-    let is_ready = ready.map(|r| r["status"] == "True");
-    let ready_since = ready
-        .filter(|_| is_ready == Some(true))
-        .and_then(|r| time(&r["lastTransitionTime"]));
-    let running = items(&status["phaseTransitionTimestamps"]).find(|p| p["phase"] == "Running");
-    let running_since = running.and_then(|p| time(&p["phaseTransitionTimestamp"]));
-    Instance {
-        phase: status["phase"].as_str().unwrap_or("Pending").into(),
-        node: status["nodeName"]
-            .as_str()
-            .filter(|n| !n.is_empty())
-            .map(Into::into),
-        ready: is_ready,
-        since: ready_since
-            .or(running_since)
-            .or(time(&object["metadata"]["creationTimestamp"])),
-        deleting: is_deleted(object),
-        message: local::complaint(object),
-    }
-}
-
-fn time(value: &Value) -> Option<Timestamp> {
-    value.as_str()?.parse().ok()
 }

@@ -31,6 +31,15 @@ impl Member<'_> {
     pub fn ready(&self) -> bool {
         self.taken_by.is_none() && !self.repeated && self.request.is_some_and(crate::is_replicated)
     }
+
+    /// Whether the removal of its protection has begun.
+    pub fn leaves(&self) -> bool {
+        self.request.is_some_and(leaves)
+    }
+}
+
+fn leaves(request: &ProtectionRequest) -> bool {
+    request.metadata.deletion_timestamp.is_some() && !crate::is_replicated(request)
 }
 
 /// The request that a member names.
@@ -68,24 +77,20 @@ pub fn holds_members(group: &ProtectionGroup) -> bool {
 }
 
 /// Name of the FailoverRequest that may move a group now: the holder of its lock, or one that is
-/// under way although its lock expired. A name is found by the holder's UID.
+/// under way although its lock expired. A lock whose holder no longer exists is free.
 pub fn locked_by(
     lease: Option<&Lease>,
     failovers: &[FailoverRequest],
     now: Timestamp,
 ) -> Option<String> {
-    if lock::is_held(lease, now) {
-        let holder = lease
-            .and_then(|l| l.spec.as_ref()?.holder_identity.clone())
-            .unwrap_or_default();
-        let named = failovers
-            .iter()
-            .find(|f| f.metadata.uid.as_deref() == Some(&holder));
-        return Some(
-            named
-                .and_then(|f| f.metadata.name.clone())
-                .unwrap_or(holder),
-        );
+    let holder = lease.and_then(|l| l.spec.as_ref()?.holder_identity.as_ref());
+    let holds = |f: &&FailoverRequest| holder.is_some() && f.metadata.uid.as_ref() == holder;
+    if let Some(holder) = failovers
+        .iter()
+        .find(holds)
+        .filter(|_| lock::is_held(lease, now))
+    {
+        return holder.metadata.name.clone();
     }
     let under_way = failovers.iter().find(|f| {
         let state = f.status.as_ref().and_then(|s| s.state);
@@ -142,12 +147,9 @@ impl<'a> Hub<'a> {
         members: &[Member],
     ) -> Result<String, BTreeMap<String, Vec<String>>> {
         let mut by_cluster: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let leaves = |r: &&ProtectionRequest| {
-            r.metadata.deletion_timestamp.is_some() && !crate::is_replicated(r)
-        };
         let free = members.iter().filter(|m| m.taken_by.is_none());
         let named: Vec<&ProtectionRequest> = free.filter_map(|m| m.request).collect();
-        let all_leave = named.iter().all(leaves);
+        let all_leave = named.iter().all(|r| leaves(r));
         for request in named.into_iter().filter(|r| all_leave || !leaves(r)) {
             let vm = request.vm().to_string();
             by_cluster

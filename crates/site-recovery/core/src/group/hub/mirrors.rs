@@ -14,12 +14,16 @@ use farshore_site_recovery_api::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
+use super::adoption::GROUP_UID;
 use super::members::Member;
 use super::{Hub, Step};
 use crate::{refs, vm};
 
 /// Seconds between polls of a group's replication.
 const POLLING_SECONDS: i32 = 15;
+
+/// On a mirror: name of the FailoverRequest that holds the group's lock, while one does.
+pub const FAILOVER: &str = "siterecovery.trilio.io/failover";
 
 /// A member as a mirror lists it.
 pub(super) fn member(member: &Member) -> Option<GroupMember> {
@@ -114,8 +118,15 @@ impl<'a> Hub<'a> {
             (labels::ZONE.into(), self.zone_name().into()),
             (labels::PROTECTION_GROUP.into(), self.name.into()),
         ]));
-        let stamp = self.stamp();
-        mirror.metadata.annotations = stamp.map(|s| [(annotations::ROLE_EPOCH.into(), s)].into());
+        let notes = [
+            (annotations::ROLE_EPOCH, self.stamp()),
+            (FAILOVER, self.locked_by.clone()),
+            (GROUP_UID, self.seen.group.metadata.uid.clone()),
+        ];
+        let notes = notes
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.into(), value?)));
+        mirror.metadata.annotations = Some(notes.collect());
         mirror
     }
 
@@ -162,7 +173,8 @@ impl<'a> Hub<'a> {
                 };
                 let stay: Vec<GroupMember> = live.spec.members.iter().map(now).collect();
                 let mut same = self.new_mirror(&stay, live.spec.desired_state);
-                same.metadata.annotations = None;
+                let notes = same.metadata.annotations.get_or_insert_default();
+                notes.remove(annotations::ROLE_EPOCH);
                 same
             }
         };
@@ -180,6 +192,7 @@ impl<'a> Hub<'a> {
         let (old, mut new) = (marks(live), marks(live));
         let (labels, notes) = marks(&wanted);
         new.0.extend(labels);
+        new.1.remove(FAILOVER);
         new.1.extend(notes);
         vm::patch(&part(live, old), &part(&wanted, new))
     }

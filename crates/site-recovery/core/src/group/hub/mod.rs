@@ -5,6 +5,7 @@
 //! touches it only while nobody does; since mirrors are read before the lock, and written only as they
 //! were read, a failover that began in between makes the write fail.
 
+mod adoption;
 mod members;
 mod mirrors;
 mod report;
@@ -28,6 +29,7 @@ use farshore_site_recovery_api::{
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 pub use members::{contains, holds_members, locked_by};
+pub use mirrors::FAILOVER;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -314,11 +316,15 @@ impl<'a> Hub<'a> {
         // The side that stops is written first.
         order.sort_by_key(|c| Some(*c) == active.as_deref().ok());
         let later = self.overtaken_by();
-        if seen.zone.is_some() && later.is_none() {
+        let obstacle = self.adopt(&members, &wanted, active.as_deref().ok());
+        if obstacle.is_some() {
+            self.release_leaving(&members);
+        } else if seen.zone.is_some() && later.is_none() {
             for cluster in order {
                 self.mirror(cluster, &wanted, active.as_deref().ok());
             }
         }
+        self.report_adoption(obstacle.as_ref());
         self.replication_status();
         self.report(active.as_deref().ok());
         self.report_conditions(&members, &active);

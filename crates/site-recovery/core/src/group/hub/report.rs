@@ -45,6 +45,26 @@ impl Hub<'_> {
         let reported = of_active.and_then(|m| m.status.clone()).unwrap_or_default();
         status.current_state = Some(reported.current_state.unwrap_or(CurrentState::Unknown));
         status.active_cluster = active.map(Into::into).or(status.active_cluster.take());
+        let type_ = condition::RUN_STATE_KEPT;
+        if let Some(kept) = conditions::get(&reported.conditions, type_) {
+            let truth = if kept.status == "True" {
+                Truth::True
+            } else {
+                Truth::False
+            };
+            let (all, generation) = (&mut status.conditions, self.seen.group.metadata.generation);
+            conditions::set(
+                all,
+                type_,
+                truth,
+                &kept.reason,
+                &kept.message,
+                generation,
+                self.now,
+            );
+        } else {
+            conditions::remove(&mut status.conditions, type_);
+        }
         status.vms = reported.vms;
         status.ready_vms = Some(reported.ready_vms.unwrap_or(0));
         status.total_vms = i32::try_from(self.seen.group.spec.members.len()).ok();
@@ -103,6 +123,7 @@ impl Hub<'_> {
         }
         self.report_mirrors();
         let protected = self.report_members(members);
+        let complete = self.report_recoverable(members);
         let mirrored = conditions::is_true(&self.decision.status.conditions, condition::SYNCED);
         let ready = |hub: &mut Self, truth, reason: &str, message: String| {
             hub.decision.requeue = Some(if truth == Truth::True {
@@ -155,6 +176,11 @@ impl Hub<'_> {
                     .map_or(String::new(), |c| c.message.clone());
                 ready(self, Truth::False, condition::MIRRORS_NOT_IN_STEP, message);
             }
+            _ if !complete => {
+                let message =
+                    "The group can fail over, but not completely. See the condition Recoverable.";
+                ready(self, Truth::True, "Ready", message.to_owned());
+            }
             _ => ready(
                 self,
                 Truth::True,
@@ -180,11 +206,17 @@ impl Hub<'_> {
                 told,
             );
         }
+        let adoption = conditions::get(&self.decision.status.conditions, condition::ADOPTED);
+        if let Some(message) = adoption.map(|c| c.message.clone()) {
+            return self.set(condition::SYNCED, Truth::False, "NotAdopted", message);
+        }
         let behind: Vec<String> = self
             .decision
             .steps
             .iter()
             .filter_map(|s| match s {
+                // Annotations change with every failover, which must not wait for them.
+                Step::PatchMirror { patch, .. } if patch.get("spec").is_none() => None,
                 Step::CreateMirror { cluster, .. }
                 | Step::PatchMirror { cluster, .. }
                 | Step::DeleteMirror { cluster } => Some(cluster.clone()),
@@ -214,6 +246,43 @@ impl Hub<'_> {
             );
             self.set(condition::SYNCED, Truth::True, "InStep", message);
         }
+    }
+
+    /// False if a member reports that a failover would leave something behind. That does not keep the group from failing over.
+    fn report_recoverable(&mut self, members: &[Member]) -> bool {
+        let told = Vec::from_iter(members.iter().filter_map(|m| {
+            let found = conditions::get(
+                &m.request?.status.as_ref()?.conditions,
+                request::RECOVERABLE,
+            )?;
+            Some((m.request?.vm(), found))
+        }));
+        let with = |status: &str| {
+            let found = told.iter().filter(|(_, c)| c.status == status);
+            Vec::from_iter(found.map(|(vm, c)| (vm, c.reason.clone())))
+        };
+        let (lacking, namespace) = (with("False"), self.namespace());
+        let complete = lacking.is_empty();
+        let (truth, reason, message) = if !complete {
+            let message = format!(
+                "Not every member would be recovered completely: {}. Run: kubectl -n {namespace} describe protectionrequests",
+                message::by_cause(lacking)
+            );
+            (Truth::False, "MembersNotRecoverable", message)
+        } else if with("True").len() < members.len() {
+            let message = format!(
+                "Not every member is known to be recoverable. Run: kubectl -n {namespace} get protectionrequests"
+            );
+            (Truth::Unknown, "MembersUnknown", message)
+        } else {
+            (
+                Truth::True,
+                "Recoverable",
+                "Every member is recoverable.".into(),
+            )
+        };
+        self.set(condition::RECOVERABLE, truth, reason, message);
+        complete
     }
 
     /// Whether every member is there and protected.
@@ -266,9 +335,14 @@ impl Hub<'_> {
             return false;
         }
         let phase = |m: &Member| m.request.and_then(|r| r.status.as_ref()?.phase);
+        let doubted = |m: &Member| {
+            let status = m.request.and_then(|r| r.status.as_ref());
+            let told = status.and_then(|s| conditions::get(&s.conditions, request::PROTECTED));
+            told.is_some_and(|c| c.status != "True")
+        };
         let behind: Vec<(VmRef, String)> = members
             .iter()
-            .filter(|m| phase(m) != Some(ProtectionPhase::Protected))
+            .filter(|m| phase(m) != Some(ProtectionPhase::Protected) || doubted(m))
             .filter_map(|m| {
                 let phase = phase(m).map_or("new", ProtectionPhase::as_str);
                 let status = m.request?.status.as_ref();

@@ -38,6 +38,16 @@ fn lease(holder: &str, renewed: &str) -> Lease {
     }))
 }
 
+/// A failover takes the lock.
+fn lock(seen: &mut Observed) {
+    seen.lease = Some(lease("uid-of-fr", "2026-01-01T00:58:00Z"));
+    seen.failovers = vec![from_json(json!({
+        "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest",
+        "metadata": {"name": "move", "uid": "uid-of-fr"},
+        "spec": {"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"},
+    }))];
+}
+
 fn observed() -> Observed {
     let zone = json!({
         "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionZone", "metadata": {"name": "metro1"},
@@ -88,7 +98,7 @@ fn after(seen: &Observed, decision: &Decision) -> Observed {
                 }
                 let notes = patch["metadata"]["annotations"].as_object();
                 for (key, new) in notes.into_iter().flatten() {
-                    value["metadata"]["annotations"][key] = new.clone();
+                    crate::vm::annotate(&mut value, key, new.as_str());
                 }
                 seen.mirrors
                     .insert(cluster.clone(), Seen::Present(from_json(value)));
@@ -246,7 +256,7 @@ fn a_name_that_no_label_can_have_is_told_and_holds_nobody() {
 #[test]
 fn while_a_failover_holds_the_lock_only_it_says_what_runs() {
     let mut seen = settle(observed());
-    seen.lease = Some(lease("uid-of-fr", "2026-01-01T00:58:00Z"));
+    lock(&mut seen);
     seen.group.spec.desired_state = DesiredState::Stopped;
     seen.group.spec.members[0].start_order = 7;
     for request in &mut seen.requests {
@@ -295,7 +305,7 @@ fn named(seen: &Observed) -> Vec<usize> {
 fn while_a_failover_holds_the_lock_no_member_leaves_a_mirror() {
     let mut seen = settle(observed());
     let all = named(&seen);
-    seen.lease = Some(lease("uid-of-fr", "2026-01-01T00:58:00Z"));
+    lock(&mut seen);
     let mut unprotected = seen.clone();
     goes(&mut unprotected.requests[0]);
     assert_eq!(named(&settle(unprotected.clone())), all);
@@ -312,7 +322,8 @@ fn while_a_failover_holds_the_lock_no_member_leaves_a_mirror() {
 fn a_mirror_lost_while_the_roles_move_is_made_again_stopped() {
     let mut seen = settle(observed());
     let active = seen.requests[0].spec.source_cluster.clone();
-    seen.lease = Some(lease("uid-of-fr", "2026-01-01T00:58:00Z"));
+    lock(&mut seen);
+    let mut seen = settle(seen);
     let failover = |state: &str| -> FailoverRequest {
         from_json(json!({
             "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest",
@@ -355,7 +366,7 @@ fn a_failover_under_way_counts_although_its_lock_expired() {
 #[test]
 fn a_mirror_that_is_missing_during_a_failover_is_made_only_to_stop() {
     let mut seen = observed();
-    seen.lease = Some(lease("uid-of-fr", "2026-01-01T00:58:00Z"));
+    lock(&mut seen);
     let created: Vec<_> = decide(&seen, now())
         .steps
         .into_iter()
@@ -471,7 +482,7 @@ fn deletion_removes_mirrors_and_waits_for_locks_and_dark_clusters() {
     let mut seen = settle(observed());
     seen.group.metadata.deletion_timestamp = Some(Time(now()));
     let mut locked = seen.clone();
-    locked.lease = Some(lease("uid-of-fr", "2026-01-01T00:58:00Z"));
+    lock(&mut locked);
     assert_eq!(decide(&locked, now()).steps, []);
 
     let mut dark = seen.clone();
@@ -625,7 +636,7 @@ fn a_failover_that_only_looks_does_not_hide_what_is_in_its_way() {
     ] {
         let mut seen = observed();
         seen.requests[0] = request("db01", "east", "Degraded");
-        seen.lease = Some(lease("uid-of-fr", "2026-01-01T00:58:00Z"));
+        lock(&mut seen);
         seen.failovers = vec![from_json(json!({
             "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest",
             "metadata": {"name": "to-west", "namespace": "dr-metro1", "uid": "uid-of-fr"},
@@ -635,4 +646,176 @@ fn a_failover_that_only_looks_does_not_hide_what_is_in_its_way() {
         let told = ready(&decide(&settle(seen), now()));
         assert!(told.starts_with(&format!("False {says}")), "{told}");
     }
+}
+
+/// The group as a restore from manifests brings it back.
+fn restored(mut seen: Observed) -> Observed {
+    seen.group.metadata.uid = Some("u2".into());
+    seen.group.status = None;
+    seen
+}
+
+fn told(seen: &Observed, type_: &str) -> Option<String> {
+    let found = conditions::get(&seen.group.status.as_ref()?.conditions, type_)?;
+    Some(format!(
+        "{} {}: {}",
+        found.status, found.reason, found.message
+    ))
+}
+
+#[test]
+fn a_restored_group_leaves_its_mirrors_alone_until_its_requests_are_back() {
+    let before = settle(observed());
+    let mut seen = restored(before.clone());
+    for requests in [
+        vec![],
+        vec![
+            request("db01", "west", "Pending"),
+            request("app01", "west", "Pending"),
+        ],
+        vec![
+            request("db01", "east", "Protected"),
+            request("app01", "east", "Validating"),
+        ],
+    ] {
+        seen.requests = requests;
+        seen = settle(seen);
+        assert_eq!(
+            (states(&seen), named(&seen)),
+            (states(&before), named(&before))
+        );
+        assert!(told(&seen, "Adopted").unwrap().starts_with("False Waiting"));
+    }
+    seen.requests = before.requests.clone();
+    let seen = settle(seen);
+    assert_eq!(states(&seen), states(&before));
+    assert_eq!(told(&seen, "Adopted"), None);
+    assert!(told(&seen, "Ready").unwrap().starts_with("True"));
+}
+
+#[test]
+fn an_outdated_desired_state_starts_and_stops_nothing() {
+    use DesiredState::{Running, Stopped};
+    for (live, outdated) in [(Running, Stopped), (Stopped, Running)] {
+        for first_release in [false, true] {
+            let mut seen = observed();
+            seen.group.spec.desired_state = live;
+            let mut seen = restored(settle(seen));
+            for mirror in seen.mirrors.values_mut() {
+                if let (Seen::Present(mirror), true) = (mirror, first_release) {
+                    mirror.metadata.annotations = None;
+                }
+            }
+            seen.group.spec.desired_state = outdated;
+            let mut seen = settle(seen);
+            assert_eq!(states(&seen)[0].1, live);
+            let said = told(&seen, "Ready").unwrap();
+            assert!(
+                said.starts_with("False") && said.contains(&format!("Set it to {live}")),
+                "{said}"
+            );
+            for state in [live, outdated] {
+                seen.group.spec.desired_state = state;
+                seen = settle(seen);
+                assert_eq!((states(&seen)[0].1, told(&seen, "Adopted")), (state, None));
+            }
+        }
+    }
+}
+
+#[test]
+fn outdated_members_and_sources_stop_nothing() {
+    let mut seen = restored(settle(observed()));
+    for request in &mut seen.requests {
+        request.spec.source_cluster = "west".into();
+    }
+    let seen = settle(seen);
+    assert_eq!(states(&seen)[0].1, DesiredState::Running);
+    assert!(told(&seen, "Adopted").unwrap().contains("running on east"));
+
+    let mut seen = observed();
+    seen.group.spec.desired_state = DesiredState::Stopped;
+    let left = seen.group.spec.members.pop().unwrap();
+    let mut seen = restored(settle(seen));
+    seen.group.spec.members.push(left);
+    let seen = settle(seen);
+    assert_eq!(named(&seen), [1, 1]);
+    assert!(
+        told(&seen, "Adopted")
+            .unwrap()
+            .contains("would add shop/app01")
+    );
+
+    let mut seen = restored(settle(observed()));
+    seen.group.spec.members.pop();
+    let notes = decide(&seen, now()).notes;
+    assert!(
+        notes.iter().any(|n| n.reason == "MembersDropped"),
+        "{notes:?}"
+    );
+}
+
+#[test]
+fn a_member_is_unprotected_while_the_mirrors_are_not_adopted() {
+    let mut seen = restored(settle(observed()));
+    seen.group.spec.desired_state = DesiredState::Stopped;
+    goes(&mut seen.requests[0]);
+    let seen = settle(seen);
+    assert_eq!(
+        (named(&seen), states(&seen)[0].1),
+        (vec![1, 1], DesiredState::Running)
+    );
+}
+
+#[test]
+fn what_a_member_reports_reaches_the_group() {
+    let mut seen = observed();
+    let mut report = |member: usize, type_, truth, reason| {
+        let all = &mut seen.requests[member].status.as_mut().unwrap().conditions;
+        conditions::set(all, type_, truth, reason, "", None, now());
+        settle(seen.clone())
+    };
+    let seen = report(0, "Recoverable", Truth::True, "Recoverable");
+    assert!(told(&seen, "Recoverable").unwrap().starts_with("Unknown"));
+    let seen = report(1, "Recoverable", Truth::True, "Recoverable");
+    assert!(told(&seen, "Recoverable").unwrap().starts_with("True"));
+    let seen = report(1, "Recoverable", Truth::False, "LeftBehind");
+    let said = told(&seen, "Recoverable").unwrap();
+    assert!(
+        said.starts_with("False") && said.contains("shop/app01") && said.contains("LeftBehind"),
+        "{said}"
+    );
+    assert!(
+        told(&seen, "Ready")
+            .unwrap()
+            .starts_with("True Ready: The group can fail over, but")
+    );
+    let seen = report(0, "Protected", Truth::Unknown, "AgentDown");
+    assert!(told(&seen, "Ready").unwrap().contains("AgentDown"));
+}
+
+#[test]
+fn the_mirrors_name_the_failover_for_as_long_as_it_exists() {
+    let holders = |seen: &Observed| {
+        let holder = |m: &Seen<ProtectionGroup>| {
+            m.present()?
+                .metadata
+                .annotations
+                .as_ref()?
+                .get(FAILOVER)
+                .cloned()
+        };
+        Vec::from_iter(seen.mirrors.values().filter_map(holder))
+    };
+    let mut seen = settle(observed());
+    lock(&mut seen);
+    assert!(conditions::is_true(
+        &decide(&seen, now()).status.conditions,
+        "Synced"
+    ));
+    let mut seen = settle(seen);
+    assert_eq!(holders(&seen), ["move", "move"]);
+    seen.failovers.clear();
+    let seen = settle(seen);
+    assert!(holders(&seen).is_empty() && told(&seen, "Ready").unwrap().starts_with("True"));
 }

@@ -1,7 +1,8 @@
 //! Cases as data: `cases/*.yaml` in, the decision out as a snapshot; and properties.
 
-use farshore_site_recovery_api::protection_group::GroupMember;
+use farshore_site_recovery_api::protection_group::{GroupMember, GroupVmStatus};
 use proptest::prelude::*;
+use serde_json::json;
 
 use super::*;
 
@@ -37,6 +38,9 @@ struct Case {
     /// `status.currentState` before.
     #[serde(default)]
     before: Option<CurrentState>,
+    /// Whether release 0.1.0 wrote that status.
+    #[serde(default)]
+    upgraded: bool,
     vms: Vec<Short>,
 }
 
@@ -48,6 +52,8 @@ struct Short {
     delay: i32,
     /// `running: false`, `runStrategy: Always`, …; absent: no VirtualMachine.
     spec: Option<Value>,
+    /// Status of the VirtualMachine.
+    status: Value,
     /// What stopping kept.
     kept: Option<String>,
     instance: Option<Instance>,
@@ -62,7 +68,7 @@ struct Short {
 impl Short {
     fn member(&self) -> Member {
         let object = self.spec.as_ref().map(|spec| {
-            let mut object = json!({"metadata": {"name": self.name, "namespace": "shop", "resourceVersion": "7"}, "spec": spec});
+            let mut object = json!({"metadata": {"name": self.name, "namespace": "shop", "resourceVersion": "7"}, "spec": spec, "status": self.status});
             if let Some(kept) = &self.kept {
                 object["metadata"]["annotations"] = json!({"siterecovery.trilio.io/run-strategy": kept});
             }
@@ -120,6 +126,16 @@ impl Case {
         group.status = self.before.map(|state| ProtectionGroupStatus {
             current_state: Some(state),
             observed_generation: Some(4),
+            vms: Vec::from_iter(self.vms.iter().filter(|_| self.upgraded).map(|vm| {
+                GroupVmStatus {
+                    name: vm.name.clone(),
+                    namespace: "shop".into(),
+                    state,
+                    replication: None,
+                    node: None,
+                    message: None,
+                }
+            })),
             ..ProtectionGroupStatus::default()
         });
         Observed {
@@ -162,6 +178,14 @@ fn the_cause_that_kubevirt_names_is_found_before_its_consequence() {
         assert_eq!(complaint(&object(conditions)).as_deref(), expected);
     }
     assert_eq!(complaint(&json!({})), None);
+    for (printed, told) in [
+        ("ErrorPvcNotFound", true),
+        ("CrashLoopBackOff", true),
+        ("Starting", false),
+    ] {
+        let vm = json!({"status": {"printableStatus": printed}});
+        assert_eq!(complaint(&vm).as_deref(), told.then_some(printed));
+    }
 }
 
 fn any_short() -> impl Strategy<Value = Short> {
@@ -182,11 +206,10 @@ fn any_short() -> impl Strategy<Value = Short> {
         )
             .prop_map(|(phase, deleting, ready, since)| Instance {
                 phase: phase.into(),
-                node: None,
                 ready,
                 since: Timestamp::from_second(1_767_225_600 + since).ok(),
                 deleting,
-                message: None,
+                ..Instance::default()
             }),
     );
     let role = prop::option::of(prop::sample::select(vec![
@@ -206,14 +229,22 @@ fn any_short() -> impl Strategy<Value = Short> {
         role,
         wanted,
         prop::option::of(1..3_i64),
+        prop::sample::select(vec![
+            None,
+            Some("running:true"),
+            Some("runStrategy:Manual"),
+            Some("runStrategy:Halted"),
+            Some("off:runStrategy:RerunOnFailure"),
+        ]),
     )
         .prop_map(
-            |(order, delay, spec, instance, role, wanted, epoch)| Short {
+            |(order, delay, spec, instance, role, wanted, epoch, kept)| Short {
                 name: String::new(),
                 order,
                 delay,
                 spec,
-                kept: None,
+                status: Value::Null,
+                kept: kept.map(Into::into),
                 instance,
                 role,
                 wanted,
@@ -234,9 +265,17 @@ fn any_case() -> impl Strategy<Value = Case> {
                 DesiredState::Stopped
             },
             before: None,
+            upgraded: false,
             vms,
         }
     })
+}
+
+/// Whether the owner wants it to run.
+fn wanted(short: &Short) -> bool {
+    let member = short.member();
+    let object = member.object.as_ref();
+    object.is_none_or(|vm| crate::run_state::wants_running(vm, member.guest()))
 }
 
 proptest! {
@@ -245,12 +284,18 @@ proptest! {
         let seen = case.observed();
         for step in decide(&seen, now()).steps {
             let short = case.vms.iter().find(|v| v.name == step.vm.name).unwrap();
-            prop_assert_eq!(step.to, case.desired);
-            if step.to == DesiredState::Running {
+            let Some(to) = step.to else {
+                let spec = &step.patch["spec"];
+                prop_assert!(spec["running"] != true && spec["runStrategy"] != "Always", "{spec}");
+                continue;
+            };
+            prop_assert_eq!(to, case.desired);
+            if to == DesiredState::Running {
+                prop_assert!(wanted(short));
                 prop_assert!(short.instance.is_none());
                 prop_assert_eq!(short.role.as_deref(), Some("Primary"));
                 prop_assert_ne!(short.wanted.as_deref(), Some("Secondary"));
-                let lower_up = case.vms.iter().filter(|v| v.order < short.order).all(|v| v.instance.as_ref().is_some_and(|i| i.phase == "Running" && !i.deleting));
+                let lower_up = case.vms.iter().filter(|v| v.order < short.order && wanted(v)).all(|v| v.instance.as_ref().is_some_and(|i| i.phase == "Running" && !i.deleting));
                 prop_assert!(lower_up);
             } else if short.instance.is_some() {
                 prop_assert!(case.vms.iter().filter(|v| v.order > short.order && v.spec.is_some()).all(|v| v.instance.is_none()));
@@ -263,11 +308,12 @@ proptest! {
         let decision = decide(&case.observed(), now());
         let stopped = decision.status.current_state == Some(CurrentState::Stopped);
         let truly = !case.vms.is_empty() && case.vms.iter().all(|v| {
-            v.instance.is_none() && v.spec.as_ref().is_some_and(|s| s["running"] == json!(false) || s["runStrategy"] == json!("Halted"))
+            v.instance.is_none() && v.spec.as_ref().is_some_and(|s| s["running"] == json!(false) || s["runStrategy"] == json!("Halted") || s["runStrategy"] == json!("Manual"))
         });
-        prop_assert_eq!(stopped, truly);
+        prop_assert!(!stopped || truly);
+        prop_assert!(stopped == truly || case.desired == DesiredState::Running);
         let running = decision.status.current_state == Some(CurrentState::Running);
-        prop_assert!(!running || case.vms.iter().all(|v| v.instance.as_ref().is_some_and(|i| i.phase == "Running")));
+        prop_assert!(!running || case.vms.iter().all(|v| !wanted(v) || v.instance.as_ref().is_some_and(|i| i.phase == "Running")));
         prop_assert_eq!(decision.status.observed_generation, Some(5));
     }
 

@@ -2,4 +2,4 @@
 desired: stopped
 vms:
   - { name: db, instance: { phase: Running, node: n1 }, role: Primary }
-  - { name: app, spec: { running: false }, role: Primary }
+  - { name: app, spec: { running: false }, kept: 'running:true', role: Primary }
