@@ -5,7 +5,7 @@
 # answers: creations by people, and deletions that the same process has to finish anyway, since it holds
 # their finalizers. All updates are Ignore: finalizers, role flips and desired states are updates.
 #
-# Only the namespace of this zone is asked about: a hub has a manager for each zone, and one that is down
+# Apart from the last two, only the namespace of this zone is asked about: a hub has a manager for each zone, and one that is down
 # must not stand in the way of another's. Kubernetes gives each namespace this label from 1.21 on; before,
 # whoever wants the webhooks to be asked puts it on. Without it nothing is asked, and nothing is refused.
 apiVersion: admissionregistration.k8s.io/v1
@@ -187,4 +187,67 @@ webhooks:
         resources: ["rpoevents"]
         operations: ["UPDATE"]
         scope: Namespaced
+  # Strict mode, which excludes paused requests.
+  - name: strict.drbdreplicationpolicies.siterecovery.trilio.io
+    failurePolicy: Ignore
+    {{- include "site-recovery.webhook" . | nindent 4 }}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: manager-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /strictpolicies
+    rules:
+      - apiGroups: ["siterecovery.trilio.io"]
+        apiVersions: ["v1alpha1"]
+        resources: ["drbdreplicationpolicies"]
+        operations: ["CREATE", "UPDATE"]
+        scope: Namespaced
+  # The zone's namespace and the zone controller's, while VMs are protected.
+  - name: namespaces.siterecovery.trilio.io
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: ["v1"]
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: In
+          values:
+            - {{ .Release.Namespace }}
+            - {{ .Values.webhook.controllerNamespace | default "site-recovery-system" | quote }}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: manager-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /namespaces
+    rules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        resources: ["namespaces"]
+        operations: ["DELETE"]
+        scope: Cluster
+  # Deleting a CRD deletes all its objects. Other CRDs come here too, so the timeout is short.
+  - name: customresourcedefinitions.siterecovery.trilio.io
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: ["v1"]
+    namespaceSelector: {}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: manager-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /customresourcedefinitions
+    rules:
+      - apiGroups: ["apiextensions.k8s.io"]
+        apiVersions: ["v1"]
+        resources: ["customresourcedefinitions"]
+        operations: ["DELETE"]
+        scope: Cluster
 {{- end }}

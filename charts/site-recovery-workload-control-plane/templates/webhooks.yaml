@@ -5,7 +5,7 @@
 # answers: creations by people, and deletions that the same process has to finish anyway, since it holds
 # their finalizers. All updates are Ignore: finalizers, role flips and desired states are updates.
 #
-# The product's own namespace and Kubernetes' are never asked about. kubernetes.io/metadata.name is there
+# Objects in the product's own namespace and in Kubernetes' are never asked about. kubernetes.io/metadata.name is there
 # from Kubernetes 1.21 on; before, they are asked about as any other, which finds nothing to refuse.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -109,4 +109,131 @@ webhooks:
         resources: ["pods/eviction"]
         operations: ["CREATE"]
         scope: Namespaced
+  # A snapshot of a protected VM holds no disk, and a restore would replace its disks.
+  - name: virtualmachinesnapshots.siterecovery.trilio.io
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: ["v1"]
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: NotIn
+          values:
+            - kube-system
+            - {{ .Release.Namespace }}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /virtualmachinesnapshots
+    rules:
+      - apiGroups: ["snapshot.kubevirt.io"]
+        apiVersions: ["*"]
+        resources: ["virtualmachinesnapshots", "virtualmachinerestores"]
+        operations: ["CREATE"]
+        scope: Namespaced
+  # A backing claim is its owner's and carries no mark of ours. So all are asked about, with a short timeout.
+  - name: persistentvolumeclaims.siterecovery.trilio.io
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: ["v1"]
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: NotIn
+          values:
+            - kube-system
+            - {{ .Release.Namespace }}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /persistentvolumeclaims
+    rules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        resources: ["persistentvolumeclaims"]
+        operations: ["DELETE"]
+        scope: Namespaced
+  # A pod or VM that would write to a backing claim, bypassing DRBD. One without a claim is answered without a read.
+  - name: claimusers.siterecovery.trilio.io
+    failurePolicy: Ignore
+    timeoutSeconds: 2
+    sideEffects: None
+    admissionReviewVersions: ["v1"]
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: NotIn
+          values:
+            - kube-system
+            - {{ .Release.Namespace }}
+    objectSelector:
+      matchExpressions:
+        - key: siterecovery.trilio.io/zone
+          operator: DoesNotExist
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /claimusers
+    rules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        resources: ["pods"]
+        operations: ["CREATE"]
+        scope: Namespaced
+      - apiGroups: ["kubevirt.io"]
+        apiVersions: ["*"]
+        resources: ["virtualmachines"]
+        operations: ["CREATE", "UPDATE"]
+        scope: Namespaced
+  # The product's namespaces are kept while VMs are protected. Deleting a VM's namespace gets a warning.
+  - name: namespaces.siterecovery.trilio.io
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: ["v1"]
+    namespaceSelector: {}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /namespaces
+    rules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        resources: ["namespaces"]
+        operations: ["DELETE"]
+        scope: Cluster
+  # Deleting a CRD deletes all its objects. Other CRDs come here too, so the timeout is short.
+  - name: customresourcedefinitions.siterecovery.trilio.io
+    failurePolicy: Ignore
+    timeoutSeconds: 5
+    sideEffects: None
+    admissionReviewVersions: ["v1"]
+    namespaceSelector: {}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /customresourcedefinitions
+    rules:
+      - apiGroups: ["apiextensions.k8s.io"]
+        apiVersions: ["v1"]
+        resources: ["customresourcedefinitions"]
+        operations: ["DELETE"]
+        scope: Cluster
 {{- end }}

@@ -4,15 +4,17 @@
 use std::sync::Arc;
 
 use farshore_common::Seen;
-use farshore_runtime::frame::Frame;
+use farshore_runtime::frame::{Frame, Own};
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Webhooks};
-use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
 use farshore_site_recovery_core::admission::{
-    Asked, Change, OwnIdentities, Requester, Subjects, Verdict, drbd_resource, eviction, migration,
-    virtual_machine,
+    Asked, Change, OwnIdentities, Requester, Subjects, Verdict, claim, deletion, drbd_resource,
+    migration, snapshot, virtual_machine,
 };
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::vm;
+use kube::CustomResourceExt;
 use serde_json::Value;
 
 /// Users and groups, separated by commas, that the zone's kubeconfig authenticates as here.
@@ -53,6 +55,11 @@ pub fn webhooks(frame: &Frame) -> Webhooks {
         .on("/drbdresources", with!(resource))
         .on("/virtualmachines", with!(machine))
         .on("/virtualmachineinstancemigrations", with!(migrate))
+        .on("/virtualmachinesnapshots", with!(snapshot))
+        .on("/persistentvolumeclaims", with!(delete_claim))
+        .on("/claimusers", with!(use_claim))
+        .on("/namespaces", with!(delete_namespace))
+        .on("/customresourcedefinitions", with!(delete_definition))
         .on("/evictions", with!(evict))
 }
 
@@ -75,6 +82,31 @@ impl Look {
             manager.users.insert(by.username.clone());
         }
         OwnIdentities::on_workload(manager)
+    }
+
+    async fn count<K: Own>(&self) -> Seen<usize> {
+        let all = self.frame.own::<K>("");
+        all.look_some("", |_| Some(())).await.map(Vec::len)
+    }
+
+    /// The stopped mirror that lists the VM of this resource. It is only for a warning, so one that cannot be read is none.
+    async fn stopped_group(&self, resource: &DRBDResource) -> Option<String> {
+        let stopped = |mirror: ProtectionGroup| {
+            let mut vms = mirror.spec.members.iter().flat_map(|m| &m.vm_ref);
+            let lists = vms.any(|vm| {
+                vm.name == resource.spec.vm_ref.name
+                    && Some(&vm.namespace) == resource.metadata.namespace.as_ref()
+            });
+            (lists && mirror.spec.desired_state == DesiredState::Stopped)
+                .then_some(mirror.metadata.name?)
+        };
+        let mirrors = self.frame.own(&names::zone_namespace(&resource.spec.zone));
+        mirrors
+            .look_some("", stopped)
+            .await
+            .present()?
+            .first()
+            .cloned()
     }
 
     /// The DRBDResource of a VM; one that stays before one that is leaving.
@@ -125,7 +157,78 @@ async fn machine(look: &Look, asked: Asked<Value>) -> Verdict {
     } else {
         unasked()
     };
-    virtual_machine::judge(&asked, &virtual_machine::Facts { ours, resource })
+    let starts = matches!(&asked.change, Change::Update { old, new } if vm::is_halted(old) && !vm::is_halted(new));
+    let stopped_group = match resource.present().filter(|_| starts) {
+        Some(resource) => look.stopped_group(resource).await,
+        None => None,
+    };
+    virtual_machine::judge(
+        &asked,
+        &virtual_machine::Facts {
+            ours,
+            resource,
+            stopped_group,
+        },
+    )
+}
+
+async fn snapshot(look: &Look, asked: Asked<Value>) -> Verdict {
+    let Some((namespace, name)) = snapshot::subject(&asked) else {
+        return Verdict::default();
+    };
+    let vms = look.frame.local(VM, namespace);
+    let (vm, resource) = futures::join!(vms.look(name), look.resource_of(namespace, name));
+    snapshot::judge(&asked, &vm, &resource)
+}
+
+async fn delete_claim(look: &Look, asked: Asked<Value>) -> Verdict {
+    let Some(old) = deletion::judged(&asked, &look.ours(&asked.by)) else {
+        return Verdict::default();
+    };
+    let resources = look.frame.own(metadata(old, "namespace"));
+    claim::deleted(old, &resources.look_all("").await)
+}
+
+async fn use_claim(look: &Look, asked: Asked<Value>) -> Verdict {
+    let ours = look.ours(&asked.by).has(&asked.by);
+    let Some((user, claims)) = claim::taken(&asked).filter(|_| !ours) else {
+        return Verdict::default();
+    };
+    let namespace = metadata(user, "namespace");
+    let resources = look.frame.own(namespace).look_all("").await;
+    let Some((backing, resource)) = resources
+        .present()
+        .and_then(|all| claim::backed(&claims, all))
+    else {
+        return Verdict::default();
+    };
+    let vms = look.frame.local(VM, namespace);
+    claim::used(user, backing, &vms.look(&resource.spec.vm_ref.name).await)
+}
+
+async fn delete_namespace(look: &Look, asked: Asked<Value>) -> Verdict {
+    let Some(old) = deletion::judged(&asked, &look.ours(&asked.by)) else {
+        return Verdict::default();
+    };
+    let name = metadata(old, "name");
+    let resources = look.frame.own(if deletion::may_be_ours(name) {
+        ""
+    } else {
+        name
+    });
+    deletion::site_namespace(old, &resources.look_all("").await)
+}
+
+async fn delete_definition(look: &Look, asked: Asked<Value>) -> Verdict {
+    let Some(old) = deletion::judged(&asked, &look.ours(&asked.by)) else {
+        return Verdict::default();
+    };
+    let objects = match metadata(old, "name") {
+        name if name == DRBDResource::crd_name() => look.count::<DRBDResource>().await,
+        name if name == ProtectionGroup::crd_name() => look.count::<ProtectionGroup>().await,
+        _ => return Verdict::default(),
+    };
+    deletion::definition(old, &objects)
 }
 
 async fn migrate(look: &Look, asked: Asked<Value>) -> Verdict {
@@ -146,18 +249,7 @@ async fn migrate(look: &Look, asked: Asked<Value>) -> Verdict {
 }
 
 async fn evict(look: &Look, asked: Asked<Value>) -> Verdict {
-    let mut facts = eviction::Facts {
-        pod: Seen::Absent,
-        resources: unasked(),
-    };
-    if let Change::Create { new } = &asked.change {
-        let (namespace, name) = (metadata(new, "namespace"), metadata(new, "name"));
-        facts.resources = look.frame.own(namespace).look_all("").await;
-        if facts.resources.present().is_some_and(|all| !all.is_empty()) {
-            facts.pod = look.frame.own(namespace).look(name).await;
-        }
-    }
-    eviction::judge(&asked, &facts)
+    crate::placement::evict(&look.frame, asked).await
 }
 
 fn metadata<'a>(object: &'a Value, field: &str) -> &'a str {

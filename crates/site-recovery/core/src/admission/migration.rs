@@ -1,5 +1,6 @@
 //! KubeVirt VirtualMachineInstanceMigrations, on a workload cluster: VM-1, the live migration of a
-//! protected VM is denied, since its disks are on one node. That is denied to everybody, the product
+//! protected VM is denied, since its disks are on one node. That holds from the moment it is marked, while it
+//! still runs on its own disks. It is denied to everybody, the product
 //! included, and to KubeVirt's own evacuation: a drain of that node does not complete.
 //!
 //! Unlike a change of a VM, a migration whose VM could not be looked at is refused: it is asked for again
@@ -11,6 +12,7 @@ use serde_json::Value;
 
 use super::virtual_machine::{Protection, title};
 use super::{Asked, Change, Denial, Verdict, known};
+use crate::drbd::options::Options;
 
 /// What a creation depends on; nothing else is asked about.
 #[derive(Clone, Debug)]
@@ -44,10 +46,18 @@ fn create(new: &Value, facts: &Facts) -> Result<(), Denial> {
             known(&facts.resource, &format!("the DRBDResource of {vm}"))?;
         }
         Protection::Yes => {
-            let message = format!(
-                "live migration of {vm} is not allowed: it is protected by Site Recovery and pinned to node {}",
-                node(facts).unwrap_or("(unknown)")
-            );
+            let staged = facts
+                .resource
+                .present()
+                .is_none_or(|r| Options::of(r).staged);
+            let why = match node(facts) {
+                Some(node) if !staged || facts.resource.present().is_none() => {
+                    format!("it is protected by Site Recovery and pinned to node {node}")
+                }
+                _ if staged => "Site Recovery is protecting it on its current node".into(),
+                _ => "it is protected by Site Recovery and pinned to its node".into(),
+            };
+            let message = format!("live migration of {vm} is not allowed: {why}");
             return Err(Denial::forbidden("spec.vmiName", message)
                 .help("To drain the node, fail over the VM's group or stop the VM."));
         }

@@ -1,6 +1,6 @@
 //! What the validating webhooks answer, as pure decisions: those of the manager about the hub's kinds, and
-//! those of the workload control plane about DRBDResources, VirtualMachines, their migrations and
-//! evictions from their nodes.
+//! those of the workload control plane about DRBDResources, VirtualMachines, their claims, snapshots, migrations
+//! and evictions from their nodes; and those of both about the deletion of our CRDs and namespaces.
 //! A server in front of them reads the facts and carries the answer; nothing here asks anybody.
 //!
 //! Admission is an early voice. What it refuses, a reconciler would say in a condition later; what it
@@ -24,6 +24,8 @@
 //! Messages that are agreed on stand alone. What the reader can do about it goes with the answer as a
 //! warning, which `kubectl` prints for refused requests too.
 
+pub mod claim;
+pub mod deletion;
 pub mod drbd_resource;
 pub mod eviction;
 pub mod failover_request;
@@ -34,7 +36,9 @@ pub mod protection_group;
 pub mod protection_request;
 mod request_facts;
 pub mod rpo_event;
+pub mod snapshot;
 mod source_cluster;
+pub mod strict;
 pub mod test_failover;
 pub mod virtual_machine;
 pub mod zone;

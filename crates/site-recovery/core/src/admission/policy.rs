@@ -148,12 +148,12 @@ fn warnings(old: Option<&DRBDReplicationPolicy>, new: &DRBDReplicationPolicy) ->
         "spec.protocol has no effect: each ProtectionRequest sets spec.replicationProtocol, where A is not supported yet",
     );
     came(
-        |p| p.spec.options.on_no_quorum != OnNoQuorum::SuspendIo,
-        "spec.options.onNoQuorum has no effect: suspend-io is used",
-    );
-    came(
         |p| p.spec.split_brain.policy != SplitBrainPolicy::Manual,
         "spec.splitBrain.policy has no effect: you choose which data to keep",
     );
+    let before = old.map_or(OnNoQuorum::SuspendIo, |p| p.spec.options.on_no_quorum);
+    if new.spec.options.on_no_quorum != before {
+        warnings.push("spec.options.onNoQuorum has no effect: without the peer, writes continue on one site. To suspend them, set spec.strict, which needs DRBD 9".into());
+    }
     warnings
 }

@@ -139,6 +139,8 @@ fn creation_warnings(new: &ProtectionRequest, facts: &Facts) -> Vec<String> {
         ));
     }
     warnings
+        .push("VirtualMachineSnapshots of a protected VM hold none of its replicated disks".into());
+    warnings
 }
 
 /// A policy that is named and does not govern, in the words of the condition `PolicyIgnored`.

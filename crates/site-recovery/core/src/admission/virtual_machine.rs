@@ -26,6 +26,7 @@ use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
 
 use super::{Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, known};
+use crate::drbd::options::Options;
 use crate::protection::disks;
 use crate::vm::{self, Source};
 
@@ -37,6 +38,8 @@ pub struct Facts {
     pub ours: OwnIdentities,
     /// The DRBDResource of the VM: the one of its namespace whose `vmRef` names it.
     pub resource: Seen<DRBDResource>,
+    /// For a start: the group that has the VM and is stopped on this cluster.
+    pub stopped_group: Option<String>,
 }
 
 /// Whether a VM is under protection, as far as can be seen.
@@ -118,8 +121,23 @@ fn update(old: &Value, new: &Value, facts: &Facts) -> Verdict {
     let protected = matches!(Protection::of(Some(old), &facts.resource), Protection::Yes);
     if verdict.is_allowed() && protected {
         verdict.warnings.extend(added(old, new));
+        verdict
+            .warnings
+            .extend(undone(old, facts).filter(|_| started));
     }
     verdict
+}
+
+/// Why the owner's start of the primary will not last.
+fn undone(vm: &Value, facts: &Facts) -> Option<String> {
+    if let Some(group) = &facts.stopped_group {
+        return Some(format!(
+            "ProtectionGroup {group} is stopped or failing over, so the VM is stopped again; it starts when the group is running"
+        ));
+    }
+    vm::annotation(vm, annotations::RESTART).map(|_| {
+        "Site Recovery has stopped this VM to switch its disks, and starts it afterwards; if it runs before that, it is stopped again".into()
+    })
 }
 
 /// What decides where a VM runs, in its template's spec.
@@ -167,9 +185,9 @@ fn replicated_volumes(old: &Value, new: &Value, facts: &Facts) -> Result<(), Den
 /// Disks that come to a protected VM: nothing copies them.
 fn added(old: &Value, new: &Value) -> Vec<String> {
     let before = vm::volumes(old);
-    let came = vm::volumes(new).into_iter().filter(|v| {
-        matches!(v.source, Source::Claim(_) | Source::Hotplugged) && !before.contains(v)
-    });
+    let came = vm::volumes(new)
+        .into_iter()
+        .filter(|v| matches!(v.source, Source::Claim(_)) && !before.contains(v));
     came.map(|v| {
         format!(
             "volume {} is not replicated yet: the ProtectionRequest is Degraded and its group cannot fail over until the volume is in sync or detached",
@@ -182,8 +200,10 @@ fn added(old: &Value, new: &Value) -> Vec<String> {
 /// VM-4. `vm` is what stands there, or shall.
 fn start(vm: &Value, facts: &Facts) -> Result<(), Denial> {
     let what = format!("the DRBDResource of VirtualMachine {}", title(vm));
+    // While it is staged, the VM runs on its own disks whatever the role.
+    let own_disks = |r: &DRBDResource| r.spec.initial_source && Options::of(r).staged;
     match known(&facts.resource, &what)? {
-        Some(resource) if resource.spec.role == Role::Secondary => {
+        Some(resource) if resource.spec.role == Role::Secondary && !own_disks(resource) => {
             let message = format!(
                 "VirtualMachine {} is a standby; it can only be started by a failover",
                 title(vm)

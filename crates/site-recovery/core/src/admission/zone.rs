@@ -16,6 +16,7 @@ use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::zone::{Distribution, ZoneCluster};
 
 use super::{Asked, Change, Denial, Verdict, fixed, known, name, namespace};
+use crate::zone::network::Cidr;
 
 /// Gates that the product asks for.
 const GATES: [&str; 2] = ["CustomReplicationPolicy", "ReplicationProtocolA"];
@@ -54,6 +55,7 @@ fn create(new: &ProtectionZone) -> Result<(), Denial> {
             .help(format!("{}. Run: {}", fault.advice, fault.command)));
     }
     unique(&new.spec.clusters)?;
+    networks(&[], new)?;
     gates(None, new)
 }
 
@@ -65,6 +67,22 @@ fn unique(clusters: &[ZoneCluster]) -> Result<(), Denial> {
                 &field,
                 "spec.clusters: cluster names must be unique",
             ));
+        }
+    }
+    Ok(())
+}
+
+/// Networks that are set anew; one that stands there from another version stays.
+fn networks(old: &[ZoneCluster], new: &ProtectionZone) -> Result<(), Denial> {
+    for (i, cluster) in new.spec.clusters.iter().enumerate() {
+        let before = old.get(i).and_then(|c| c.replication_network.as_ref());
+        let set = cluster
+            .replication_network
+            .as_ref()
+            .filter(|n| Some(*n) != before);
+        if let Some(Err(why)) = set.map(|network| network.cidr.parse::<Cidr>()) {
+            let field = format!("spec.clusters[{i}].replicationNetwork.cidr");
+            return Err(Denial::invalid(&field, format!("{field}: {why}")));
         }
     }
     Ok(())
@@ -95,12 +113,6 @@ fn warnings(old: &[ZoneCluster], new: &ProtectionZone) -> Vec<String> {
         if ten && before.is_none_or(|b| b.distribution_name != cluster.distribution_name) {
             warnings.push(format!(
                 "spec.clusters[{i}].distributionName: nodes with RHEL-CoreOS-10 are not validated; do not rely on them"
-            ));
-        }
-        let network = cluster.replication_network.is_some();
-        if network && before.is_none_or(|b| b.replication_network != cluster.replication_network) {
-            warnings.push(format!(
-                "spec.clusters[{i}].replicationNetwork has no effect: nodes replicate over their InternalIP"
             ));
         }
     }
@@ -147,6 +159,7 @@ fn update(old: &ProtectionZone, new: &ProtectionZone, facts: &Facts) -> Result<(
         );
         return Err(Denial::invalid("spec.ports", message));
     }
+    networks(&old.spec.clusters, new)?;
     gates(Some(old), new)
 }
 

@@ -1,11 +1,13 @@
 //! The zone's admission webhooks on the hub: what each verdict of `farshore_site_recovery_core::admission` depends on
 //! is read here, and nothing else. All reads are live, but see `moving`; what could not be read stays unknown.
 
+mod deletion;
 mod failover_request;
 mod moving;
 mod policy;
 mod protection_group;
 mod protection_request;
+mod strict;
 mod test_failover;
 mod zone;
 
@@ -61,6 +63,9 @@ pub fn webhooks(hub: &Hub) -> Webhooks {
         .on("/testfailovers", with!(test_failover::answer))
         .on("/drbdreplicationpolicies", with!(policy::answer))
         .on("/protectionzones", with!(zone::answer))
+        .on("/strictpolicies", with!(strict::policy))
+        .on("/customresourcedefinitions", with!(deletion::definition))
+        .on("/namespaces", with!(deletion::namespace))
         .on("/rpoevents", rpo_event)
 }
 

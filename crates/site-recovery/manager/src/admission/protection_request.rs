@@ -1,13 +1,49 @@
 //! ProtectionRequests.
 
+use std::time::Duration;
+
+use farshore_runtime::webhook::DEADLINE;
 use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::zone_settings::annotations::VALIDATE;
 use farshore_site_recovery_core::admission::protection_request::{Facts, judge};
-use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_core::admission::{Asked, Change, Reason, Refusal, Verdict};
+use kube::ResourceExt;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Look, unasked};
+use crate::protection::precheck;
 
+/// A dry run that asks for it is also validated, as the reconciler would.
 pub(super) async fn answer(look: &Look, asked: Asked<ProtectionRequest>) -> Verdict {
-    judge(&asked, &facts(look, &asked).await)
+    let deadline = Instant::now() + DEADLINE - Duration::from_secs(1);
+    let (facts, refusal) = futures::join!(facts(look, &asked), super::strict::pause(look, &asked));
+    let mut verdict = refusal.unwrap_or_else(|| judge(&asked, &facts));
+    if let Change::Create { new } = &asked.change
+        && asked.dry_run
+        && verdict.is_allowed()
+        && new.annotations().contains_key(VALIDATE)
+    {
+        let unchecked = |why: &str| format!("the VM cannot be validated now: {why}");
+        match timeout_at(deadline, precheck(&look.hub, new)).await {
+            Ok(Ok(Some(validated))) if validated.status == "False" => {
+                verdict.refusal = Some(Refusal {
+                    reason: Reason::Forbidden,
+                    message: validated.message,
+                    field: None,
+                });
+            }
+            Ok(Ok(Some(validated))) if validated.status == "True" => {}
+            Ok(Ok(Some(validated))) => verdict.warnings.push(validated.message),
+            Ok(Ok(None)) => verdict
+                .warnings
+                .push(unchecked("the manager would not begin yet")),
+            Ok(Err(why)) => verdict.warnings.push(unchecked(&why.to_string())),
+            Err(_) => verdict.warnings.push(unchecked(
+                "the API servers are too slow for the webhook's timeout",
+            )),
+        }
+    }
+    verdict
 }
 
 async fn facts(look: &Look, asked: &Asked<ProtectionRequest>) -> Facts {

@@ -461,3 +461,50 @@ async fn the_flips_of_a_failover_read_its_group_once_and_its_lock_each_time() {
     tokio::time::sleep(std::time::Duration::from_secs(400)).await;
     assert_eq!(refused(flip("east").await).0, 403, "the lock has expired");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_strict_policy_and_a_paused_request_exclude_each_other() {
+    let world = asking().await;
+    create::<ProtectionRequest>(&world, request("db", "db"))
+        .await
+        .unwrap();
+    let policies: Api<DRBDReplicationPolicy> = world.on_hub();
+    let policy = policies
+        .list(&Default::default())
+        .await
+        .unwrap()
+        .items
+        .remove(0)
+        .metadata
+        .name
+        .unwrap();
+    let requests: Api<ProtectionRequest> = world.on_hub();
+    let params = PatchParams::default();
+    let strict = async |on: bool| {
+        policies
+            .patch(
+                &policy,
+                &params,
+                &Patch::Merge(json!({"spec": {"strict": on}})),
+            )
+            .await
+    };
+    let pause = async |on: bool| {
+        requests
+            .patch(
+                "db",
+                &params,
+                &Patch::Merge(json!({"spec": {"paused": on}})),
+            )
+            .await
+    };
+    pause(true).await.unwrap();
+    assert!(
+        refused(strict(true).await)
+            .1
+            .contains("paused for ProtectionRequest db")
+    );
+    pause(false).await.unwrap();
+    strict(true).await.unwrap();
+    assert!(refused(pause(true).await).1.contains("is strict"));
+}

@@ -232,3 +232,26 @@ async fn as_long_as_nobody_says_who_the_manager_is_everybody_may_be_it() {
         .await
         .unwrap();
 }
+
+/// A webhook that is not found is ignored, so a wrong path would show nowhere else.
+#[tokio::test(start_paused = true)]
+async fn every_path_of_the_chart_is_served() {
+    let cluster = asking(MANAGER).await;
+    let served = admission::webhooks(&cluster.context());
+    let all: Api<ValidatingWebhookConfiguration> = Api::all(cluster.client.clone());
+    for webhook in all
+        .get("site-recovery-workload")
+        .await
+        .unwrap()
+        .webhooks
+        .unwrap()
+    {
+        let path = webhook.client_config.service.unwrap().path.unwrap();
+        let request = http::Request::get(&path).body(Full::<bytes::Bytes>::default());
+        assert_eq!(
+            served.answer(request.unwrap()).await.status(),
+            405,
+            "{path}"
+        );
+    }
+}

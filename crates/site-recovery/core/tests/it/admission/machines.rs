@@ -2,9 +2,8 @@
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_core::admission::{Asked, eviction, migration, virtual_machine};
+use farshore_site_recovery_core::admission::{Asked, migration, virtual_machine};
 use farshore_site_recovery_core::vm::set;
-use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::world::*;
@@ -14,6 +13,7 @@ pub fn vm_facts(resource: Seen<DRBDResource>) -> virtual_machine::Facts {
     virtual_machine::Facts {
         ours: on_workload(),
         resource,
+        stopped_group: None,
     }
 }
 
@@ -319,66 +319,4 @@ fn a_protected_vm_is_not_migrated() {
         &seen(unknown(), Seen::Absent),
         "VirtualMachine shop/db01"
     ));
-}
-
-#[test]
-fn a_node_is_not_emptied_of_what_holds_the_disks_of_a_protected_vm() {
-    let pod = |name: &str, vm: Option<&str>| {
-        let labels = vm.map(|vm| json!({"vm.kubevirt.io/name": vm}));
-        Seen::Present(parsed::<Pod>(
-            json!({"metadata": {"name": name, "namespace": "shop", "labels": labels}}),
-        ))
-    };
-    let seen = |pod: Seen<Pod>, resources: Seen<Vec<DRBDResource>>| {
-        let asked =
-            create(&json!({"kind": "Eviction", "metadata": {"name": "p", "namespace": "shop"}}));
-        eviction::judge(&asked, &eviction::Facts { pod, resources })
-    };
-    let primary = resource("Primary", &[7000]);
-    let anchor =
-        farshore_site_recovery_api::names::anchor_pod(primary.metadata.name.as_deref().unwrap());
-    let all = |resource: DRBDResource| Seen::Present(vec![resource]);
-    let runs = Some(
-        "node n1 cannot be drained: VirtualMachine shop/db01 is protected by Site Recovery and pinned to it",
-    );
-    let cases = [
-        Case(
-            "the disks of a running VM",
-            seen(pod(&anchor, None), all(primary.clone())),
-            runs,
-        ),
-        Case(
-            "the VM itself",
-            seen(
-                pod("virt-launcher-db01-x", Some("db01")),
-                all(primary.clone()),
-            ),
-            runs,
-        ),
-        Case(
-            "standby disks",
-            seen(pod(&anchor, None), all(resource("Secondary", &[7000]))),
-            Some(
-                "this pod keeps the standby disks of VirtualMachine shop/db01 attached to node n1; the VM is protected by Site Recovery",
-            ),
-        ),
-        Case(
-            "another pod",
-            seen(pod("web-1", Some("web01")), all(primary.clone())),
-            None,
-        ),
-        Case(
-            "disks that are given back",
-            seen(pod(&anchor, None), all(leaving(&primary))),
-            None,
-        ),
-        Case(
-            "no resource here",
-            seen(Seen::Absent, Seen::Present(Vec::new())),
-            None,
-        ),
-    ];
-    insta::assert_snapshot!(table(&cases));
-    let blind = seen(unknown(), all(primary));
-    assert!(blind.is_allowed() && blind.warnings.len() == 1, "{blind:?}");
 }

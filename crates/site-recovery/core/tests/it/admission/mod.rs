@@ -2,6 +2,7 @@
 //! allowed, facts that could not be read, those who are let through and objects on their way out; and what
 //! holds for every answer.
 
+mod deletions;
 mod failovers;
 mod groups;
 mod machines;
@@ -10,6 +11,8 @@ mod properties;
 mod requests;
 mod resources;
 mod role_flip;
+mod staging;
+mod strict;
 mod world;
 mod zones;
 

@@ -362,5 +362,6 @@ fn what_could_not_be_read_is_never_taken_for_absent() {
             f.failover = unknown();
         }),
     );
-    assert_eq!(told, Verdict::default());
+    assert!(told.is_allowed());
+    assert_eq!(told, judge(&plain, &facts()));
 }

@@ -211,7 +211,7 @@ pub fn protected_machine() -> Value {
 }
 
 pub fn halted(mut vm: Value) -> Value {
-    farshore_site_recovery_core::vm::halt(&mut vm);
+    vm["spec"]["runStrategy"] = json!("Halted");
     vm
 }
 

@@ -255,3 +255,19 @@ fn a_server_knows_before_it_reads_anything_what_passes() {
     assert!(by(COLLECTOR, delete(&zone())).passes() && delete(&leaving(&zone())).passes());
     assert!(!by(COLLECTOR, update(&zone(), |z| z.spec.paused = true)).passes());
 }
+
+#[test]
+fn a_new_network_must_be_a_cidr_and_a_stored_one_stays() {
+    use farshore_site_recovery_core::admission::zone::{Facts, judge};
+    let facts = Facts {
+        requests: Seen::Present(0),
+    };
+    let mut stored = zone();
+    stored.spec.clusters[0].replication_network = parsed(json!({"cidr": "storage-lan"}));
+    let refusal = judge(&update(&zone(), |z| *z = stored.clone()), &facts).refusal;
+    assert_eq!(
+        refusal.unwrap().field.unwrap(),
+        "spec.clusters[0].replicationNetwork.cidr"
+    );
+    assert!(judge(&update(&stored, |z| z.spec.paused = true), &facts).is_allowed());
+}

@@ -185,32 +185,27 @@ async fn nobody_starts_migrates_or_deletes_by_hand_what_is_protected() {
     assert!(said.contains("migrat"), "{said}");
 
     // As `kubectl drain` does it.
-    for (cluster, why) in [
-        ("east", "cannot be drained"),
-        ("west", "keeps the standby disks"),
-    ] {
-        let admin = &lab.cluster(cluster).admin;
-        let pods: Api<Pod> = Api::namespaced(admin.clone(), "shop");
-        for pod in pods.list(&Default::default()).await.unwrap() {
-            let name = &pod.metadata.name.unwrap();
-            let said = hears(|dry_run| async move {
-                let options = if dry_run {
-                    json!({ "dryRun": ["All"] })
-                } else {
-                    json!({})
-                };
-                let eviction = json!({
-                    "apiVersion": "policy/v1", "kind": "Eviction",
-                    "metadata": { "name": name, "namespace": "shop" }, "deleteOptions": options,
-                });
-                let path = format!("/api/v1/namespaces/shop/pods/{name}/eviction");
-                let request = http::Request::post(path).header("content-type", "application/json");
-                let request = request.body(eviction.to_string().into_bytes()).unwrap();
-                admin.request::<Value>(request).await
+    let admin = &lab.cluster("east").admin;
+    let pods: Api<Pod> = Api::namespaced(admin.clone(), "shop");
+    for pod in pods.list(&Default::default()).await.unwrap() {
+        let name = &pod.metadata.name.unwrap();
+        let said = hears(|dry_run| async move {
+            let options = if dry_run {
+                json!({ "dryRun": ["All"] })
+            } else {
+                json!({})
+            };
+            let eviction = json!({
+                "apiVersion": "policy/v1", "kind": "Eviction",
+                "metadata": { "name": name, "namespace": "shop" }, "deleteOptions": options,
             });
-            let said = said.await;
-            assert!(said.contains(why), "{said}");
-        }
+            let path = format!("/api/v1/namespaces/shop/pods/{name}/eviction");
+            let request = http::Request::post(path).header("content-type", "application/json");
+            let request = request.body(eviction.to_string().into_bytes()).unwrap();
+            admin.request::<Value>(request).await
+        });
+        let said = said.await;
+        assert!(said.contains("cannot be drained"), "{said}");
     }
 
     let resources: Api<DRBDResource> = Api::namespaced(lab.cluster("east").admin.clone(), "shop");

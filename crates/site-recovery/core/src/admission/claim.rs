@@ -1,0 +1,107 @@
+//! The claims of a protected VM, on a workload cluster: they are not deleted, and nothing else writes to a backing claim.
+//! Claims carry no mark that a selector could use, so what cannot be read is allowed: it is most likely not ours.
+
+use farshore_common::Seen;
+use farshore_common::object::{items, name, namespace, path, phase, text};
+use farshore_common::text::shell;
+use farshore_site_recovery_api::{DRBDResource, names};
+use serde_json::Value;
+
+use super::{Asked, Change, Denial, Reviewed, Verdict, deletion};
+use crate::vm::{self, Source};
+
+/// A deletion of a claim, with the DRBDResources of its namespace.
+pub fn deleted(claim: &Value, resources: &Seen<Vec<DRBDResource>>) -> Verdict {
+    let all = resources.present().into_iter().flatten();
+    // A lost claim has no volume left to keep.
+    let mut staying = all.filter(|r| !r.is_leaving() && phase(claim) != "Lost");
+    let Some((resource, part)) = staying.find_map(|r| Some((r, part(claim, r)?))) else {
+        return Verdict::default();
+    };
+    let message = format!(
+        "PersistentVolumeClaim {} is the {part} of VirtualMachine {}, which is protected by Site Recovery; delete its ProtectionRequest on the hub first, in namespace {}",
+        path(claim),
+        resource.spec.vm_ref.name,
+        names::zone_namespace(&resource.spec.zone)
+    );
+    let object = format!("-n {} pvc {}", shell(namespace(claim)), shell(name(claim)));
+    super::verdict(Err(deletion::refuse(message, &object)), Vec::new())
+}
+
+/// What a claim is to a resource. Another's claim that only has the name of one of ours is in the way, and may go.
+fn part(claim: &Value, resource: &DRBDResource) -> Option<&'static str> {
+    let (named, uid) = (name(claim), resource.metadata.uid.as_deref());
+    let owned = items(&claim["metadata"]["ownerReferences"]).any(|o| o["uid"].as_str() == uid);
+    let of = super::name(&resource.metadata);
+    resource.spec.all_volumes().find_map(|volume| {
+        if named == volume.pvc_name {
+            Some("replicated disk")
+        } else if owned && named == names::metadata_pvc(of, volume.index) {
+            Some("DRBD metadata")
+        } else {
+            (owned && named == names::frontend_pvc(&volume.pvc_name)).then_some("DRBD device")
+        }
+    })
+}
+
+/// The pod or VM, and the claims to which this change lets it write.
+pub fn taken(asked: &Asked<Value>) -> Option<(&Value, Vec<&str>)> {
+    fn written(object: &Value) -> Vec<&str> {
+        let spec = object
+            .pointer("/spec/template/spec")
+            .unwrap_or(&object["spec"]);
+        let writable =
+            items(&spec["volumes"]).filter(|v| v["persistentVolumeClaim"]["readOnly"] != true);
+        let claims = writable.filter_map(|v| {
+            let claim = v["persistentVolumeClaim"]["claimName"].as_str();
+            claim.or(v["dataVolume"]["name"].as_str())
+        });
+        claims.collect()
+    }
+    let (before, new) = match &asked.change {
+        Change::Create { new } => (Vec::new(), new),
+        Change::Update { old, new } => (written(old), new),
+        Change::Delete { .. } => return None,
+    };
+    let mut claims = written(new);
+    claims.retain(|claim| !before.contains(claim));
+    (!claims.is_empty()).then_some((new, claims))
+}
+
+/// The resource that one of these claims backs.
+pub fn backed<'a>(
+    claims: &[&'a str],
+    resources: &'a [DRBDResource],
+) -> Option<(&'a str, &'a DRBDResource)> {
+    resources.iter().filter(|r| !r.is_leaving()).find_map(|r| {
+        let volume = r
+            .spec
+            .all_volumes()
+            .find(|v| claims.contains(&v.pvc_name.as_str()))?;
+        Some((volume.pvc_name.as_str(), r))
+    })
+}
+
+/// A pod or VM that takes a backing claim, with the protected VM. Until that VM has switched to the DRBD device, and after
+/// it has switched back, its own pods use the claim.
+pub fn used(user: &Value, claim: &str, protected: &Seen<Value>) -> Verdict {
+    let frontend = names::frontend_pvc(claim);
+    let switched = |vm: &&Value| {
+        let device = Source::Claim(frontend.clone());
+        vm::volumes(vm).iter().any(|v| v.source == device)
+    };
+    let Some(protected) = protected.present().filter(switched) else {
+        return Verdict::default();
+    };
+    // A change of the protected VM itself has rules of its own.
+    if user["kind"] == protected["kind"] && name(user) == name(protected) {
+        return Verdict::default();
+    }
+    let message = format!(
+        "PersistentVolumeClaim {}/{claim} is the replicated disk of VirtualMachine {}, which is protected by Site Recovery: a {} that writes to it would bypass DRBD and corrupt the replica. Use it read-only, or unprotect the VM first",
+        namespace(protected),
+        name(protected),
+        text(&user["kind"])
+    );
+    super::verdict(Err(Denial::forbidden("", message)), Vec::new())
+}

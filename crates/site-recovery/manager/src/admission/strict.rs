@@ -1,0 +1,29 @@
+//! Strict mode, of which the released type of a policy knows nothing.
+
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::policy_settings::PolicySettings;
+use farshore_site_recovery_core::admission::{Asked, Verdict, strict};
+use futures::future::join;
+
+use super::Look;
+
+async fn facts(look: &Look) -> strict::Facts {
+    let (zone, policies) = join(look.zone(), look.all()).await;
+    strict::Facts { zone, policies }
+}
+
+pub(super) async fn policy(look: &Look, asked: Asked<PolicySettings>) -> Verdict {
+    let Some(policy) = strict::tightens(&asked) else {
+        return Verdict::default();
+    };
+    let paused = look.some(|request: &ProtectionRequest| request.spec.paused);
+    let (facts, paused) = join(facts(look), paused).await;
+    strict::tighten(policy, &facts, &paused)
+}
+
+/// The refusal, if this change pauses a request under a strict policy.
+pub(super) async fn pause(look: &Look, asked: &Asked<ProtectionRequest>) -> Option<Verdict> {
+    let request = strict::pauses(asked)?;
+    let (facts, settings) = join(facts(look), look.all()).await;
+    Some(strict::pause(request, &facts, &settings)).filter(|verdict| !verdict.is_allowed())
+}
