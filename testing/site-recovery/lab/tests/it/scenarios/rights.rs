@@ -21,16 +21,13 @@ use super::{ZONE, dependencies, engine, lab_with_group, test_failover, user};
 const ACCOUNT: &str = "system:serviceaccount:site-recovery-access:site-recovery";
 
 /// Needed, and not in the log: an apply of what is not there yet is a patch in it, and takes both rights.
-const APPLIED: [&str; 13] = [
-    "create configmaps",
+const APPLIED: [&str; 10] = [
     "create serviceaccounts",
     "create services",
     "create validatingwebhookconfigurations.admissionregistration.k8s.io",
     "create customresourcedefinitions.apiextensions.k8s.io",
     "create daemonsets.apps",
     "create deployments.apps",
-    "create virtualmachineinstancetypes.instancetype.kubevirt.io",
-    "create virtualmachinepreferences.instancetype.kubevirt.io",
     "create clusterrolebindings.rbac.authorization.k8s.io",
     "create clusterroles.rbac.authorization.k8s.io",
     "create rolebindings.rbac.authorization.k8s.io",
