@@ -66,7 +66,7 @@ ENTRYPOINT ["/site-recovery-backend"]
 
 # The tools only: the kernel module is the node's.
 FROM operator AS drbd-node-agent
-RUN apt-get update && apt-get install -y --no-install-recommends drbd-utils kmod nftables util-linux && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends drbd-utils e2fsprogs kmod mount nftables util-linux && rm -rf /var/lib/apt/lists/*
 USER 0:0
 ENTRYPOINT ["/drbd-node-agent"]
 

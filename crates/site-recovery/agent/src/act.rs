@@ -3,10 +3,11 @@
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::finalizers;
-use farshore_site_recovery_core::drbd::node::{Applied, Failure, Step};
+use farshore_site_recovery_core::drbd::node::{Applied, Failure, StateCopy, Step};
 use jiff::Timestamp;
 
 use crate::context::Agent;
+use crate::disks::owner;
 use crate::frontend;
 use crate::kernel::KernelError;
 use crate::memory::key;
@@ -46,12 +47,39 @@ pub(crate) async fn act(
     let Agent { kernel, memory, .. } = agent;
     let (resources, mut metadata) = (agent.beside(resource), resource.metadata.clone());
     let volume = |index: i32| resource.spec.all_volumes().find(|v| v.index == index);
+    let whose = |name: &str| owner(resource, name);
     for step in steps {
         match step {
             Step::AddFinalizer => {
                 resources
                     .set_finalizer(&mut metadata, finalizers::DRBD_TEARDOWN, true)
                     .await?
+            }
+            Step::EnsureImage { folder, bytes } => kernel.ensure_image(folder, *bytes).await?,
+            Step::AttachImage { resource, folder } => {
+                kernel.attach_image(&whose(resource), folder).await?
+            }
+            Step::Copy {
+                index,
+                from,
+                to,
+                offset,
+                bytes,
+            } => {
+                kernel.copy(from, to, *offset, *bytes).await?;
+                memory.set_copied(resource, *index, offset + bytes);
+            }
+            Step::ImportState {
+                folder,
+                minor,
+                bytes,
+            } => {
+                kernel.import_state(folder, *minor, *bytes).await?;
+                memory.set_state_copied(resource, StateCopy::Imported);
+            }
+            Step::ExportState { folder, minor } => {
+                kernel.export_state(folder, *minor).await?;
+                memory.set_state_copied(resource, StateCopy::Exported);
             }
             Step::CreateMetadata(config) => {
                 // Looked at again at the last moment: fresh metadata over old would lose what the
@@ -83,6 +111,13 @@ pub(crate) async fn act(
             } => kernel.connect(resource, *discard_my_data).await?,
             Step::Primary { resource, force } => kernel.primary(resource, *force).await?,
             Step::Secondary(resource) => kernel.secondary(resource).await?,
+            Step::ForceSecondary(resource) => kernel.force_secondary(resource).await?,
+            Step::LiftQuorum(resource) => {
+                // First, so that the configuration is given again even if the command times out and takes effect later.
+                memory.set_applied(resource, None);
+                kernel.lift_quorum(resource).await?;
+            }
+            Step::Release(resource) => kernel.release(&whose(resource)).await?,
             Step::EnsureFrontend(index) => {
                 if let Some(volume) = volume(*index) {
                     // Whatever it is, the VM has no disk without it: told where people look.

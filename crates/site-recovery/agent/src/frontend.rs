@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use farshore_common::quantity;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
+use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::drbd::options::{Options, Origin};
 use farshore_site_recovery_core::placement::{HOSTNAME, hostname, inherited_labels};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::{Resource, ResourceExt};
@@ -30,33 +32,44 @@ fn names_of(resource: &DRBDResource, pvc: &str, index: i32) -> Names {
     }
 }
 
-/// Whether the frontend of a volume is as it shall be.
-pub(crate) async fn is_there(
+/// What is under the name of a volume's frontend.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Frontend {
+    /// The PVC and PV, as they shall be.
+    Ready,
+    /// One of them is missing, being deleted, or has lost the label by which it is watched.
+    Incomplete,
+    /// A PVC that does not lead to the DRBD device.
+    Replaced,
+}
+
+pub(crate) async fn look(
     agent: &Agent,
     resource: &DRBDResource,
     volume: &DRBDVolumeSpec,
-) -> Result<bool, ReconcileError> {
+) -> Result<Frontend, ReconcileError> {
     let names = names_of(resource, &volume.pvc_name, volume.index);
     let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
-    let volumes = agent.own::<PersistentVolume>("");
-    let claim = claims.get(&names.claim).await?;
-    let claim_fits = claim.is_some_and(|c| {
-        c.metadata.deletion_timestamp.is_none()
-            && owned(&c, resource)
-            && c.spec.and_then(|s| s.volume_name).as_deref() == Some(names.volume.as_str())
-    });
-    if !claim_fits {
-        return Ok(false);
+    let Some(claim) = claims.get(&names.claim).await? else {
+        return Ok(Frontend::Incomplete);
+    };
+    let bound = claim.spec.as_ref().and_then(|s| s.volume_name.as_ref());
+    if bound != Some(&names.volume) {
+        return Ok(Frontend::Replaced);
     }
-    let pv = volumes.get(&names.volume).await?;
-    Ok(pv.is_some_and(|pv| {
-        let path = pv
-            .spec
-            .as_ref()
-            .and_then(|s| s.local.as_ref())
-            .map(|l| l.path.as_str());
-        pv.metadata.deletion_timestamp.is_none() && path == Some(device(volume).as_str())
-    }))
+    let Some(pv) = agent.own::<PersistentVolume>("").get(&names.volume).await? else {
+        return Ok(Frontend::Incomplete);
+    };
+    let local = pv.spec.as_ref().and_then(|s| s.local.as_ref());
+    let is_complete = owned(&claim, resource)
+        && claim.labels().contains_key(labels::ZONE)
+        && claim.metadata.deletion_timestamp.is_none()
+        && pv.metadata.deletion_timestamp.is_none();
+    Ok(match local.is_some_and(|l| l.path == device(volume)) {
+        false => Frontend::Replaced,
+        true if is_complete => Frontend::Ready,
+        true => Frontend::Incomplete,
+    })
 }
 
 fn owned(claim: &PersistentVolumeClaim, resource: &DRBDResource) -> bool {
@@ -114,6 +127,23 @@ pub(crate) async fn ensure(
             names.namespace, names.claim
         )));
     }
+    if let Some(claim) = &existing {
+        let (namespace, name) = (&names.namespace, &names.claim);
+        if claim.metadata.deletion_timestamp.is_some() {
+            return Err(ReconcileError::new(format!(
+                "PVC {namespace}/{name} is being deleted, and is recreated when nothing uses it. Run: kubectl describe pvc -n {namespace} {name}"
+            )));
+        }
+        if live
+            .as_ref()
+            .is_some_and(|l| l.metadata.deletion_timestamp.is_some())
+        {
+            return Err(ReconcileError::new(format!(
+                "PV {} is being deleted. Both are recreated when its PVC is gone too; the data stays. Stop the VM. Run: kubectl delete pvc -n {namespace} {name}",
+                names.volume
+            )));
+        }
+    }
     if existing.is_none() && live.is_some_and(|live| is_of_an_earlier_life(&live, &pv)) {
         volumes.delete(&names.volume).await?;
         let left = volumes.get(&names.volume).await?;
@@ -137,7 +167,10 @@ fn is_of_an_earlier_life(live: &PersistentVolume, wanted: &PersistentVolume) -> 
         return false;
     };
     let was_bound = live.claim_ref.as_ref().is_some_and(|c| c.uid.is_some());
-    was_bound || live.local != wanted.local || live.node_affinity != wanted.node_affinity
+    was_bound
+        || live.volume_mode != wanted.volume_mode
+        || live.local != wanted.local
+        || live.node_affinity != wanted.node_affinity
 }
 
 fn pv(
@@ -146,14 +179,14 @@ fn pv(
     names: &Names,
     labels: &BTreeMap<String, String>,
 ) -> Value {
-    json!({
+    let mut pv = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {"name": names.volume, "labels": labels},
         "spec": {
             "capacity": {"storage": quantity::text(volume.size_bytes)},
             "accessModes": ["ReadWriteOnce"],
-            "volumeMode": "Block",
+            "volumeMode": mode(resource, volume),
             // The data is on the backing volume; the device goes with the DRBDResource.
             "persistentVolumeReclaimPolicy": "Retain",
             "storageClassName": CLASS,
@@ -164,7 +197,21 @@ fn pv(
                 {"key": HOSTNAME, "operator": "In", "values": [hostname(resource)]},
             ]}]}},
         },
-    })
+    });
+    if mode(resource, volume) == VolumeMode::Filesystem {
+        pv["spec"]["local"]["fsType"] = json!("ext4");
+        // Whether or not swtpm and QEMU flush, what they have written is on both sites.
+        pv["spec"]["mountOptions"] = json!(["sync", "dirsync"]);
+    }
+    pv
+}
+
+/// A disk is a block device, whatever backs it. Persistent state is a file system.
+fn mode(resource: &DRBDResource, volume: &DRBDVolumeSpec) -> VolumeMode {
+    match Options::of(resource).origin(&volume.pvc_name) {
+        Some(Origin::State { .. }) => VolumeMode::Filesystem,
+        _ => VolumeMode::Block,
+    }
 }
 
 fn claim(
@@ -187,7 +234,7 @@ fn claim(
         },
         "spec": {
             "accessModes": ["ReadWriteOnce"],
-            "volumeMode": "Block",
+            "volumeMode": mode(resource, volume),
             "storageClassName": CLASS,
             "volumeName": names.volume,
             "resources": {"requests": {"storage": quantity::text(volume.size_bytes)}},

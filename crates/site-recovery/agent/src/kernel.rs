@@ -1,19 +1,27 @@
-//! The one interface through which the agent drives DRBD on its node. [`crate::host`] implements it with
-//! DRBD's tools, and the lab with a simulated kernel.
+//! The one interface through which the agent drives its node: DRBD, volumes and the network. [`crate::host`] implements
+//! it with the node's tools, and the lab with a simulated kernel.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
-use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
+use farshore_site_recovery_api::drbd_resource::VolumeMode;
+use farshore_site_recovery_core::drbd::model::{
+    Conflict, Disk, ResourceConfig, ResourceState, Series,
+};
 use futures::future::BoxFuture;
 
 /// The DRBD of the node that this process runs on.
 pub type SharedKernel = Arc<dyn Kernel>;
 
 /// Operations on one node's DRBD. All are idempotent: asking for what already is so succeeds.
-pub trait Kernel: Send + Sync {
+pub trait Kernel: Volumes + Network + Send + Sync {
     /// Which DRBD the node runs.
     fn series(&self) -> Series;
+
+    /// Which DRBD is ready for use. Loads it where none is.
+    fn module(&self) -> BoxFuture<'_, Result<Series, KernelError>>;
 
     /// Waits until something about any resource of this node may have changed since the last call
     /// (as `drbdsetup events2` tells); returns at once the first time.
@@ -25,14 +33,6 @@ pub trait Kernel: Send + Sync {
     /// What a support bundle holds of this node: texts by file name (`res/<resource>.res`, `status.json`, …), with
     /// secrets masked. It only reads; what cannot be read says why in its text.
     fn report(&self) -> BoxFuture<'_, BTreeMap<String, String>>;
-
-    /// The device under which the kubelet offers a block volume to a pod of this node, or `None`
-    /// while it is not attached here.
-    fn volume_device(
-        &self,
-        pod_uid: &str,
-        pv_name: &str,
-    ) -> BoxFuture<'_, Result<Option<String>, KernelError>>;
 
     /// Whether the metadata device carries DRBD metadata of this resource already.
     fn has_metadata(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<bool, KernelError>>;
@@ -59,6 +59,12 @@ pub trait Kernel: Send + Sync {
     /// Becomes Secondary; fails with [`KernelError::HeldOpen`] while the device is in use.
     fn secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
+    /// Becomes Secondary although the device is in use. Its I/O fails until it is closed. DRBD 9 only.
+    fn force_secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+
+    /// Turns quorum off until the next [`Self::adjust`], so that suspended I/O goes on. DRBD 9 only.
+    fn lift_quorum(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
+
     /// Drops the connection; `connect` restores it.
     fn disconnect(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
@@ -75,9 +81,82 @@ pub trait Kernel: Send + Sync {
         discard_my_data: bool,
     ) -> BoxFuture<'_, Result<(), KernelError>>;
 
-    /// Detaches, disconnects and forgets the resource and its file; metadata stays on its device.
+    /// Detaches, disconnects and forgets the resource, its file and its loop devices; metadata stays on its device.
     fn down(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 }
+
+/// A DRBD resource of one DRBDResource.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Owner {
+    /// DRBD's name of the resource.
+    pub resource: String,
+    /// UID of the DRBDResource.
+    pub uid: String,
+}
+
+/// A claim in a pod of this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Attachment {
+    /// UID of the pod.
+    pub pod_uid: String,
+    /// UID of the PVC.
+    pub claim_uid: String,
+    /// Name of its PV.
+    pub pv: String,
+    /// Its mode.
+    pub mode: VolumeMode,
+}
+
+/// The volumes of a node. None of these needs the DRBD module, and each can be repeated.
+pub trait Volumes {
+    /// A pod's volume; `None` unless the kubelet has attached it since the node started. An error if it is another
+    /// device than it was before.
+    fn volume<'a>(
+        &'a self,
+        owner: &'a Owner,
+        attachment: &'a Attachment,
+    ) -> BoxFuture<'a, Result<Option<Disk>, KernelError>>;
+
+    /// Creates a sparse `disk.img` in a folder or grows it, and the loop device over it too. It never shrinks.
+    fn ensure_image<'a>(&'a self, folder: &'a str, bytes: i64) -> Done<'a>;
+
+    /// Puts a loop device over the `disk.img` of a folder.
+    fn attach_image<'a>(&'a self, owner: &'a Owner, folder: &'a str) -> Done<'a>;
+
+    /// Copies a range of one volume's content to the same place in another, and flushes it.
+    fn copy<'a>(&'a self, from: &'a Disk, to: &'a Disk, offset: i64, bytes: i64) -> Done<'a>;
+
+    /// Makes a file system of this size on a Primary's device, with the files of a folder in it.
+    fn import_state<'a>(&'a self, folder: &'a str, minor: i32, bytes: i64) -> Done<'a>;
+
+    /// Replaces the files of a folder with those on a Primary's device. It fails while the device is mounted.
+    fn export_state<'a>(&'a self, folder: &'a str, minor: i32) -> Done<'a>;
+
+    /// Detaches the loop devices of a resource that is not up, and forgets it. It fails only if the resource may be up.
+    fn release<'a>(&'a self, owner: &'a Owner) -> Done<'a>;
+}
+
+/// The network of a node.
+pub trait Network {
+    /// Its addresses, without loopback and link-local ones.
+    fn addresses(&self) -> Vec<IpAddr>;
+
+    /// What would keep a new resource from listening here with this minor number.
+    fn conflict(&self, local: SocketAddr, minor: i32) -> BoxFuture<'_, Option<Conflict>>;
+
+    /// The time until a TCP connection is accepted or refused, or why neither happened within [`PROBE_TIMEOUT`].
+    fn probe(
+        &self,
+        from: Option<IpAddr>,
+        to: SocketAddr,
+    ) -> BoxFuture<'_, Result<Duration, String>>;
+}
+
+/// Long enough for a lost SYN to be sent again.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An operation without a result.
+pub type Done<'a> = BoxFuture<'a, Result<(), KernelError>>;
 
 /// Why DRBD refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -120,6 +199,9 @@ pub enum KernelError {
         /// The command line.
         command: String,
     },
+    /// No module is loaded, so nothing is up. It holds the cause.
+    #[error("{0}")]
+    NoModule(String),
     /// Anything else that the tools print.
     #[error("{0}")]
     Other(String),

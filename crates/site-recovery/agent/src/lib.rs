@@ -4,9 +4,11 @@
 
 mod act;
 mod context;
+mod disks;
 mod frontend;
 pub mod host;
 pub mod kernel;
+mod lease;
 mod memory;
 mod observe;
 mod reconcile;
@@ -115,7 +117,9 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         .shutdown
         .run_until_cancelled(startup::guard(&agent, config.startup_deadline));
     let controller = frame::run(&agent, vec![reconcile::controller(&agent)]);
-    let work = futures::future::join4(
+    let lease = process.shutdown.run_until_cancelled(lease::renew(&agent));
+    let work = futures::future::join5(
+        lease,
         kernel_changes,
         controller,
         startup,
@@ -134,6 +138,11 @@ fn watch(node: &str, read: &Collection) -> Option<Watch> {
             labels::COMPONENT,
             components::DRBD_ANCHOR
         )),
+        // Frontends. A claim has no field for its node, and a credential of release 0.1.0 cannot grant a watch of PVs.
+        "PersistentVolumeClaim" => {
+            let claims = Watch::metadata(read.everywhere()).labels(labels::ZONE);
+            return Some(claims.without(&["/metadata/annotations"]));
+        }
         _ => return None,
     };
     Some(watch.fields(format!("spec.nodeName={node}")))

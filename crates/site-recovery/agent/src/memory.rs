@@ -2,15 +2,24 @@
 //! configures once more what is configured already, and goes on.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::model::ResourceState;
-use farshore_site_recovery_core::drbd::node::{Applied, Claimed, Found, kernel_name, stalled};
+use farshore_site_recovery_core::drbd::node::{
+    Applied, Claimed, Found, StateCopy, kernel_name, stalled,
+};
+use farshore_site_recovery_core::drbd::options::Options;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// How long the result of a probe is used.
+const PROBE_LIFETIME: Duration = Duration::from_secs(4);
 
 /// Namespace and name of a DRBDResource.
 pub(crate) type Key = (String, String);
@@ -43,6 +52,12 @@ struct Inner {
     claims: BTreeMap<Key, (Option<Timestamp>, Claimed)>,
     /// Whose the kernel's resources are.
     owners: BTreeMap<String, Key>,
+    /// How much of its origin each volume has, by index, with the UID of the claim that it was written to.
+    copied: BTreeMap<Key, BTreeMap<i32, (String, i64)>>,
+    /// The last copy of persistent state, with the UID of the resource.
+    state_copied: BTreeMap<Key, (Option<String>, StateCopy)>,
+    /// When each peer was probed, and why it was unreachable.
+    probed: BTreeMap<SocketAddr, (Instant, Option<String>)>,
 }
 
 pub(crate) fn key(resource: &DRBDResource) -> Key {
@@ -82,6 +97,8 @@ impl Memory {
         inner.last_writes.remove(key);
         inner.found.remove(key);
         inner.held.remove(key);
+        inner.copied.remove(key);
+        inner.state_copied.remove(key);
         inner.owners.retain(|_, owner| owner != key);
     }
 
@@ -169,6 +186,51 @@ impl Memory {
 
     pub(crate) fn held(&self, key: &Key) -> Option<Time> {
         self.lock().held.get(key).cloned()
+    }
+
+    /// How much of its origin a volume has. A claim that was recreated has nothing.
+    pub(crate) fn copied(&self, resource: &DRBDResource, index: i32, claim_uid: &str) -> i64 {
+        let mut inner = self.lock();
+        let volumes = inner.copied.entry(key(resource)).or_default();
+        let copied = volumes.entry(index).or_default();
+        if copied.0 != claim_uid {
+            *copied = (claim_uid.into(), 0);
+        }
+        copied.1
+    }
+
+    pub(crate) fn set_copied(&self, resource: &DRBDResource, index: i32, bytes: i64) {
+        let mut inner = self.lock();
+        let volumes = inner.copied.get_mut(&key(resource));
+        if let Some(copied) = volumes.and_then(|v| v.get_mut(&index)) {
+            copied.1 = bytes;
+        }
+    }
+
+    /// An export counts only as long as it is asked for.
+    pub(crate) fn state_copied(&self, resource: &DRBDResource) -> Option<StateCopy> {
+        let mut inner = self.lock();
+        let (uid, copied) = inner.state_copied.get_mut(&key(resource))?;
+        if !Options::of(resource).export_state {
+            *copied = StateCopy::Imported;
+        }
+        (*uid == resource.metadata.uid).then_some(*copied)
+    }
+
+    pub(crate) fn set_state_copied(&self, resource: &DRBDResource, copied: StateCopy) {
+        let entry = (resource.uid(), copied);
+        self.lock().state_copied.insert(key(resource), entry);
+    }
+
+    /// The result of a recent probe.
+    pub(crate) fn probed(&self, peer: SocketAddr) -> Option<Option<String>> {
+        let probed = &mut self.lock().probed;
+        probed.retain(|_, (at, _)| at.elapsed() < PROBE_LIFETIME);
+        probed.get(&peer).map(|(_, result)| result.clone())
+    }
+
+    pub(crate) fn set_probed(&self, peer: SocketAddr, result: Option<String>) {
+        self.lock().probed.insert(peer, (Instant::now(), result));
     }
 
     pub(crate) fn last_write(&self, key: &Key) -> Option<Timestamp> {

@@ -1,21 +1,23 @@
 //! Reads what the agent decides on.
 
-use farshore_common::kind::POD;
-use farshore_common::object::{self, text};
+use std::net::{IpAddr, SocketAddr};
+
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd::DiskState;
+use farshore_site_recovery_api::drbd_resource::Endpoint;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::{
-    Anchor, Left, Observed, VolumeSeen, config, kernel_name, leftovers,
+    Left, Observed, VolumeSeen, config, kernel_name, leftovers,
 };
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
+use futures::future::join_all;
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
-use serde_json::Value;
 
 use crate::context::Agent;
-use crate::frontend;
-use crate::kernel::SharedKernel;
+use crate::disks;
+use crate::frontend::{self, Frontend};
+use crate::kernel::KernelError;
 use crate::memory::key;
 
 /// Key of the shared secret in its Secret.
@@ -26,15 +28,7 @@ pub(crate) async fn observe(
     agent: &Agent,
     resource: DRBDResource,
 ) -> Result<Observed, ReconcileError> {
-    let (
-        Agent {
-            kernel,
-            memory,
-            node,
-            ..
-        },
-        now,
-    ) = (agent, agent.now());
+    let (Agent { kernel, memory, .. }, now) = (agent, agent.now());
     let (namespace, name) = key(&resource);
     let kernel_names: Vec<String> = resource
         .spec
@@ -43,7 +37,7 @@ pub(crate) async fn observe(
         .collect();
     let (states, kernel_error) = match kernel.status().await {
         Ok(states) => (states, None),
-        Err(error) => (Vec::new(), Some(error.to_string())),
+        Err(error) => (Vec::new(), Some(error)),
     };
     let in_the_way = states
         .iter()
@@ -67,7 +61,9 @@ pub(crate) async fn observe(
             .filter(|s| kernel_names.contains(&s.name))
             .map(|s| (s.name.clone(), s))
             .collect(),
-        kernel_error,
+        no_module: matches!(kernel_error, Some(KernelError::NoModule(_))),
+        kernel_error: kernel_error.map(|e| e.to_string()),
+        state_copied: memory.state_copied(&resource),
         applied: memory.applied(&kernel_names),
         found: memory.found(&resource, now),
         others: memory.claimed_before(&resource),
@@ -79,12 +75,8 @@ pub(crate) async fn observe(
     if seen.resource.metadata.deletion_timestamp.is_some() {
         return Ok(seen);
     }
-    let pods = agent.local::<Value>(POD, &namespace);
-    let anchor = names::anchor_pod(&name);
-    let pod = pods.get(&anchor).await?;
-    let pod_uid = pod.as_ref().map(uid).unwrap_or_default();
-    seen.anchor = pod.map(|p| anchor_of(&p, node));
-    let running = seen.anchor.as_ref().is_some_and(|a| a.running);
+    let anchor = disks::anchor(agent, &namespace, &names::anchor_pod(&name)).await?;
+    seen.anchor = anchor.as_ref().map(|pod| pod.anchor.clone());
 
     let secrets = agent.own::<Secret>(&namespace);
     let secret_name = match &seen.resource.spec.net.shared_secret_ref {
@@ -98,27 +90,20 @@ pub(crate) async fn observe(
     });
 
     for volume in seen.resource.spec.all_volumes() {
+        let frontend = frontend::look(agent, &seen.resource, volume).await?;
         let mut known = VolumeSeen {
-            frontend: frontend::is_there(agent, &seen.resource, volume).await?,
+            frontend: frontend == Frontend::Ready,
+            frontend_replaced: frontend == Frontend::Replaced,
             ..VolumeSeen::default()
         };
-        if running {
-            let status = seen.resource.status.as_ref();
-            let holds = status.and_then(|s| s.backing_uids.get(&volume.pvc_name));
-            let data = volume_of(agent, &namespace, &volume.pvc_name, holds).await?;
-            let meta = names::metadata_pvc(&name, volume.index);
-            let meta = volume_of(agent, &namespace, &meta, None).await?;
-            devices(kernel, &pod_uid, [&data, &meta], &mut known).await;
-            if known.data.is_none() {
-                // A disk that was added later has a pod of its own, until the first is made anew.
-                let own = names::added_anchor_pod(&name, volume.index);
-                let pod = pods.get(&own).await?;
-                let running = pod.filter(|p| anchor_of(p, node).running);
-                let pod_uid = running.as_ref().map(uid).unwrap_or_default();
-                devices(kernel, &pod_uid, [&data, &meta], &mut known).await;
-            }
+        if let Some(anchor) = anchor.as_ref().filter(|pod| pod.anchor.running) {
+            disks::find(agent, &seen.resource, volume, anchor, &mut known).await?;
         }
         seen.volumes.push(known);
+    }
+    if seen.options().staged {
+        check_network(agent, &mut seen).await;
+        return Ok(seen);
     }
     for at in 0..seen.volumes.len() {
         let volume = seen.resource.spec.all_volumes().nth(at);
@@ -187,45 +172,33 @@ async fn left(
     }))
 }
 
-fn uid(pod: &Value) -> String {
-    text(&pod["metadata"]["uid"]).into()
-}
-
-fn anchor_of(pod: &Value, node: &str) -> Anchor {
-    Anchor {
-        name: object::name(pod).into(),
-        running: pod["spec"]["nodeName"] == node
-            && object::phase(pod) == "Running"
-            && !object::is_deleted(pod),
-    }
-}
-
-/// Looks for the devices of data and metadata in a pod.
-async fn devices(
-    kernel: &SharedKernel,
-    pod_uid: &str,
-    pvs: [&Option<String>; 2],
-    known: &mut VolumeSeen,
-) {
-    for (pv, device) in pvs.into_iter().zip([&mut known.data, &mut known.meta]) {
-        let Some(pv) = pv else { continue };
-        match kernel.volume_device(pod_uid, pv).await {
-            Ok(found) => *device = found,
-            Err(error) => known.error = Some(error.to_string()),
+/// What only a staged resource is checked for: its place on this node, and the way to its peer.
+async fn check_network(agent: &Agent, seen: &mut Observed) {
+    let spec = &seen.resource.spec;
+    let address = |end: &Option<Endpoint>| end.as_ref()?.address.parse::<IpAddr>().ok();
+    let (Some(local), peer) = (address(&spec.local), address(&spec.peer)) else {
+        return;
+    };
+    let volumes = spec.volumes.iter().zip(&mut seen.volumes);
+    join_all(volumes.map(|(volume, known)| async move {
+        let Ok(port) = u16::try_from(volume.port) else {
+            return;
+        };
+        let minor = names::minor(volume.port);
+        known.conflict = agent.kernel.conflict((local, port).into(), minor).await;
+        if let Some(peer) = peer.filter(|_| known.conflict.is_none()) {
+            known.unreachable = unreachable(agent, local, (peer, port).into()).await;
         }
-    }
+    }))
+    .await;
 }
 
-/// The volume of a PVC; none while the PVC is not the one of this UID, where that is known.
-async fn volume_of(
-    agent: &Agent,
-    namespace: &str,
-    pvc: &str,
-    uid: Option<&String>,
-) -> Result<Option<String>, ReconcileError> {
-    let claims = agent.own::<PersistentVolumeClaim>(namespace);
-    let claim = claims.get(pvc).await?;
-    let ours = claim.filter(|c| uid.is_none() || c.metadata.uid.as_ref() == uid);
-    let volume = ours.and_then(|c| c.spec?.volume_name);
-    Ok(volume.filter(|v| !v.is_empty()))
+/// A peer that listens already logs each probe, and waits a moment before it connects. So a result is kept for a while.
+async fn unreachable(agent: &Agent, from: IpAddr, to: SocketAddr) -> Option<String> {
+    if let Some(result) = agent.memory.probed(to) {
+        return result;
+    }
+    let result = agent.kernel.probe(Some(from), to).await.err();
+    agent.memory.set_probed(to, result.clone());
+    result
 }

@@ -14,7 +14,7 @@ use crate::memory::{Key, key};
 use crate::observe;
 
 /// Rounds in a row while each has steps; the next one follows after a pause.
-const ROUNDS: usize = 6;
+const ROUNDS: usize = 8;
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) fn controller(agent: &Agent) -> Controller {
@@ -62,6 +62,10 @@ async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, Rec
             Ok(()) if decision.steps.contains(&Step::RemoveFinalizer) => {
                 agent.memory.forgets(&key);
                 return Ok(Requeue::Change);
+            }
+            // A copy takes many looks, and each reports how far it is.
+            Ok(()) if matches!(decision.steps[..], [Step::Copy { .. }, ..]) => {
+                return report(agent, &seen, &decision).await;
             }
             Ok(()) => {}
             Err(Stopped::Refused(failure)) => {

@@ -140,6 +140,8 @@ impl<'a> Site<'a> {
         let devices = format!("/var/lib/kubelet/pods/{uid}/volumeDevices/kubernetes.io~csi");
         // As a CSI driver publishes them: nodes of their own, which do not tell the kernel's name.
         self.run(&format!("mkdir -p {devices} /published; cd /sys/block; for d in vd*; do pv=$(cat $d/serial); cp -a /dev/$d /published/$pv; ln -s /published/$pv {devices}; done")).await?;
+        // The kubelet binds each to a file of its own.
+        self.run(&format!("cd /published; for pv in *; do d=/var/lib/kubelet/plugins/kubernetes.io/csi/volumeDevices/$pv/dev; mkdir -p $d; touch $d/{uid}; mount -o bind /published/$pv $d/{uid}; done")).await?;
         self.run(&format!("echo '{}' >/kubeconfig", self.cluster.kubeconfig))
             .await?;
         self.start_agent().await

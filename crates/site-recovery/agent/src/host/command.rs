@@ -117,7 +117,7 @@ impl Runner {
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
-            .map_err(|e| KernelError::Other(format!("{program} cannot be run: {e}. The agent's image needs drbd-utils, kmod and nftables")))
+            .map_err(|e| KernelError::Other(format!("{program} cannot be run: {e}. The agent's image needs drbd-utils, e2fsprogs, kmod, mount and nftables")))
     }
 
     fn subject(&self, name: &str) -> Arc<Subject> {

@@ -6,12 +6,17 @@ mod barrier;
 mod command;
 mod devices;
 pub mod events;
+mod images;
+mod ledger;
 mod metadata;
 mod module;
+mod network;
 mod operations;
 mod report;
+mod state;
 pub mod status;
 mod store;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -25,12 +30,13 @@ use farshore_site_recovery_api::drbd::ReplicationState;
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use ledger::Ledgers;
 use module::Module;
 use store::Store;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use crate::kernel::{Kernel, KernelError};
+use crate::kernel::{Done, Kernel, KernelError};
 
 /// Events come in bursts, and each look starts a process.
 const BURST: Duration = Duration::from_millis(100);
@@ -39,10 +45,13 @@ const WHILE_SYNCING: Duration = Duration::from_secs(1);
 /// Between two looks without any event: netlink drops events when their reader is slow.
 const WHILE_QUIET: Duration = Duration::from_secs(15);
 
+/// The file that the pod's readiness probe looks for. It exists while the module is ready.
+const READY_FILE: &str = "run/drbd-node-agent/ready";
+
 /// Where things are on the machine.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The folder that has `proc`, `sys` and `var`.
+    /// The folder that has `dev`, `proc`, `run`, `sys` and `var`.
     pub root: PathBuf,
     /// Where programs are looked for, as in `PATH`.
     pub path: OsString,
@@ -75,6 +84,7 @@ struct Drbd {
     options: Options,
     runner: Runner,
     store: Store,
+    ledgers: Ledgers,
     module: Module,
     changed: Notify,
     syncing: AtomicBool,
@@ -88,8 +98,10 @@ impl Host {
     /// # Errors
     /// When the agent's folder cannot be made, locked or read.
     pub async fn open(options: Options) -> Result<Self, KernelError> {
+        let folder = options.root.join("var/lib/drbd/farshore");
         let drbd = Arc::new(Drbd {
-            store: Store::open(options.root.join("var/lib/drbd/farshore")).await?,
+            store: Store::open(folder.clone()).await?,
+            ledgers: Ledgers::new(folder),
             runner: Runner::new(options.path.clone(), options.deadline),
             module: Module::new(options.root.clone(), options.load_module),
             changed: Notify::new(),
@@ -110,7 +122,23 @@ impl Host {
 impl Drbd {
     /// Which DRBD is loaded; loads it where none is.
     async fn series(&self) -> Result<Series, KernelError> {
-        self.module.ready(&self.runner).await
+        let series = self.module.ready(&self.runner).await;
+        if let Err(error) = self.set_ready(series.is_ok()) {
+            tracing::warn!(%error, "cannot write /{READY_FILE}, so the pod's readiness is wrong");
+        }
+        series
+    }
+
+    fn set_ready(&self, ready: bool) -> std::io::Result<()> {
+        let file = self.options.root.join(READY_FILE);
+        match (ready, file.exists()) {
+            (true, false) => {
+                file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+                std::fs::write(file, "")
+            }
+            (false, true) => std::fs::remove_file(file),
+            _ => Ok(()),
+        }
     }
 
     async fn status(&self) -> Result<Vec<ResourceState>, KernelError> {
@@ -144,8 +172,6 @@ impl Drbd {
     }
 }
 
-type Done<'a> = BoxFuture<'a, Result<(), KernelError>>;
-
 impl Kernel for Host {
     fn changed(&self) -> BoxFuture<'_, ()> {
         let syncing = self.drbd.syncing.load(Ordering::Relaxed);
@@ -163,17 +189,8 @@ impl Kernel for Host {
         self.drbd.module.series()
     }
 
-    fn volume_device(
-        &self,
-        pod_uid: &str,
-        pv_name: &str,
-    ) -> BoxFuture<'_, Result<Option<String>, KernelError>> {
-        std::future::ready(devices::of_volume(
-            &self.drbd.options.root,
-            pod_uid,
-            pv_name,
-        ))
-        .boxed()
+    fn module(&self) -> BoxFuture<'_, Result<Series, KernelError>> {
+        self.drbd.series().boxed()
     }
 
     fn has_metadata(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<bool, KernelError>> {
@@ -194,6 +211,14 @@ impl Kernel for Host {
 
     fn secondary(&self, resource: &str) -> Done<'_> {
         self.drbd.secondary(resource.into()).boxed()
+    }
+
+    fn force_secondary(&self, resource: &str) -> Done<'_> {
+        self.drbd.force_secondary(resource.into()).boxed()
+    }
+
+    fn lift_quorum(&self, resource: &str) -> Done<'_> {
+        self.drbd.lift_quorum(resource.into()).boxed()
     }
 
     fn disconnect(&self, resource: &str) -> Done<'_> {

@@ -11,7 +11,8 @@ use super::status;
 use crate::kernel::KernelError;
 
 /// The program that the kernel calls on the host when something happens. Its default, the host's drbdadm, does not know
-/// the agent's files and would forbid every resync; with `disabled`, DRBD 9 has no event for a split brain.
+/// the agent's files and would forbid every resync; with `disabled`, DRBD 9 has no event for a split brain. It need not
+/// exist, as on Talos: DRBD sends the event first, and ignores a helper that cannot be started.
 const HELPER: &str = "/bin/true";
 
 /// The DRBD module of a machine.
@@ -50,9 +51,10 @@ impl Module {
         if self.version().is_none() {
             *prepared = None;
             if !self.loads {
-                return Err(KernelError::Other("the kernel module drbd is not loaded, and agent.loadModule is false. Load it on this node, or set agent.loadModule".into()));
+                return Err(KernelError::NoModule("the kernel module drbd is not loaded, and agent.loadModule is false. Load it on this node, or set agent.loadModule".into()));
             }
-            load(runner, "drbd").await?;
+            let loaded = load(runner, "drbd").await;
+            loaded.map_err(|e| KernelError::NoModule(e.to_string()))?;
         }
         let version = self
             .version()

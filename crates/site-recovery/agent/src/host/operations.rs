@@ -110,10 +110,23 @@ impl Drbd {
         self.drbdsetup(&name, "secondary", &object).await
     }
 
+    pub(super) async fn force_secondary(&self, name: String) -> Result<(), KernelError> {
+        tracing::warn!(resource = name, "demoting a frozen Primary by force");
+        let words = ["drbdsetup", "secondary", &name, "--force=yes"];
+        self.runner.run(&name, &words).await.map(drop)
+    }
+
+    pub(super) async fn lift_quorum(&self, name: String) -> Result<(), KernelError> {
+        tracing::info!(resource = name, "turning quorum off");
+        let words = ["drbdsetup", "resource-options", &name, "--quorum=off"];
+        self.runner.run(&name, &words).await.map(drop)
+    }
+
     pub(super) async fn down(&self, name: String) -> Result<(), KernelError> {
         if self.find(&name).await?.is_some() {
             self.drbdsetup(&name, "down", &name).await?;
         }
+        self.detach_images(&name).await?;
         self.store.forget(&name)
     }
 
@@ -173,7 +186,7 @@ impl Drbd {
         })
     }
 
-    async fn find(&self, name: &str) -> Result<Option<ResourceState>, KernelError> {
+    pub(super) async fn find(&self, name: &str) -> Result<Option<ResourceState>, KernelError> {
         Ok(self.status().await?.into_iter().find(|s| s.name == name))
     }
 

@@ -37,6 +37,8 @@ pub fn parse(text: &str, series: Series) -> Result<Vec<ResourceState>, String> {
 struct Resource {
     name: String,
     role: Role,
+    #[serde(default, rename = "suspended-quorum")]
+    no_quorum: bool,
     #[serde(default)]
     devices: Vec<Device>,
     #[serde(default)]
@@ -110,6 +112,7 @@ impl Resource {
                 (done as i32).clamp(0, 99)
             },
             split_brain: false,
+            no_quorum: self.no_quorum,
         }
     }
 }
@@ -141,6 +144,7 @@ fn from_events(text: &str) -> Result<Vec<Resource>, String> {
                 Resource {
                     name: name.into(),
                     role: word(&event, "role")?,
+                    no_quorum: false,
                     devices,
                     connections,
                 },

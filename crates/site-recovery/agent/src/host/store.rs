@@ -210,7 +210,7 @@ async fn lock(path: &Path) -> Result<File, KernelError> {
     Ok(file)
 }
 
-fn unable(path: &Path) -> impl Fn(io::Error) -> KernelError {
+pub(super) fn unable(path: &Path) -> impl Fn(io::Error) -> KernelError {
     move |e| {
         KernelError::Other(format!(
             "{}: {e}. The agent needs free space and write permission there",

@@ -163,21 +163,6 @@ async fn several_disks_are_disconnected_behind_a_barrier_that_is_always_lifted()
 
 #[needs(drbdadm)]
 #[tokio::test]
-async fn a_volume_has_no_device_until_the_kubelet_has_mounted_one() {
-    let node = Node::with(Series::V9);
-    let host = node.host().await;
-    assert_says(host.volume_device("uid", "pv").await, "--root-dir");
-    node.write(
-        "var/lib/kubelet/pods/uid/volumeDevices/kubernetes.io~csi/pv",
-        "",
-    );
-    for (pod, pv) in [("uid", "pv"), ("uid", "other"), ("other", "pv")] {
-        assert_eq!(host.volume_device(pod, pv).await, Ok(None));
-    }
-}
-
-#[needs(drbdadm)]
-#[tokio::test]
 async fn a_standby_that_is_paused_is_outdated_whichever_side_leaves_first() {
     for (situation, verbs) in [
         ("05-connected-uptodate.b", &["disconnect", "outdate"][..]),
@@ -211,5 +196,40 @@ async fn a_split_brain_from_before_a_boot_does_not_keep_the_primary_down() {
     assert_eq!(
         (after.split_brain, after.disk_state),
         (false, DiskState::UpToDate)
+    );
+}
+
+#[needs(drbdadm)]
+#[tokio::test]
+async fn strict_mode_is_quorum_that_can_be_lifted_or_given_up() {
+    let node = Node::with(Series::V9);
+    let (host, mut config) = (node.host().await, node.config(0));
+    config.strict = true;
+    host.create_metadata(&config, false).await.unwrap();
+    host.adjust(&config).await.unwrap();
+    let created = node.calls().remove(0);
+    for option in [
+        "--quorum=2",
+        "--on-no-quorum=suspend-io",
+        "--on-suspended-primary-outdated=force-secondary",
+    ] {
+        assert!(created.contains(option), "{created}");
+    }
+    node.is_in("13-peer-gone.a");
+    assert!(!state(&host).await.no_quorum);
+    let status = node.read("status");
+    node.write(
+        "status",
+        &status.replace("\"suspended-quorum\": false", "\"suspended-quorum\": true"),
+    );
+    assert!(state(&host).await.no_quorum);
+    host.lift_quorum("r0").await.unwrap();
+    host.force_secondary("r0").await.unwrap();
+    assert_eq!(
+        node.calls(),
+        [
+            "drbdsetup resource-options r0 --quorum=off",
+            "drbdsetup secondary r0 --force=yes"
+        ]
     );
 }

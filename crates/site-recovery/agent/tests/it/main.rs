@@ -6,6 +6,8 @@
 mod commands;
 mod configuration;
 mod metadata;
+mod network;
 mod node;
 mod recorded;
 mod trouble;
+mod volumes;

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use farshore_agent::host::{Host, Options};
-use farshore_agent::kernel::{Kernel, KernelError};
+use farshore_agent::kernel::{Kernel, KernelError, Owner, Volumes};
 use farshore_needs::needs;
 use farshore_site_recovery_core::drbd::model::Series;
 
 use crate::node::{HELPER, Node, RES_FILE, SECRET, assert_says};
+
+const READY: &str = "run/drbd-node-agent/ready";
 
 #[needs(drbdadm)]
 #[tokio::test]
@@ -163,6 +165,8 @@ async fn the_module_and_its_transport_are_loaded_before_anything_is_asked() {
     assert_eq!(node.calls(), [""; 0]);
     let host = node.host().await;
     assert_says(host.status().await, "Module drbd not found. Install DRBD 9");
+    assert!(matches!(host.module().await, Err(KernelError::NoModule(_))));
+    assert!(!node.path(READY).exists());
     // drbdadm itself would call this a success.
     assert_says(host.down("r0").await, "is not loaded");
 
@@ -173,6 +177,31 @@ async fn the_module_and_its_transport_are_loaded_before_anything_is_asked() {
     verbs.dedup();
     assert_eq!(verbs[..3], ["drbd", "drbd_transport_tcp", "new-resource"]);
     assert_eq!(node.read(HELPER), "/bin/true");
+    assert!(node.path(READY).exists());
+}
+
+#[needs(drbdadm)]
+#[tokio::test]
+async fn a_resource_is_released_without_a_module_but_not_while_it_may_be_up() {
+    let node = Node::with(Series::V9);
+    let host = node.up("05-connected-uptodate.a").await;
+    let owner = |resource: &str, uid: &str| Owner {
+        resource: resource.into(),
+        uid: uid.into(),
+    };
+    node.refuses("status", 20, "cannot talk to the kernel");
+    assert_says(host.release(&owner("r0", "u1")).await, "cannot talk");
+    host.release(&owner("never-configured", "u1"))
+        .await
+        .unwrap();
+
+    std::fs::remove_file(node.path("proc/drbd")).unwrap();
+    node.refuses("modprobe", 1, "modprobe: FATAL: Module drbd not found");
+    host.release(&owner("r0", "another")).await.unwrap();
+    assert!(node.path(RES_FILE).exists());
+    host.release(&owner("r0", "u1")).await.unwrap();
+    assert!(!node.path(RES_FILE).exists());
+    assert!(!node.path(READY).exists());
 }
 
 #[needs(drbdadm)]

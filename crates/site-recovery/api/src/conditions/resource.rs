@@ -30,3 +30,40 @@ pub const EXPORTED: &str = "Exported";
 pub const EXCLUSIVE_CLAIM_IN_USE: &str = "ExclusiveClaimInUse";
 /// Reason of `BackingReady=False`: the standby's node is cordoned and its anchor was evicted.
 pub const NODE_DRAINED: &str = "NodeDrained";
+
+/// On the initial source of a copy of a read-only claim: whether the copy is complete (agent).
+pub const ORIGIN_COPIED: &str = "OriginCopied";
+/// Only while it is so: the devices are in use, but no anchor pod keeps their volumes attached (agent).
+pub const ANCHOR_LOST: &str = "AnchorLost";
+/// Only while strict mode is asked for: whether DRBD enforces it (agent).
+pub const STRICT_MODE: &str = "StrictMode";
+/// Reason of `StrictMode=True`: the peer is away, so the guest's I/O waits.
+pub const SUSPENDED: &str = "Suspended";
+/// Reason of `Up=False`: the resource is staged.
+pub const STAGED: &str = "Staged";
+/// Reason of `Up=False`: a standby is down because its anchor pod was deleted.
+pub const ANCHOR_GONE: &str = "AnchorGone";
+/// Reason of `FrontendReady=False`: the VM's PVC or its PV is gone or being deleted.
+pub const FRONTEND_MISSING: &str = "FrontendMissing";
+/// Reason of `FrontendReady=False`: the VM's PVC does not lead to the DRBD device.
+pub const FRONTEND_REPLACED: &str = "FrontendReplaced";
+
+// Reasons of `Prepared=False`.
+pub const MODULE_MISSING: &str = "ModuleMissing";
+pub const PORT_TAKEN: &str = "PortTaken";
+pub const MINOR_TAKEN: &str = "MinorTaken";
+pub const ADDRESS_MISSING: &str = "AddressMissing";
+pub const DISK_IMAGE_MISSING: &str = "DiskImageMissing";
+pub const VOLUME_UNSUPPORTED: &str = "VolumeUnsupported";
+pub const NO_ROOM: &str = "NoRoom";
+pub const PEER_UNREACHABLE: &str = "PeerUnreachable";
+pub const DEVICE_UNREADABLE: &str = "DeviceUnreadable";
+pub const STEP_FAILED: &str = "StepFailed";
+pub const WAITING: &str = "Waiting";
+pub const AWAITING_PEER: &str = "AwaitingPeer";
+pub const COPYING: &str = "Copying";
+
+/// Whether a reason of `Prepared=False` is progress, and not a problem.
+pub fn is_waiting(reason: &str) -> bool {
+    [WAITING, AWAITING_PEER, COPYING].contains(&reason)
+}

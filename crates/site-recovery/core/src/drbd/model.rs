@@ -76,6 +76,9 @@ pub struct ResourceConfig {
     pub net: NetOptions,
     /// Resynchronisation speed.
     pub resync_rate: ResyncRate,
+    /// Whether I/O waits while the peer is away. DRBD 9 only.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
 }
 
 /// One side of a resource.
@@ -132,4 +135,43 @@ pub struct ResourceState {
     /// Whether the kernel called the `split-brain` helper: the only sure sign of split brain, since
     /// StandAlone alone also follows a disconnect.
     pub split_brain: bool,
+    /// Whether I/O is suspended for lack of quorum. A Secondary in this state cannot be promoted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_quorum: bool,
+}
+
+/// A volume as the kubelet has attached it to a pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Disk {
+    /// Where a Filesystem volume is mounted. Its content is the file `disk.img` there.
+    pub folder: Option<String>,
+    /// The block device: the volume itself, or the loop device over its image.
+    pub device: Option<String>,
+    /// Size of that device.
+    pub device_bytes: Option<i64>,
+    /// Size of the volume or of its image; none without an image.
+    pub bytes: Option<i64>,
+    /// The size that its content can have: that of the volume, or what the file system has room for.
+    pub room: i64,
+    /// Whether the agent may not write to the image, as on an NFS export that squashes root.
+    pub read_only: bool,
+}
+
+/// What keeps a node from serving a volume's address, port and minor number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Conflict {
+    /// No interface has the address.
+    Address,
+    /// Something listens on the port.
+    Port,
+    /// The DRBD device exists.
+    Minor,
+}
+
+/// Size of the flexible metadata for so much data and one peer: 36 KiB and a bit for each 4 KiB, in whole MiB.
+pub fn metadata_bytes(data_bytes: i64) -> i64 {
+    const MIB: u64 = 1 << 20;
+    let bitmap = data_bytes.max(0).unsigned_abs().div_ceil(32 * 1024);
+    (36 * 1024 + bitmap).next_multiple_of(MIB).cast_signed()
 }

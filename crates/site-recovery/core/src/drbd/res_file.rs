@@ -6,6 +6,11 @@ use super::model::{Host, ResourceConfig, Series};
 const LEAST_MAX_RATE: i64 = 250;
 const GREATEST_RATE: i64 = 4_194_304;
 
+/// Strict mode. It takes a number: with `all` or `majority`, a peer that left in order no longer counts, and the Primary
+/// would go on alone. A frozen Primary that meets a peer with newer data gives way, and fails the writes that it held.
+const QUORUM: &str =
+    "quorum 2; on-no-quorum suspend-io; on-suspended-primary-outdated force-secondary; ";
+
 /// Prints a resource as a file that stands alone (`drbdadm -c FILE`): one bad file among several that are read together
 /// fails every command for all of them. `usage-count no` keeps drbdadm from asking the network, and its own 5 s for a
 /// command are less than DRBD takes to find that a peer is gone.
@@ -22,12 +27,16 @@ pub fn render(r: &ResourceConfig, series: Series) -> String {
             ("auto-promote no; ", "retry-connect", mesh)
         }
     };
+    let quorum = match series {
+        Series::V9 if r.strict => QUORUM,
+        _ => "",
+    };
     format!(
         "\
 global {{ usage-count no; cmd-timeout-short 30; }}
 
 resource {name} {{
-    options {{ {auto_promote}on-no-data-accessible suspend-io; }}
+    options {{ {auto_promote}on-no-data-accessible suspend-io; {quorum}}}
     disk {{ on-io-error detach; c-fill-target 1M; c-min-rate {min_rate}k; c-max-rate {max_rate}k; }}
     net {{
         protocol {protocol};
@@ -139,6 +148,7 @@ mod tests {
             size_bytes: 1 << 30,
             net: Default::default(),
             resync_rate: Default::default(),
+            strict: false,
         }
     }
 
@@ -148,6 +158,18 @@ mod tests {
         let mut config = config();
         (config.local.address, config.peer.address) = ("10.2.0.1".into(), "10.1.0.1".into());
         insta::assert_snapshot!("drbd-84", render(&config, Series::V84));
+    }
+
+    #[test]
+    fn strict_mode_adds_quorum_on_drbd_9_alone() {
+        let strict = ResourceConfig {
+            strict: true,
+            ..config()
+        };
+        let file = render(&strict, Series::V9);
+        assert!(file.contains("quorum 2; on-no-quorum suspend-io;"));
+        assert_eq!(file.replace(QUORUM, ""), render(&config(), Series::V9));
+        assert_eq!(render(&strict, Series::V84), render(&config(), Series::V84));
     }
 
     #[test]

@@ -82,13 +82,13 @@ impl Device {
                 let state = self.shared.lock();
                 let own = alive(&state, &self.key, self.life)?;
                 let local = own.md(|m| m.disk == DiskState::UpToDate || !m.dirty.contains(block));
-                if local {
+                if local && !own.lacks_quorum() {
                     return Ok(own.data.read(block));
                 }
                 if let Some(peer) = state.reachable_peer(&self.key) {
                     return Ok(peer.data.read(block));
                 }
-                if !state.in_doubt(&self.key) {
+                if !state.in_doubt(&self.key) && !own.lacks_quorum() {
                     return Err(io::Error::other("no UpToDate data is reachable"));
                 }
             }
@@ -106,7 +106,20 @@ impl Device {
         if block >= self.blocks {
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
-        let begun = begin(&mut self.shared.lock(), &self.key, self.life, block, data)?;
+        let mut changes = self.shared.changes.listen();
+        let begun = loop {
+            let begun = begin(
+                &mut self.shared.lock(),
+                &self.key,
+                self.life,
+                block,
+                data.clone(),
+            )?;
+            match begun {
+                Progress::Waiting => changes.next().await,
+                begun => break begun,
+            }
+        };
         let Progress::Sent(number) = begun else {
             return Ok(());
         };
@@ -126,17 +139,18 @@ impl Drop for Device {
             .filter(|r| r.life == self.life)
         {
             resource.openers.remove(&self.handle);
+            resource.fails_io &= !resource.openers.is_empty();
             state.touch(&self.key.0);
         }
     }
 }
 
 fn alive<'a>(state: &'a State, key: &Key, life: u64) -> io::Result<&'a super::state::Resource> {
-    state
-        .resources
-        .get(key)
-        .filter(|r| r.life == life)
-        .ok_or_else(|| io::Error::other("the node has crashed"))
+    match state.resources.get(key).filter(|r| r.life == life) {
+        None => Err(io::Error::other("the node has crashed")),
+        Some(own) if own.fails_io => Err(io::Error::other("the device was demoted by force")),
+        Some(own) => Ok(own),
+    }
 }
 
 /// The local half of a write.
@@ -144,6 +158,9 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
     let number = state.number();
     let own = alive(state, key, life)?;
     let good = own.disk() == DiskState::UpToDate;
+    if own.lacks_quorum() {
+        return Ok(Progress::Waiting);
+    }
     if own.connection.is_none() {
         if !good {
             return Err(io::Error::other("no UpToDate data is reachable"));
@@ -173,7 +190,8 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
 async fn travel(shared: &Shared, key: &Key, life: u64, block: u64, number: u64) -> io::Result<()> {
     for step in [deliver, acknowledge] {
         let mut changes = shared.changes.listen();
-        tokio::time::sleep(shared.options.latency).await;
+        let latency = shared.lock().options.latency;
+        tokio::time::sleep(latency).await;
         loop {
             match step(&mut shared.lock(), key, life, block, number)? {
                 Progress::Done => return finished(shared),

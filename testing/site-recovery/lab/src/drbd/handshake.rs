@@ -26,13 +26,18 @@ impl State {
                     .get(side)
                     .is_some_and(|r| r.connection == Some(*id))
             });
-            if here == [true, true] && self.link_up {
+            let mut sides = connection
+                .sides
+                .iter()
+                .filter_map(|s| self.resources.get(s));
+            let passes = self.link_up && sides.all(|r| self.passes(r.config.local.port));
+            if here == [true, true] && passes {
                 connection.silent_since = None;
                 continue;
             }
             let since = *connection.silent_since.get_or_insert(now);
             // A node that is up again refuses the packets of the life before: noticed at once.
-            let refused = self.link_up
+            let refused = passes
                 && connection
                     .sides
                     .iter()
@@ -97,14 +102,18 @@ impl State {
     }
 
     /// One side goes on without its peer.
-    fn leave(&mut self, key: &Key, goodbye: bool, peer_role: Role) {
+    pub(super) fn leave(&mut self, key: &Key, goodbye: bool, peer_role: Role) {
         let generation = self.generation();
         let Some(own) = self.resources.get_mut(key) else {
             return;
         };
         own.connection = None;
         own.md(|m| {
-            let under_way = std::mem::take(&mut m.active);
+            // Without quorum they wait, and are sent again when the peer is back.
+            let under_way = match own.config.strict {
+                true => Default::default(),
+                false => std::mem::take(&mut m.active),
+            };
             // Writes under way may not have reached the peer. They are acknowledged here alone,
             // unless this side has no good data to go on with.
             if !under_way.is_empty() && m.disk != DiskState::Inconsistent {
@@ -132,6 +141,7 @@ impl State {
             .resources
             .iter()
             .filter(|(_, r)| r.wants_peer && r.connection.is_none())
+            .filter(|(_, r)| self.passes(r.config.local.port))
             .map(|(key, _)| key.clone())
             .collect();
         for key in seeking {
@@ -189,6 +199,20 @@ impl State {
             Handshake::Source { .. } => Some(peer),
             _ => None,
         };
+        // `on-suspended-primary-outdated force-secondary`
+        if target.is_some_and(|t| {
+            t.role == Role::Primary && t.lacks_quorum() && t.disk() != DiskState::Inconsistent
+        }) {
+            let frozen = if matches!(verdict, Handshake::Target { .. }) {
+                a
+            } else {
+                b
+            };
+            if self.demote(frozen).is_ok() {
+                self.shake_hands(a, b, now);
+            }
+            return;
+        }
         // Two Primaries are refused, and so is a Primary with good data that would have to give
         // it up; both go on trying (`rr-conflict retry-connect`).
         let two_primaries = own.role == Role::Primary && peer.role == Role::Primary;

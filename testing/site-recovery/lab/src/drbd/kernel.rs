@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use farshore_agent::kernel::{Kernel, KernelError};
-use farshore_lab::storage::Volume;
+use farshore_lab::storage::{Storage, Volume};
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series};
 use futures::future::BoxFuture;
 use serde_json::json;
@@ -18,10 +18,23 @@ use super::state::{Key, Place, State};
 /// Where the kubelet of the lab shows a volume's device.
 pub(super) const DEVICES: &str = "/dev/lab/";
 
+/// The volume behind a device: `/dev/lab/<pv>`, or `/dev/lab/<pv>/<file>` for a loop device. Gives the PV's name too.
+pub(super) fn behind<'a>(
+    storage: &Storage,
+    cluster: &str,
+    device: &'a str,
+) -> Option<(&'a str, Volume)> {
+    let path = device.strip_prefix(DEVICES).unwrap_or(device);
+    match path.split_once('/') {
+        Some((pv, file)) => Some((pv, storage.volume(cluster, pv)?.file(file)?)),
+        None => Some((path, storage.volume(cluster, path)?)),
+    }
+}
+
 /// DRBD of one node.
 pub(crate) struct NodeKernel {
-    shared: Arc<Shared>,
-    place: Place,
+    pub(super) shared: Arc<Shared>,
+    pub(super) place: Place,
     version: watch::Receiver<u64>,
     seen: AtomicU64,
 }
@@ -40,7 +53,7 @@ impl NodeKernel {
         (self.place.clone(), resource.to_string())
     }
 
-    fn up(&self) -> Result<(), KernelError> {
+    pub(super) fn up(&self) -> Result<(), KernelError> {
         if self.shared.lock().node_up(&self.place) {
             Ok(())
         } else {
@@ -51,14 +64,20 @@ impl NodeKernel {
         }
     }
 
+    fn loaded(&self) -> Result<(), KernelError> {
+        self.up()?;
+        match self.shared.lock().node(&self.place).module {
+            true => Ok(()),
+            false => Err(KernelError::NoModule("the kernel module drbd is not loaded, and `modprobe drbd` failed (exit status: 1): modprobe: FATAL: Module drbd not found. Install DRBD 9 for the kernel that the node runs".into())),
+        }
+    }
+
     /// The volume behind a device path of this node.
-    fn volume(&self, device: &str) -> Result<Volume, KernelError> {
-        let pv = device.strip_prefix(DEVICES).unwrap_or(device);
-        let (cluster, node) = (&self.place.cluster, &self.place.node);
-        self.shared
-            .storage
-            .volume(cluster, pv)
-            .filter(|_| self.shared.storage.on_node(cluster, node, pv))
+    pub(super) fn device(&self, device: &str) -> Result<Volume, KernelError> {
+        let (storage, Place { cluster, node }) = (&self.shared.storage, &self.place);
+        behind(storage, cluster, device)
+            .filter(|(pv, _)| storage.on_node(cluster, node, pv))
+            .map(|(_, volume)| volume)
             .ok_or_else(|| KernelError::Other(format!("{device}: no such block device on {node}")))
     }
 
@@ -66,7 +85,7 @@ impl NodeKernel {
         &self,
         change: impl FnOnce(&mut State) -> Result<T, KernelError>,
     ) -> Result<T, KernelError> {
-        self.up()?;
+        self.loaded()?;
         self.shared.change(change)
     }
 
@@ -98,7 +117,7 @@ impl Kernel for NodeKernel {
 
     fn status(&self) -> BoxFuture<'_, Result<Vec<ResourceState>, KernelError>> {
         Box::pin(async {
-            self.up()?;
+            self.loaded()?;
             Ok(self.shared.lock().status(&self.place))
         })
     }
@@ -122,30 +141,16 @@ impl Kernel for NodeKernel {
         })
     }
 
-    fn volume_device(
-        &self,
-        pod_uid: &str,
-        pv_name: &str,
-    ) -> BoxFuture<'_, Result<Option<String>, KernelError>> {
-        let (cluster, node) = (&self.place.cluster, &self.place.node);
-        let there = self
-            .shared
-            .storage
-            .attached(cluster, node, pod_uid, pv_name)
-            && self.shared.storage.volume(cluster, pv_name).is_some();
-        let device = there.then(|| format!("{DEVICES}{pv_name}"));
-        Box::pin(async move {
-            self.up()?;
-            Ok(device)
-        })
+    fn module(&self) -> BoxFuture<'_, Result<Series, KernelError>> {
+        Box::pin(async { self.loaded().map(|()| Series::V9) })
     }
 
     fn has_metadata(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<bool, KernelError>> {
         let device = config.meta_disk.clone();
         Box::pin(async move {
-            self.up()?;
+            self.loaded()?;
             Ok(self
-                .volume(&device)?
+                .device(&device)?
                 .driver_state(|slot: &mut Option<Metadata>| slot.is_some()))
         })
     }
@@ -157,8 +162,8 @@ impl Kernel for NodeKernel {
     ) -> BoxFuture<'_, Result<(), KernelError>> {
         let config = config.clone();
         Box::pin(async move {
-            let data = self.volume(&config.disk)?;
-            let meta = self.volume(&config.meta_disk)?;
+            let data = self.device(&config.disk)?;
+            let meta = self.device(&config.meta_disk)?;
             self.change(|state| {
                 if state.resource(&self.key(&config.name)).is_ok() {
                     return Err(KernelError::Other(format!(
@@ -179,8 +184,8 @@ impl Kernel for NodeKernel {
     fn adjust(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<(), KernelError>> {
         let config = config.clone();
         Box::pin(async move {
-            let data = self.volume(&config.disk)?;
-            let meta = self.volume(&config.meta_disk)?;
+            let data = self.device(&config.disk)?;
+            let meta = self.device(&config.meta_disk)?;
             self.change(|state| state.adjust(&self.place, &config, data, meta))
         })
     }
@@ -196,7 +201,7 @@ impl Kernel for NodeKernel {
     fn secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
         Box::pin(async move {
-            self.up()?;
+            self.loaded()?;
             self.shared.lock().held_open(&key)?;
             self.settled(|state| state.busy(&key)).await;
             self.change(|state| {
@@ -206,9 +211,24 @@ impl Kernel for NodeKernel {
         })
     }
 
+    fn force_secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move { self.change(|state| state.demote(&key)) })
+    }
+
+    fn lift_quorum(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move { self.change(|state| state.lift_quorum(&key)) })
+    }
+
     fn disconnect(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
-        Box::pin(async move { self.change(|state| state.disconnect(&key)) })
+        Box::pin(async move {
+            self.change(|state| {
+                state.may_part(&key)?;
+                state.disconnect(&key)
+            })
+        })
     }
 
     fn disconnect_together(&self, resources: &[String]) -> BoxFuture<'_, Result<(), KernelError>> {
@@ -237,7 +257,7 @@ impl Kernel for NodeKernel {
     fn down(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
         Box::pin(async move {
-            self.up()?;
+            self.loaded()?;
             if self.shared.lock().resource(&key).is_err() {
                 return Ok(());
             }
@@ -246,7 +266,9 @@ impl Kernel for NodeKernel {
             self.change(|state| {
                 if state.resource(&key).is_ok() {
                     state.held_open(&key)?;
+                    state.may_part(&key)?;
                     state.down(&key);
+                    state.node(&key.0).loops.retain(|_, owner| *owner != key.1);
                 }
                 Ok(())
             })

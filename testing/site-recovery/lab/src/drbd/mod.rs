@@ -4,7 +4,8 @@
 //!
 //! Followed is DRBD 9 with two nodes, protocol C and a fencing policy: a side that has lost its
 //! peer calls its data UpToDate only if it was the last Primary; the other falls back to
-//! Consistent (or Outdated, when the Primary said goodbye) and is promoted by force alone.
+//! Consistent (or Outdated, when the Primary said goodbye) and is promoted by force alone. In strict
+//! mode a side without its peer has no quorum: its I/O waits, and it cannot be promoted.
 //!
 //! [`Kernel`]: farshore_agent::kernel::Kernel
 
@@ -13,10 +14,14 @@ mod device;
 mod handshake;
 mod kernel;
 mod metadata;
+mod network;
 mod recorded;
 mod state;
 mod sync;
+mod volumes;
 
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -62,7 +67,6 @@ pub struct Drbd {
 pub(crate) struct Shared {
     state: Mutex<State>,
     storage: Storage,
-    options: Options,
     /// Told when the next deadline may have moved.
     moved: Notify,
     /// Notifies when the link, a node or a connection changes; writes under way wait for it.
@@ -76,7 +80,6 @@ impl Drbd {
         let shared = Arc::new(Shared {
             state: Mutex::new(State::new(options)),
             storage,
-            options,
             moved: Notify::new(),
             changes: OrderedNotify::default(),
         });
@@ -117,6 +120,58 @@ impl Drbd {
     /// Whether the link between the clusters is up.
     pub fn link_is_up(&self) -> bool {
         self.shared.lock().link_up
+    }
+
+    /// Sets the time for one way over the link.
+    pub fn set_latency(&self, one_way: Duration) {
+        self.shared.change(|state| state.options.latency = one_way);
+    }
+
+    /// Drops the packets to these ports between the clusters, as a firewall does.
+    pub fn block_ports(&self, ports: Option<RangeInclusive<u16>>) {
+        self.shared.change(|state| state.blocked_ports = ports);
+    }
+
+    /// Has another program listen on a port of a node, or end.
+    pub fn occupy_port(&self, cluster: &str, node: &str, port: u16, taken: bool) {
+        let mut state = self.shared.lock();
+        let ports = &mut state.node(&Place::new(cluster, node)).ports;
+        match taken {
+            true => ports.insert(port),
+            false => ports.remove(&port),
+        };
+    }
+
+    /// Gives a node addresses besides those of its Node object.
+    ///
+    /// # Panics
+    /// If one is not an IP address.
+    pub fn set_addresses(&self, cluster: &str, node: &str, addresses: Vec<String>) {
+        let parse = |a: &String| a.parse::<IpAddr>().expect("an IP address");
+        let place = Place::new(cluster, node);
+        self.shared.lock().node(&place).addresses = addresses.iter().map(parse).collect();
+    }
+
+    /// Loads or removes a node's module. Its resources go with it, as in a restart into a kernel that has none.
+    pub fn set_module(&self, cluster: &str, node: &str, loaded: bool) {
+        let place = Place::new(cluster, node);
+        self.shared.change(|state| state.set_module(&place, loaded));
+    }
+
+    /// Whether a node's module is loaded.
+    pub fn has_module(&self, cluster: &str, node: &str) -> bool {
+        self.shared.lock().node(&Place::new(cluster, node)).module
+    }
+
+    /// The loop devices of a node.
+    pub fn loop_devices(&self, cluster: &str, node: &str) -> Vec<String> {
+        let mut state = self.shared.lock();
+        state
+            .node(&Place::new(cluster, node))
+            .loops
+            .keys()
+            .cloned()
+            .collect()
     }
 
     /// Crashes a node, which forgets everything but its disks, or boots it.

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result};
 use farshore_lab::objects::text;
 use farshore_lab::recording::parse;
+use farshore_lab::storage::DISK_IMAGE;
 use farshore_site_recovery_core::drbd::model::ResourceConfig;
 use serde_json::{Value, json};
 
 use super::bitmap::Bitmap;
-use super::kernel::DEVICES;
+use super::kernel::behind;
 use super::state::Place;
 use super::{Drbd, Metadata};
 
@@ -41,8 +42,8 @@ impl Drbd {
                 let place = Place::new(text(&entry["cluster"]), text(&entry["node"]));
                 let config: ResourceConfig = parse(&entry["config"])?;
                 let volume = |device: &str| {
-                    let pv = device.trim_start_matches(DEVICES);
-                    let found = self.shared.storage.volume(&place.cluster, pv);
+                    let found = behind(&self.shared.storage, &place.cluster, device);
+                    let found = found.map(|(_, volume)| volume);
                     found.with_context(|| format!("the recording has no volume for {device}"))
                 };
                 let meta = volume(&config.meta_disk)?;
@@ -50,6 +51,14 @@ impl Drbd {
                 let metadata = meta.driver_state(|slot: &mut Option<Metadata>| slot.clone());
                 state.adjust(&place, &config, volume(&config.disk)?, meta.clone())?;
                 meta.driver_state(|slot: &mut Option<Metadata>| *slot = metadata);
+                for device in [&config.disk, &config.meta_disk] {
+                    if device.ends_with(DISK_IMAGE) {
+                        state
+                            .node(&place)
+                            .loops
+                            .insert(device.clone(), config.name.clone());
+                    }
+                }
                 if let Some(resource) = state.resources.get_mut(&(place, config.name)) {
                     resource.role = parse(&entry["role"])?;
                     resource.wants_peer = parse(&entry["wantsPeer"])?;

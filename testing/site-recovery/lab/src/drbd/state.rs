@@ -1,6 +1,8 @@
 //! The state of every resource and connection, and the commands on one side.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use farshore_agent::kernel::KernelError;
@@ -49,6 +51,8 @@ pub(crate) struct Resource {
     pub(crate) openers: BTreeMap<u64, String>,
     /// Told apart from an earlier life of the same resource.
     pub(crate) life: u64,
+    /// Whether it was demoted while it was open. Its I/O fails until it is closed.
+    pub(crate) fails_io: bool,
 }
 
 impl Resource {
@@ -60,6 +64,10 @@ impl Resource {
                     .expect("a resource is attached only to a device that carries metadata"),
             )
         })
+    }
+
+    pub(crate) fn lacks_quorum(&self) -> bool {
+        self.config.strict && self.connection.is_none()
     }
 
     pub(crate) fn disk(&self) -> DiskState {
@@ -105,6 +113,12 @@ impl Connection {
 
 pub(super) struct Node {
     up: bool,
+    pub(super) module: bool,
+    /// The ports on which other programs listen.
+    pub(super) ports: BTreeSet<u16>,
+    pub(super) addresses: Vec<IpAddr>,
+    /// Each loop device, with the resource that it is for.
+    pub(super) loops: BTreeMap<String, String>,
     version: watch::Sender<u64>,
 }
 
@@ -112,6 +126,7 @@ pub(super) struct Node {
 pub(crate) struct State {
     pub(crate) options: Options,
     pub(crate) link_up: bool,
+    pub(super) blocked_ports: Option<RangeInclusive<u16>>,
     pub(super) nodes: BTreeMap<Place, Node>,
     pub(crate) resources: BTreeMap<Key, Resource>,
     pub(crate) connections: BTreeMap<u64, Connection>,
@@ -123,6 +138,7 @@ impl State {
         Self {
             options,
             link_up: true,
+            blocked_ports: None,
             nodes: BTreeMap::new(),
             resources: BTreeMap::new(),
             connections: BTreeMap::new(),
@@ -136,9 +152,13 @@ impl State {
         self.last_number
     }
 
-    fn node(&mut self, place: &Place) -> &mut Node {
+    pub(super) fn node(&mut self, place: &Place) -> &mut Node {
         self.nodes.entry(place.clone()).or_insert_with(|| Node {
             up: true,
+            module: true,
+            ports: BTreeSet::new(),
+            addresses: Vec::new(),
+            loops: BTreeMap::new(),
             version: watch::Sender::new(1),
         })
     }
@@ -160,8 +180,23 @@ impl State {
         self.node(place).up = up;
         if !up {
             self.resources.retain(|(on, _), _| on != place);
+            self.node(place).loops.clear();
         }
         self.touch(place);
+    }
+
+    pub(crate) fn set_module(&mut self, place: &Place, loaded: bool) {
+        self.node(place).module = loaded;
+        if !loaded {
+            self.resources.retain(|(on, _), _| on != place);
+        }
+        self.touch(place);
+    }
+
+    /// Whether packets to a port get to the other cluster.
+    pub(crate) fn passes(&self, port: i32) -> bool {
+        let blocked = self.blocked_ports.as_ref().zip(u16::try_from(port).ok());
+        self.link_up && !blocked.is_some_and(|(ports, port)| ports.contains(&port))
     }
 
     pub(crate) fn resource(&self, key: &Key) -> Result<&Resource, KernelError> {
@@ -184,7 +219,7 @@ impl State {
     pub(crate) fn reachable_peer(&self, key: &Key) -> Option<&Resource> {
         let id = self.resources.get(key)?.connection?;
         let peer = self.resources.get(self.connections.get(&id)?.other(key))?;
-        (self.link_up && peer.connection == Some(id)).then_some(peer)
+        (self.passes(peer.config.local.port) && peer.connection == Some(id)).then_some(peer)
     }
 
     /// Whether the connection that a side believes in does not answer: what it asks its peer now
@@ -211,12 +246,14 @@ impl State {
                 || resource.config.peer != config.peer
                 || resource.config.shared_secret != config.shared_secret
                 || resource.config.protocol != config.protocol;
+            let requorum = resource.config.strict != config.strict;
             resource.config = config.clone();
             let was_alone = !std::mem::replace(&mut resource.wants_peer, true);
             if reconnect {
                 self.part(&key, true);
             }
-            if reconnect || was_alone {
+            self.resume(&key);
+            if reconnect || was_alone || requorum {
                 self.touch(place);
             }
             self.resize(&key);
@@ -238,6 +275,7 @@ impl State {
                 split_brain: false,
                 openers: BTreeMap::new(),
                 life,
+                fails_io: false,
             },
         );
         self.touch(place);
@@ -311,6 +349,12 @@ impl State {
                 resource: key.1.clone(),
             });
         }
+        if own.lacks_quorum() {
+            return Err(refused(key, "(-25) No quorum"));
+        }
+        if own.fails_io {
+            return Err(refused(key, "(-12) Device is held open by someone"));
+        }
         let disk = own.disk();
         let readable =
             disk == DiskState::UpToDate || peer.is_some_and(|p| p.disk() == DiskState::UpToDate);
@@ -366,17 +410,52 @@ impl State {
     pub(crate) fn busy(&self, key: &Key) -> bool {
         self.resources
             .get(key)
-            .is_some_and(|r| r.md(|m| !m.active.is_empty()))
+            .is_some_and(|r| !r.lacks_quorum() && r.md(|m| !m.active.is_empty()))
     }
 
-    /// Becomes Secondary; the caller has seen that nobody has it open and nothing is under way.
+    /// Turns quorum off.
+    pub(crate) fn lift_quorum(&mut self, key: &Key) -> Result<(), KernelError> {
+        self.resource_mut(key)?.config.strict = false;
+        self.resume(key);
+        self.touch(&key.0);
+        Ok(())
+    }
+
+    /// Acknowledges the writes that waited for quorum, if a side without its peer no longer needs it.
+    fn resume(&mut self, key: &Key) {
+        let own = self.resources.get(key);
+        if own.is_some_and(|r| {
+            r.connection.is_none() && !r.config.strict && r.md(|m| !m.active.is_empty())
+        }) {
+            self.leave(key, false, Role::Unknown);
+        }
+    }
+
+    /// DRBD refuses to disconnect in order if that would take a Primary's quorum.
+    pub(crate) fn may_part(&self, key: &Key) -> Result<(), KernelError> {
+        let needs = |r: &Resource| r.role == Role::Primary && r.config.strict;
+        match self.reachable_peer(key).is_some_and(needs) {
+            true => Err(refused(key, "(-10) State change was refused by peer node")),
+            false => Ok(()),
+        }
+    }
+
+    /// Becomes Secondary. Unless that is forced, the caller has seen that nobody has it open and nothing is under way.
     pub(crate) fn demote(&mut self, key: &Key) -> Result<(), KernelError> {
         let own = self.resource_mut(key)?;
         if own.role == Role::Secondary {
             return Ok(());
         }
         own.role = Role::Secondary;
-        own.md(|m| m.primary = false);
+        own.fails_io = !own.openers.is_empty();
+        own.md(|m| {
+            m.primary = false;
+            // Writes that waited for quorum are on this disk alone, and were never acknowledged: as after a crash.
+            for block in std::mem::take(&mut m.active).into_values() {
+                m.crashed_primary = true;
+                m.dirty.set(block, block + 1);
+            }
+        });
         let peer = own
             .connection
             .and_then(|id| self.connections.get(&id))
@@ -475,6 +554,7 @@ impl State {
             out_of_sync_bytes: (dirty * BLOCK_BYTES as u64) as i64,
             sync_percent: percent(total, left),
             split_brain: own.split_brain,
+            no_quorum: own.lacks_quorum(),
         }
     }
 
@@ -497,6 +577,10 @@ impl State {
     pub(crate) fn generation(&mut self) -> Generation {
         self.number()
     }
+}
+
+fn refused(key: &Key, why: &str) -> KernelError {
+    KernelError::Other(format!("{}: State change failed: {why}", key.1))
 }
 
 /// Share of `total` that is done, 0 to 100; 100 only when nothing is left.

@@ -97,13 +97,6 @@ impl Pair {
             address: format!("10.{side}.0.1"),
             port: 7003,
         };
-        let device = |pv| async move {
-            self.kernel(side)
-                .volume_device("anchor", pv)
-                .await
-                .unwrap()
-                .unwrap()
-        };
         ResourceConfig {
             owner: "u1".into(),
             name: RESOURCE.into(),
@@ -112,11 +105,12 @@ impl Pair {
             shared_secret: "secret".into(),
             local: host(side),
             peer: host(1 - side),
-            disk: device("data").await,
-            meta_disk: device("meta").await,
+            disk: "/dev/lab/data".into(),
+            meta_disk: "/dev/lab/meta".into(),
             size_bytes: self.size_bytes(side),
             net: Default::default(),
             resync_rate: Default::default(),
+            strict: false,
         }
     }
 

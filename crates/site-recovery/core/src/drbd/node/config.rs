@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use farshore_common::meta;
-use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::{DRBDResource, names};
 use serde::{Deserialize, Serialize};
 
-use super::super::model::{Host, ResourceConfig, Secret};
+use super::super::model::{Host, ResourceConfig, Secret, Series};
 use super::{Observed, VolumeSeen, kernel_name};
 
 /// Longest name of a host that the kernel takes.
@@ -80,7 +81,36 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
         size_bytes: volume.size_bytes,
         net: spec.net.clone(),
         resync_rate: spec.resync_rate.clone(),
+        // A disk that joins is not recoverable yet, and must not freeze the VM.
+        strict: seen.options().strict && seen.series == Series::V9 && !is_joining(seen, volume),
     })
+}
+
+/// Whether a volume was added to the VM and is not in sync yet.
+pub(super) fn is_joining(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
+    seen.resource.spec.joining.as_ref() == Some(volume)
+}
+
+/// Whether this side has a volume's data before its first sync.
+pub(super) fn is_source(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
+    match is_joining(seen, volume) {
+        true => seen.resource.spec.role == Role::Primary,
+        false => seen.resource.spec.initial_source,
+    }
+}
+
+/// Whether a volume's backing claim is the VM's own, and not one that was created for it.
+pub(super) fn is_vms_own(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
+    is_source(seen, volume) && seen.options().origin(&volume.pvc_name).is_none()
+}
+
+/// Whether a volume may hold data that DRBD has written.
+pub(super) fn was_in_use(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
+    let mut told = seen.resource.status.iter().flat_map(|s| &s.joining);
+    match is_joining(seen, volume) {
+        true => told.any(|v| v.index == volume.index),
+        false => super::was_up_to_date(&seen.resource),
+    }
 }
 
 /// What is known of a volume.
@@ -204,12 +234,6 @@ fn volumes(resource: &DRBDResource, found: &mut Vec<String>) {
             found.push(format!(
                 "port {} of volume {} is not a TCP port, or yields no minor number",
                 volume.port, volume.index
-            ));
-        }
-        if volume.volume_mode != VolumeMode::Block {
-            found.push(format!(
-                "PVC {} of volume {} does not have volumeMode Block",
-                volume.pvc_name, volume.index
             ));
         }
         for (what, value) in [

@@ -3,33 +3,43 @@
 //! The order is fixed: finalizer, metadata, configuration, connection, role, frontend. Data is never
 //! put at risk to make progress: fresh metadata is written only where none is, a role of an older
 //! epoch is never carried out, and force is used in two cases alone (see [`roles`]).
+//!
+//! A staged resource stops before the metadata: it is checked and built, and DRBD attaches nothing.
 
+mod anchor;
 mod config;
+mod events;
+mod images;
 pub mod leftovers;
+mod observed;
+mod origin;
 mod report;
 pub mod roles;
 mod snapshot_hold;
+mod staging;
 pub mod stalled;
+mod strict;
 pub mod taint;
 #[cfg(test)]
 mod tests;
 mod volume;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use config::{Claimed, config, problems};
+use farshore_common::conditions::Truth;
 use farshore_common::{Note, meta};
-use farshore_site_recovery_api::drbd::ReplicationState;
+use farshore_site_recovery_api::drbd::{ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use serde::{Deserialize, Serialize};
+pub use observed::{Anchor, Applied, Failure, Found, Left, Observed, StateCopy, VolumeSeen};
+use serde::Serialize;
 use snapshot_hold::SnapshotHold;
 
-use super::model::{ResourceConfig, ResourceState, Secret, Series};
+use super::model::{Disk, ResourceConfig};
 use volume::{join, set_up};
 
 /// How long until a wait is looked at again; most changes trigger it before.
@@ -43,139 +53,55 @@ const SLOW: Duration = Duration::from_secs(10);
 /// Reason of a device that is not attached to its disk.
 const DISK_DETACHED: &str = "DiskDetached";
 
-/// What the agent looks at.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Observed {
-    /// The resource, as it is now.
-    pub resource: DRBDResource,
-    /// The pod that keeps the volumes attached to this node.
-    #[serde(default)]
-    pub anchor: Option<Anchor>,
-    /// The shared secret of the peers.
-    #[serde(default)]
-    pub secret: Option<Secret>,
-    /// What is known of each volume, in the order of `spec.volumes` and `spec.joining`.
-    #[serde(default)]
-    pub volumes: Vec<VolumeSeen>,
-    /// The kernel's resources of this DRBDResource, by name.
-    #[serde(default)]
-    pub kernel: BTreeMap<String, ResourceState>,
-    /// What is on this node of a disk that has left it.
-    #[serde(default)]
-    pub left: Option<Left>,
-    /// The kernel's resources that are in the way of these and that nobody asks for any more: see [`leftovers`].
-    #[serde(default)]
-    pub leftovers: Vec<String>,
-    /// Which DRBD the node runs.
-    #[serde(default)]
-    pub series: Series,
-    /// Why the kernel's state could not be read.
-    #[serde(default)]
-    pub kernel_error: Option<String>,
-    /// What this process has configured before, by the kernel's name.
-    #[serde(default)]
-    pub applied: BTreeMap<String, Applied>,
-    /// Since when each of the kernel's resources has been [`stalled::is_drained`] at every look.
-    #[serde(default)]
-    pub drained_since: BTreeMap<String, Timestamp>,
-    /// How this process found the resource.
-    #[serde(default)]
-    pub found: Found,
-    /// What the other DRBDResources of this node take.
-    #[serde(default)]
-    pub others: Vec<Claimed>,
-    /// The `spec.heldUntil` for which this process has stopped all volumes at once.
-    #[serde(default)]
-    pub held: Option<Time>,
-    /// The step that failed just now.
-    #[serde(default)]
-    pub failure: Option<Failure>,
-    /// When this process last wrote the status.
-    #[serde(default)]
-    pub last_write: Option<Timestamp>,
-}
-
-/// How a process found a resource when it first saw it. What was asked of the node before may hold no
-/// longer; what is asked since is new.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Found {
-    /// The role epoch that was asked for then; 0 when none was.
-    pub epoch: i64,
-    /// When that was.
-    pub at: Timestamp,
-}
-
-/// What is left of a disk that was taken out, or was left behind by a failover, before it had joined the others.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Left {
-    /// Its index.
-    pub index: i32,
-    /// The kernel's resource, if it is up.
-    pub kernel: Option<String>,
-    /// Whether a VM has it open.
-    pub open: bool,
-    /// Whether what the VM used is being deleted, which lasts as long as a pod names it.
-    pub going: bool,
-}
-
-/// The anchor pod.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Anchor {
-    /// Its name.
-    pub name: String,
-    /// Whether it runs on this node.
-    pub running: bool,
-}
-
-/// What is known of a volume's devices and of what the VM uses.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct VolumeSeen {
-    /// Device of the data on this node.
-    pub data: Option<String>,
-    /// Device of the metadata on this node.
-    pub meta: Option<String>,
-    /// Whether the metadata device carries DRBD metadata; `None` while it cannot be read.
-    pub has_metadata: Option<bool>,
-    /// Why its devices or its metadata could not be read.
-    pub error: Option<String>,
-    /// Whether the frontend PVC and PV are there and as they shall be.
-    pub frontend: bool,
-}
-
-/// A configuration that was given to the kernel.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Applied {
-    /// The configuration.
-    pub config: ResourceConfig,
-    /// When it was given last.
-    pub at: Timestamp,
-}
-
-/// A step that failed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Failure {
-    /// Why, as a clause.
-    pub why: String,
-    /// Whether somebody has the device open.
-    #[serde(default)]
-    pub held_open: bool,
-    /// Whether a command did not end within its deadline.
-    #[serde(default)]
-    pub timed_out: bool,
-}
-
 /// One thing to do. Volumes are named by index.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Step {
     /// Keep the object until the kernel has let go.
     AddFinalizer,
+    /// Create or grow the image in a Filesystem volume, and the loop device over it.
+    EnsureImage {
+        /// Where the volume is mounted.
+        folder: String,
+        /// The least size of the image.
+        bytes: i64,
+    },
+    /// Put a loop device over the image in a Filesystem volume.
+    AttachImage {
+        /// The kernel's resource that will use it.
+        resource: String,
+        /// Where the volume is mounted.
+        folder: String,
+    },
+    /// Copy the next part of a read-only origin.
+    Copy {
+        /// The volume.
+        index: i32,
+        /// The origin.
+        from: Disk,
+        /// The volume's data.
+        to: Disk,
+        /// Where the part begins.
+        offset: i64,
+        /// Its length.
+        bytes: i64,
+    },
+    /// Make a file system on a DRBD device, with the files of a folder in it.
+    ImportState {
+        /// Where the plain claim is mounted.
+        folder: String,
+        /// The device.
+        minor: i32,
+        /// Size of the file system.
+        bytes: i64,
+    },
+    /// Replace the files of a folder with those on a DRBD device that is not mounted.
+    ExportState {
+        /// Where the plain claim is mounted.
+        folder: String,
+        /// The device.
+        minor: i32,
+    },
     /// Write fresh metadata, if there is none.
     CreateMetadata(ResourceConfig),
     /// Write fresh metadata, whatever is there.
@@ -212,10 +138,16 @@ pub enum Step {
     },
     /// Become Secondary.
     Secondary(String),
+    /// Become Secondary although the device is open. The I/O that it holds fails.
+    ForceSecondary(String),
+    /// Turn quorum off until the next `Adjust`. Suspended I/O goes on.
+    LiftQuorum(String),
     /// Create the PV and PVC that the VM uses.
     EnsureFrontend(i32),
     /// Detach and forget.
     Down(String),
+    /// Let go of what a resource that is not up has on the node: loop devices and files.
+    Release(String),
     /// Delete the PVC and PV that the VM used.
     DeleteFrontend(i32),
     /// Let the object go.
@@ -278,6 +210,9 @@ struct Hold {
     fatal: bool,
 }
 
+/// A condition without its type: whether it holds, the reason, the message.
+type Finding = (Truth, &'static str, String);
+
 impl Plan {
     fn hold(&mut self, reason: &'static str, message: String) {
         self.hold.get_or_insert(Hold {
@@ -316,6 +251,10 @@ fn label(resource: &DRBDResource) -> String {
     meta::path(&resource.metadata)
 }
 
+fn node(seen: &Observed) -> &str {
+    seen.resource.spec.node_name.as_deref().unwrap_or("?")
+}
+
 fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     let resource = &seen.resource;
     let spec = &resource.spec;
@@ -325,8 +264,9 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             format!("Cannot read the DRBD state of this node: {error}. Retrying."),
         );
     }
-    // Giving way never waits for anything else to be right.
+    // Giving way never waits for anything else to be right, and neither does a frozen guest.
     roles::demote(seen, plan);
+    strict::resume(seen, plan);
     let found = problems(resource, seen.secret.as_ref(), &seen.others);
     if !found.is_empty() {
         return plan.fail(
@@ -342,6 +282,12 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         return plan
             .steps
             .extend(seen.leftovers.iter().cloned().map(Step::Down));
+    }
+    if seen.options().staged {
+        return staging::prepare(seen, plan);
+    }
+    if anchor::take_down_standby(seen, plan) {
+        return;
     }
     match snapshot_hold::of(seen, now) {
         SnapshotHold::None => {}
@@ -368,9 +314,10 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     if plan.hold.is_none() {
         roles::promote(seen, now, plan);
     }
+    origin::copy_state(seen, plan);
     for (volume, known) in spec.volumes.iter().zip(&seen.volumes) {
         let up = seen.kernel.contains_key(&kernel_name(resource, volume));
-        if up && !known.frontend {
+        if up && !known.frontend && origin::may_be_mounted(seen, volume) {
             plan.steps.push(Step::EnsureFrontend(volume.index));
         }
     }
@@ -382,6 +329,7 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             plan.steps.extend(left.kernel.clone().map(Step::Secondary));
             plan.steps.push(Step::DeleteFrontend(left.index));
             plan.steps.extend(left.kernel.clone().map(Step::Down));
+            plan.steps.extend(left.kernel.clone().map(Step::Release));
         }
         (None, Some(volume)) => join(seen, volume, now, plan),
         (None, None) => {}
@@ -408,17 +356,20 @@ fn tear_down(seen: &Observed, plan: &mut Plan) {
     if !has_finalizer(resource) {
         return;
     }
-    if let Some(error) = &seen.kernel_error {
-        return plan.fail(
-            "KernelUnreadable",
-            format!("Cannot read the DRBD state of this node: {error}. Retrying."),
-        );
-    }
+    // A guest that is frozen would never let go of the device.
+    let frozen = seen.kernel.values().filter(|s| s.no_quorum);
+    let own = frozen.filter(|s| s.role == Role::Primary && resource.spec.role == Role::Primary);
+    plan.steps
+        .extend(own.map(|s| Step::LiftQuorum(s.name.clone())));
     let left = seen.left.iter().filter_map(|l| l.kernel.as_ref());
     for name in seen.kernel.keys().chain(left) {
-        plan.steps.push(Step::Secondary(name.clone()));
+        plan.steps.push(roles::demotion(seen, name));
         plan.steps.push(Step::Down(name.clone()));
     }
+    // Also where the kernel cannot be read: the step fails only if something of this resource may be up.
+    let volumes = resource.spec.all_volumes();
+    plan.steps
+        .extend(volumes.map(|v| Step::Release(kernel_name(resource, v))));
     let indices = resource.spec.all_volumes().map(|v| v.index);
     let left = seen.left.iter().map(|l| l.index);
     plan.steps

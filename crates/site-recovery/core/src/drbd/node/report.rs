@@ -1,9 +1,9 @@
-//! The status, conditions and events of a DRBDResource, as its node agent writes them.
+//! The status and conditions of a DRBDResource, as its node agent writes them.
 
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::{Note, meta, status_differs};
+use farshore_common::{meta, status_differs};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{
@@ -16,8 +16,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::super::model::{ResourceConfig, ResourceState, Series};
 use super::config::known;
 use super::{
-    DISK_DETACHED, Decision, Observed, Plan, SETTLED, SLOW, Step, WAITING, kernel_name, label,
-    roles, syncing,
+    DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
+    kernel_name, label, node, origin, roles, staging, strict, syncing,
 };
 
 /// The conditions of which the agent is the writer.
@@ -28,8 +28,16 @@ const OWN: [&str; 5] = [
     condition::UP_TO_DATE,
     condition::FRONTEND_READY,
 ];
-/// Those that it writes only while they are true.
-const WHILE_TRUE: [&str; 2] = [condition::COMMAND_TIMED_OUT, condition::LEGACY_MODULE];
+/// Those that it writes only while they apply.
+const OPTIONAL: [&str; 7] = [
+    condition::COMMAND_TIMED_OUT,
+    condition::LEGACY_MODULE,
+    condition::PREPARED,
+    condition::ORIGIN_COPIED,
+    condition::STATE_COPIED,
+    condition::STRICT_MODE,
+    condition::ANCHOR_LOST,
+];
 /// Reason of condition UpToDate until the first time that it holds.
 const NEVER_YET: &str = "AwaitingFirstSync";
 /// Numbers of a running sync are written at most this often.
@@ -51,7 +59,7 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
     } else {
         before.last_change_time.clone()
     };
-    let notes = notes(seen, &before, &status);
+    let notes = events::notes(seen, &before, &status);
     if seen
         .kernel
         .values()
@@ -80,7 +88,7 @@ fn own_part(status: Option<&DRBDResourceStatus>) -> DRBDResourceStatus {
     own.anchor_pod = None;
     own.backing_uids.clear();
     own.conditions
-        .retain(|c| OWN.iter().chain(&WHILE_TRUE).any(|t| *t == c.type_));
+        .retain(|c| OWN.iter().chain(&OPTIONAL).any(|t| *t == c.type_));
     own
 }
 
@@ -107,7 +115,11 @@ fn describe(
         .iter()
         .filter_map(|v| Some((v.index, seen.kernel.get(&kernel_name(&seen.resource, v))?)))
         .collect();
-    let volumes = spec.volumes.iter().filter_map(|v| entry(seen, v));
+    let staged = seen.options().staged;
+    let volumes = match staged && states.is_empty() {
+        true => staging::entries(seen),
+        false => spec.volumes.iter().filter_map(|v| entry(seen, v)).collect(),
+    };
     // Once reported, a volume stays: what is on its metadata device is its own since then.
     let joining = spec.joining.as_ref().and_then(|v| {
         let left = before.joining.clone().filter(|b| b.index == v.index);
@@ -127,7 +139,7 @@ fn describe(
         n if n == states.len() && complete => Role::Primary,
         _ => Role::Unknown,
     };
-    let carried_out = role == spec.role && !roles::is_stale(seen);
+    let carried_out = role == spec.role && !roles::is_stale(seen) && !staged;
     let mut status = DRBDResourceStatus {
         role: Some(role),
         role_epoch: if carried_out {
@@ -141,7 +153,7 @@ fn describe(
             .then(|| states.iter().map(|(_, s)| s.out_of_sync_bytes).sum()),
         split_brain: Some(states.iter().any(|(_, s)| s.split_brain)),
         held_until: plan.held.clone(),
-        volumes: volumes.collect(),
+        volumes,
         joining,
         conditions: before.conditions.clone(),
         ..DRBDResourceStatus::default()
@@ -190,13 +202,20 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
     let total = spec.volumes.len();
     let known = seen.kernel_error.is_none();
     let deleting = seen.resource.metadata.deletion_timestamp.is_some();
-    let up = status.volumes.len();
+    let staged = seen.options().staged && !deleting;
+    let up = spec.volumes.iter().filter_map(|v| entry(seen, v)).count();
     let hold = plan.hold.as_ref();
-    let reason = hold.map_or("Configuring", |h| h.reason);
+    let reason = match hold {
+        _ if staged => condition::STAGED,
+        Some(hold) => hold.reason,
+        None => "Configuring",
+    };
     let message = failure(seen).or_else(|| hold.map(|h| h.message.clone()));
     let told = message.clone().unwrap_or_else(|| {
         let is = if deleting {
             "Taking down"
+        } else if staged {
+            "Waiting for the VM to stop before bringing up"
         } else {
             "Bringing up"
         };
@@ -294,42 +313,35 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
                 format!("The data on node {} is {disk}.", node(seen))
             },
         );
-        let frontends = seen.volumes.iter().take(total);
-        let frontends = frontends.filter(|v| v.frontend).count();
-        let ready = frontends == total && !deleting;
-        set(
-            condition::FRONTEND_READY,
-            Truth::from(ready),
-            if ready { "Provisioned" } else { "DeviceNotUp" },
-            if ready {
-                "The VM's PVCs are ready on the DRBD devices.".into()
-            } else if deleting {
-                "The VM's PVCs are deleted with the DRBD devices.".into()
-            } else {
-                "The VM's PVCs are created when the DRBD devices are up.".into()
-            },
-        );
+    }
+    let (truth, reason, said) = frontends(seen, up == total);
+    // What is known of the frontends does not depend on the kernel.
+    if known || reason == condition::FRONTEND_REPLACED {
+        set(condition::FRONTEND_READY, truth, reason, said);
     }
     let timed_out = seen.failure.as_ref().is_some_and(|f| f.timed_out);
     let legacy = (seen.series == Series::V84).then(|| {
-        format!(
+        let message = format!(
             "Node {} runs DRBD 8.4. It replicates and fails over, but may report a false split brain after an unplanned failover. DRBD 9 is recommended.",
             node(seen)
-        )
+        );
+        (Truth::True, "DRBD84", message)
     });
-    for (type_, reason, message) in [
-        (
-            condition::COMMAND_TIMED_OUT,
-            "DeadlineExceeded",
-            timed_out.then_some(told),
-        ),
-        (condition::LEGACY_MODULE, "DRBD84", legacy),
-    ] {
-        match message {
-            Some(message) => conditions::set(
+    let findings = [
+        timed_out.then(|| (Truth::True, "DeadlineExceeded", told.clone())),
+        legacy,
+        staging::finding(seen, plan, &told),
+        origin::read_only_finding(seen),
+        origin::state_finding(seen),
+        strict::finding(seen),
+        anchor::finding(seen),
+    ];
+    for (type_, finding) in OPTIONAL.into_iter().zip(findings) {
+        match finding {
+            Some((truth, reason, message)) => conditions::set(
                 &mut conditions,
                 type_,
-                Truth::True,
+                truth,
                 reason,
                 message,
                 generation,
@@ -341,6 +353,47 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
     status.conditions = conditions;
     status.phase = Some(phase(seen, plan, status, up == total && known));
     status.message = message;
+}
+
+/// The condition `FrontendReady`.
+fn frontends(seen: &Observed, all_up: bool) -> Finding {
+    let (resource, staged) = (&seen.resource, seen.options().staged);
+    let not_up = |message: &str| (Truth::False, "DeviceNotUp", message.into());
+    if resource.metadata.deletion_timestamp.is_some() {
+        return not_up("The VM's PVCs are deleted with the DRBD devices.");
+    }
+    let volumes = resource.spec.volumes.iter();
+    let lacking: Vec<&DRBDVolumeSpec> = volumes
+        .filter(|v| !staged || origin::state_claim(seen, v).is_none())
+        .filter(|v| !known(seen, v).is_some_and(|v| v.frontend))
+        .collect();
+    let namespace = meta::namespace(&resource.metadata);
+    let problem = |reason, volume: &DRBDVolumeSpec, what: &str| {
+        let message = format!(
+            "PVC {namespace}/{0} {what}. Run: kubectl --context {1} -n {namespace} describe pvc {0}",
+            names::frontend_pvc(&volume.pvc_name),
+            resource.spec.cluster
+        );
+        (Truth::False, reason, message)
+    };
+    let is_replaced = |v: &&&DRBDVolumeSpec| known(seen, v).is_some_and(|v| v.frontend_replaced);
+    match (lacking.iter().find(is_replaced), lacking.first()) {
+        (Some(volume), _) => problem(
+            condition::FRONTEND_REPLACED,
+            volume,
+            "does not lead to the DRBD device, so what the VM writes to it is not replicated. It is recreated once you have deleted it",
+        ),
+        (_, Some(volume)) if all_up && seen.failure.is_some() => problem(
+            condition::FRONTEND_MISSING,
+            volume,
+            "or its PV is missing or being deleted, so the VM cannot start",
+        ),
+        (_, Some(_)) => not_up("The VM's PVCs are created when the DRBD devices are up."),
+        (_, None) => {
+            let message = "The VM's PVCs are ready on the DRBD devices.".into();
+            (Truth::True, "Provisioned", message)
+        }
+    }
 }
 
 fn phase(
@@ -402,10 +455,6 @@ fn failure(seen: &Observed) -> Option<String> {
             failure.why
         )
     })
-}
-
-fn node(seen: &Observed) -> &str {
-    seen.resource.spec.node_name.as_deref().unwrap_or("?")
 }
 
 fn connection_reason(
@@ -489,65 +538,4 @@ fn numbers(from: &DRBDResourceStatus, to: &mut DRBDResourceStatus) {
             volume.sync_percent = old.sync_percent;
         }
     }
-}
-
-/// Transitions that a person should hear of.
-fn notes(seen: &Observed, before: &DRBDResourceStatus, status: &DRBDResourceStatus) -> Vec<Note> {
-    let mut notes = Vec::new();
-    let known = |role: Option<Role>| role.filter(|r| *r != Role::Unknown);
-    if let (old, Some(new)) = (before.role, status.role)
-        && old != Some(new)
-        && (new == Role::Primary || known(old).is_some())
-    {
-        let epoch = status.role_epoch.unwrap_or_default();
-        notes.push(match new {
-            Role::Unknown => Note::warning(
-                "RoleUnknown",
-                format!(
-                    "The role on node {} is unknown or differs between volumes.",
-                    node(seen)
-                ),
-            ),
-            _ => Note::normal(
-                "RoleChanged",
-                format!("{new} on node {} (role epoch {epoch}).", node(seen)),
-            ),
-        });
-    }
-    for volume in &status.volumes {
-        let old = before
-            .volumes
-            .iter()
-            .find(|v| v.index == volume.index)
-            .map(|v| v.replication_state);
-        let sync = |r: ReplicationState| {
-            matches!(
-                r,
-                ReplicationState::SyncSource | ReplicationState::SyncTarget
-            )
-        };
-        let (was, is) = (old.is_some_and(sync), sync(volume.replication_state));
-        if is && !was {
-            let bytes = farshore_common::words::bytes(volume.out_of_sync_bytes);
-            notes.push(Note::normal(
-                "SyncStarted",
-                format!(
-                    "Volume {} is {}: {bytes} left to sync.",
-                    volume.index, volume.replication_state
-                ),
-            ));
-        } else if was && volume.replication_state == ReplicationState::Established {
-            notes.push(Note::normal(
-                "SyncFinished",
-                format!("Volume {} is in sync.", volume.index),
-            ));
-        }
-    }
-    if status.split_brain == Some(true) && before.split_brain != Some(true) {
-        notes.push(Note::warning(
-            "SplitBrain",
-            status.message.clone().unwrap_or_default(),
-        ));
-    }
-    notes
 }

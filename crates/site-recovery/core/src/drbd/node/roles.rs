@@ -10,7 +10,7 @@ use farshore_site_recovery_api::names;
 use jiff::Timestamp;
 
 use super::super::model::ResourceState;
-use super::{Observed, Plan, Step, WAITING, kernel_name, label, was_up_to_date};
+use super::{Observed, Plan, Step, WAITING, kernel_name, label, strict, was_up_to_date};
 use crate::refs;
 
 /// Epoch of the first roles; in it no failover has happened yet.
@@ -46,8 +46,19 @@ pub(super) fn demote(seen: &Observed, plan: &mut Plan) {
     }
     if spec.role != Role::Primary {
         for state in seen.kernel.values().filter(|s| s.role == Role::Primary) {
-            plan.steps.push(Step::Secondary(state.name.clone()));
+            plan.steps.push(demotion(seen, &state.name));
         }
+    }
+}
+
+/// The step that makes a resource Secondary. A guest that is frozen in strict mode cannot close the device, and what it
+/// has written since was never acknowledged: once the role is taken from this side, those writes fail.
+pub(super) fn demotion(seen: &Observed, name: &str) -> Step {
+    let state = seen.kernel.get(name);
+    let is_frozen = state.is_some_and(|s| s.no_quorum && s.role == Role::Primary);
+    match is_frozen && seen.resource.spec.role != Role::Primary {
+        true => Step::ForceSecondary(name.into()),
+        false => Step::Secondary(name.into()),
     }
 }
 
@@ -99,11 +110,39 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             );
             continue;
         }
+        if awaits_size(seen, state) {
+            plan.hold(
+                "Waiting",
+                format!(
+                    "Cannot promote {} before it has connected to {} and agreed on a size. Run: {}",
+                    state.name,
+                    spec.peer_cluster,
+                    describe_peer(seen)
+                ),
+            );
+            continue;
+        }
+        let is_blocked = state.no_quorum && seen.options().strict;
         if may_force(seen, state) {
+            // Even force does not promote without quorum. If strict mode is still asked for, it is back before the role is reported.
+            plan.steps
+                .extend(is_blocked.then(|| Step::LiftQuorum(state.name.clone())));
             plan.steps.push(Step::Primary {
                 resource: state.name.clone(),
                 force: true,
             });
+            continue;
+        }
+        if is_blocked {
+            plan.hold(
+                "NoQuorum",
+                format!(
+                    "Cannot promote {}: strict mode needs the peer on {}, which is not connected. {}",
+                    state.name,
+                    spec.peer_cluster,
+                    strict::remedy(seen)
+                ),
+            );
             continue;
         }
         let readable =
@@ -149,6 +188,19 @@ fn role_is_confirmed(seen: &Observed, state: &ResourceState) -> bool {
         || seen.found.epoch < spec.role_epoch
         || confirmed == Some(seen.found.at.as_second())
         || first
+}
+
+/// A claim that was created for a copy may be larger than its peer's. Promoted alone, the device would keep all of it,
+/// and refuse the peer as too small.
+fn awaits_size(seen: &Observed, state: &ResourceState) -> bool {
+    let (resource, options) = (&seen.resource, seen.options());
+    let mut volumes = resource.spec.volumes.iter();
+    let is_copy = volumes
+        .any(|v| kernel_name(resource, v) == state.name && options.origin(&v.pvc_name).is_some());
+    is_copy
+        && resource.spec.role_epoch == FIRST_EPOCH
+        && state.disk_state == DiskState::Inconsistent
+        && state.connection_state != ConnectionState::Connected
 }
 
 fn may_force(seen: &Observed, state: &ResourceState) -> bool {

@@ -5,15 +5,19 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 
 use super::super::model::ResourceState;
+use super::super::options::Options;
 use super::kernel_name;
 use crate::drbd::volume_lost;
 
 /// Whether a resource of this node has converged: every device is up, and its connection is
 /// Connected, or Connecting with a readable local disk. A paused one does without a connection, and so
 /// does one in split brain; one that is being deleted does not count, nor one that has lost a volume: only a
-/// person can mend that, and the VMs of the others need the node.
+/// person can fix that, and the VMs of the others need the node. One that is staged is not meant to be up.
 pub fn converged(resource: &DRBDResource, kernel: &[ResourceState]) -> bool {
-    if resource.metadata.deletion_timestamp.is_some() || volume_lost(resource).is_some() {
+    if resource.metadata.deletion_timestamp.is_some()
+        || volume_lost(resource).is_some()
+        || Options::of(resource).staged
+    {
         return true;
     }
     resource.spec.volumes.iter().all(|volume| {

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::*;
+use crate::drbd::model::ResourceState;
 
 #[derive(Deserialize)]
 struct Cases {
@@ -208,6 +209,7 @@ fn a_vm_needs_every_disk_to_be_primary() {
         meta: Some("/dev/x/meta1".into()),
         has_metadata: Some(true),
         frontend: true,
+        ..VolumeSeen::default()
     });
     let alone = decide(&seen, now());
     assert_eq!(

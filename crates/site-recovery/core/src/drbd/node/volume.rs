@@ -1,6 +1,7 @@
 //! Brings up one volume of a DRBDResource: metadata, configuration, connection.
 
 use farshore_common::meta;
+use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::{annotations, labels};
@@ -9,8 +10,8 @@ use jiff::Timestamp;
 use std::time::Duration;
 
 use super::{
-    DISK_DETACHED, Observed, Plan, SLOW, Step, WAITING, config, kernel_name, label, stalled,
-    was_up_to_date,
+    DISK_DETACHED, Observed, Plan, SLOW, Step, WAITING, anchor, config, images, kernel_name, label,
+    origin, stalled, was_up_to_date,
 };
 use crate::drbd::model::ResourceState;
 
@@ -21,15 +22,17 @@ use crate::drbd::model::ResourceState;
 pub(super) fn join(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, plan: &mut Plan) {
     let resource = &seen.resource;
     let name = kernel_name(resource, volume);
-    let mut told = resource.status.iter().flat_map(|s| &s.joining);
-    let is_told = told.any(|v| v.index == volume.index);
+    let is_told = config::was_in_use(seen, volume);
     let Some(state) = seen.kernel.get(&name) else {
         plan.again(WAITING);
+        let mut own = Plan::default();
+        if !has_content(seen, volume, &mut own) {
+            return plan.steps.extend(own.steps);
+        }
         let Some(wanted) = config(seen, volume) else {
             return;
         };
         if is_told {
-            let mut own = Plan::default();
             attach(seen, volume, &mut own);
             return plan.steps.extend(own.steps);
         }
@@ -71,6 +74,7 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
     let Some(state) = state else {
         return attach(seen, volume, plan);
     };
+    images::grow(seen, volume, plan);
     let is_detached = state.disk_state == DiskState::Diskless;
     if is_detached {
         plan.hold(DISK_DETACHED, detached(resource, volume, state));
@@ -78,7 +82,7 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
     let is_below = |bytes| !is_detached && (1..bytes).contains(&state.size_bytes);
     // A disk that was grown keeps its old size until both sides have room for the new one.
     let is_short = is_below(volume.size_bytes);
-    let needed = needed_bytes(resource, volume, state);
+    let needed = needed_bytes(seen, volume, state);
     if is_below(needed) && !was_up_to_date(resource) {
         return plan.fail(
             "DeviceClipped",
@@ -99,7 +103,12 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
     }
     // What is up goes on as it was configured while its devices cannot be seen, for instance when
     // the anchor pod is made again.
-    let Some(wanted) = wanted else { return };
+    let Some(wanted) = wanted else {
+        if is_detached {
+            images::attach(seen, volume, plan);
+        }
+        return;
+    };
     let applied = seen.applied.get(&name);
     let changed = applied.is_none_or(|a| a.config != wanted);
     let given_up = state.connection_state == ConnectionState::StandAlone;
@@ -127,24 +136,21 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
 /// Attaches a volume to its disk, when its metadata is known to be its own.
 fn attach(seen: &Observed, volume: &DRBDVolumeSpec, plan: &mut Plan) {
     let resource = &seen.resource;
-    if let Some(error) = config::known(seen, volume).and_then(|v| v.error.as_ref()) {
-        return plan.hold(
-            "DeviceUnreadable",
-            format!(
-                "Cannot configure volume {} of DRBDResource {}: {error}. Retrying.",
-                volume.index,
-                label(resource)
-            ),
-        );
+    if is_unreadable(seen, volume, plan) || !has_content(seen, volume, plan) {
+        return;
     }
     let Some(wanted) = config(seen, volume) else {
-        let waits = waits_for(seen, volume);
+        let reason = match anchor::is_gone(seen) && was_up_to_date(resource) {
+            true => condition::ANCHOR_GONE,
+            false => condition::WAITING,
+        };
         return plan.hold(
-            "Waiting",
+            reason,
             format!(
-                "Volume {} of DRBDResource {} is not configured yet: {waits}",
+                "Volume {} of DRBDResource {} is not configured yet: {}",
                 volume.index,
-                label(resource)
+                label(resource),
+                waits_for(seen, volume)
             ),
         );
     };
@@ -176,10 +182,44 @@ fn attach(seen: &Observed, volume: &DRBDVolumeSpec, plan: &mut Plan) {
     plan.steps.push(Step::Adjust(wanted));
 }
 
+/// Whether a volume's devices cannot be used. The plan gets the cause.
+pub(super) fn is_unreadable(seen: &Observed, volume: &DRBDVolumeSpec, plan: &mut Plan) -> bool {
+    let Some(known) = config::known(seen, volume) else {
+        return false;
+    };
+    if let Some(claim) = &known.host_path_claim {
+        plan.hold(
+            condition::VOLUME_UNSUPPORTED,
+            format!(
+                "PVC {}/{claim} is bound to a hostPath PV, which the node agent cannot reach. Use a storage class with CSI, local or NFS volumes.",
+                meta::namespace(&seen.resource.metadata)
+            ),
+        );
+    } else if let Some(error) = &known.error {
+        plan.hold(
+            condition::DEVICE_UNREADABLE,
+            format!(
+                "Cannot configure volume {} of DRBDResource {}: {error}. Retrying.",
+                volume.index,
+                label(&seen.resource)
+            ),
+        );
+    }
+    known.host_path_claim.is_some() || known.error.is_some()
+}
+
+/// Whether the volumes have what DRBD is to attach. Otherwise the plan gets the next step towards it.
+fn has_content(seen: &Observed, volume: &DRBDVolumeSpec, plan: &mut Plan) -> bool {
+    images::create(seen, volume, plan)
+        && origin::copy_read_only(seen, volume, plan)
+        && images::attach(seen, volume, plan)
+}
+
 /// The size that a device must have before its first copy. A disk may be larger than its PVC says, and the VM has had all
 /// of it, while DRBD silently takes what the smaller side and the metadata have room for.
-fn needed_bytes(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceState) -> i64 {
-    let own = state.backing_bytes.filter(|_| resource.spec.initial_source);
+fn needed_bytes(seen: &Observed, volume: &DRBDVolumeSpec, state: &ResourceState) -> i64 {
+    let own = state.backing_bytes;
+    let own = own.filter(|_| config::is_vms_own(seen, volume));
     // DRBD counts in blocks of 4 KiB.
     volume.size_bytes.max(own.unwrap_or(0) / 4096 * 4096)
 }
@@ -202,7 +242,7 @@ fn detached(resource: &DRBDResource, volume: &DRBDVolumeSpec, state: &ResourceSt
 }
 
 /// Name of the request that the resource was made for.
-fn protection_request(resource: &DRBDResource) -> &str {
+pub(super) fn protection_request(resource: &DRBDResource) -> &str {
     let labels = resource.metadata.labels.as_ref();
     let name = labels.and_then(|l| l.get(labels::PROTECTION_REQUEST));
     name.map_or("<protectionrequest>", String::as_str)
@@ -244,7 +284,7 @@ fn split_brain(seen: &Observed, volume: &DRBDVolumeSpec, state: &ResourceState, 
 }
 
 /// What a volume's configuration waits for.
-fn waits_for(seen: &Observed, volume: &DRBDVolumeSpec) -> String {
+pub(super) fn waits_for(seen: &Observed, volume: &DRBDVolumeSpec) -> String {
     let resource = &seen.resource;
     let namespace = meta::namespace(&resource.metadata);
     let name = meta::name(&resource.metadata);
@@ -253,7 +293,7 @@ fn waits_for(seen: &Observed, volume: &DRBDVolumeSpec) -> String {
         _ if spec.local.is_none() => {
             "this node's replication address is unknown. See the condition NodeBound.".into()
         }
-        _ if spec.peer.is_none() => format!(
+        _ if spec.peer.is_none() && !seen.options().staged => format!(
             "DRBDResource {namespace}/{name} on {} is not bound to a node.",
             spec.peer_cluster
         ),
@@ -265,7 +305,7 @@ fn waits_for(seen: &Observed, volume: &DRBDVolumeSpec) -> String {
             "anchor pod {namespace}/{0} is not running on this node. Run: kubectl --context {1} -n {namespace} describe pod {0}",
             anchor.name, spec.cluster
         ),
-        _ if seen.secret.is_none() => format!(
+        _ if seen.secret.is_none() && spec.peer.is_some() => format!(
             "Secret {namespace}/{} with the key secret does not exist. The zone manager creates it.",
             names::shared_secret(name)
         ),

@@ -14,14 +14,6 @@ use tokio::time::sleep;
 
 use super::support::{CLUSTERS, EAST, NAMESPACE, NODES, Pair, WEST};
 
-async fn ready() -> Pair {
-    let pair = Pair::new().await;
-    pair.start(EAST);
-    pair.start(WEST);
-    pair.until_ready("the pair is protected").await;
-    pair
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_pair_syncs_offers_its_frontends_and_then_rests() {
     let pair = Pair::new().await;
@@ -89,7 +81,7 @@ async fn a_running_sync_is_told_at_most_once_a_second() {
 
 #[tokio::test(start_paused = true)]
 async fn roles_follow_their_epoch_and_an_open_device_is_waited_for() {
-    let pair = ready().await;
+    let pair = Pair::ready().await;
     let device = pair
         .drbd
         .open("east", NODES[EAST], pair.minor(), "qemu")
@@ -125,7 +117,7 @@ async fn roles_follow_their_epoch_and_an_open_device_is_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cut_link_degrades_and_heals_without_loss() {
-    let pair = ready().await;
+    let pair = Pair::ready().await;
     let ledger = Ledger::new();
     pair.run_vm(EAST, 2, &ledger).await;
     pair.drbd.link(false);
@@ -162,7 +154,7 @@ async fn a_cut_link_degrades_and_heals_without_loss() {
 
 #[tokio::test(start_paused = true)]
 async fn without_its_peer_a_side_is_promoted_only_by_the_managers_word() {
-    let pair = ready().await;
+    let pair = Pair::ready().await;
     let ledger = Ledger::new();
     pair.run_vm(EAST, 2, &ledger).await;
     pair.drbd.set_node("east", NODES[EAST], false);
@@ -204,7 +196,7 @@ async fn without_its_peer_a_side_is_promoted_only_by_the_managers_word() {
 
 #[tokio::test(start_paused = true)]
 async fn a_split_brain_is_told_and_resolved_by_annotation() {
-    let pair = ready().await;
+    let pair = Pair::ready().await;
     let ledger = Ledger::new();
     pair.drbd.link(false);
     sleep(Duration::from_secs(10)).await;
@@ -262,7 +254,7 @@ async fn a_crashed_node_comes_back_as_it_was() {
 
 #[tokio::test(start_paused = true)]
 async fn a_paused_pair_rests_and_catches_up() {
-    let pair = ready().await;
+    let pair = Pair::ready().await;
     let ledger = Ledger::new();
     for side in [EAST, WEST] {
         pair.patch(side, json!({"paused": true})).await;
@@ -283,7 +275,7 @@ async fn a_paused_pair_rests_and_catches_up() {
 
 #[tokio::test(start_paused = true)]
 async fn deletion_waits_for_the_device_to_be_closed() {
-    let pair = ready().await;
+    let pair = Pair::ready().await;
     let device = pair
         .drbd
         .open("east", NODES[EAST], pair.minor(), "qemu")
@@ -311,7 +303,7 @@ async fn deletion_waits_for_the_device_to_be_closed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_port_is_free_again_although_somebody_else_held_its_resource_longer() {
-    let pair = ready().await;
+    let pair = Pair::ready().await;
     let east = pair.resources(EAST);
     let hold = |all: &[&str]| Patch::Merge(json!({"metadata": {"finalizers": all}}));
     let before = east.get(&pair.name).await.unwrap();

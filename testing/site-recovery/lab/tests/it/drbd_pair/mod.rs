@@ -4,4 +4,7 @@
 
 mod crash;
 mod flows;
+mod node;
+mod staging;
+mod strict;
 mod support;

@@ -7,12 +7,14 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use farshore_apiserver::{ApiServer, ApiService, Options as ServerOptions};
-use farshore_lab::storage::{BLOCK_BYTES, Storage};
+use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
 use farshore_runtime::{Clock, Connector, Process};
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
+use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, VmRef, names};
-use farshore_site_recovery_lab::drbd::{Drbd, Options};
+use farshore_site_recovery_core::drbd::options::Options as ResourceOptions;
+use farshore_site_recovery_lab::drbd::{Device, Drbd, Options};
 use farshore_site_recovery_lab::guest::{self, Disk, Ledger};
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{Namespace, Node, PersistentVolumeClaim, Pod, Secret};
@@ -31,7 +33,9 @@ pub const CLUSTERS: [&str; 2] = ["east", "west"];
 pub const NODES: [&str; 2] = ["east-1", "west-1"];
 pub const NAMESPACE: &str = "shop";
 pub const PORT: i32 = 7003;
-const BLOCKS: i64 = 2048;
+pub const BYTES: i64 = 2048 * BLOCK_BYTES as i64;
+/// The claim that `db01-root` holds a copy of, where it does.
+pub const ORIGIN: &str = "origin";
 
 pub struct Pair {
     pub drbd: Drbd,
@@ -44,6 +48,10 @@ pub struct Pair {
     _stop: tokio_util::sync::DropGuard,
 }
 
+fn endpoint(side: usize) -> Value {
+    json!({"nodeName": NODES[side], "address": format!("10.{side}.0.1")})
+}
+
 fn parse<K: DeserializeOwned>(value: Value) -> K {
     serde_json::from_value(value).unwrap()
 }
@@ -53,9 +61,89 @@ impl Pair {
     pub async fn new() -> Self {
         let pair = Self::empty().await;
         for side in [EAST, WEST] {
-            pair.place(side).await;
+            pair.place(side, "Block", None).await;
         }
         pair
+    }
+
+    /// As [`Self::new`], with both resources staged and without a peer. All claims have this mode.
+    pub async fn staged(mode: &str, origin: Option<Value>) -> Self {
+        let pair = Self::empty().await;
+        let options = json!({"staged": true, "volumes": {"db01-root": {"origin": origin}}});
+        for side in [EAST, WEST] {
+            pair.place(side, mode, Some(&options)).await;
+        }
+        pair
+    }
+
+    /// As [`Self::new`], in sync.
+    pub async fn ready() -> Self {
+        let pair = Self::new().await;
+        pair.start(EAST);
+        pair.start(WEST);
+        pair.until_ready("the pair is protected").await;
+        pair
+    }
+
+    /// Gives each side its peer.
+    pub async fn introduce(&self) {
+        for side in [EAST, WEST] {
+            self.patch(side, json!({"peer": endpoint(1 - side)})).await;
+        }
+    }
+
+    /// Sets one of a side's options.
+    pub async fn option(&self, side: usize, name: &str, value: bool) {
+        let resource = self.resources(side).get(&self.name).await.unwrap();
+        let mut options = json!(ResourceOptions::of(&resource));
+        options[name] = json!(value);
+        self.annotate(side, annotations::OPTIONS, &options.to_string())
+            .await;
+    }
+
+    pub async fn annotate(&self, side: usize, key: &str, value: &str) {
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {key: value}}}));
+        self.resources(side)
+            .patch(&self.name, &PatchParams::default(), &patch)
+            .await
+            .unwrap();
+    }
+
+    /// `Status/Reason` of a condition, or nothing.
+    pub async fn condition(&self, side: usize, type_: &str) -> String {
+        let mut all = self.status(side).await.conditions.into_iter();
+        let found = all.find(|c| c.type_ == type_);
+        found
+            .map(|c| format!("{}/{}", c.status, c.reason))
+            .unwrap_or_default()
+    }
+
+    pub async fn until_condition(&self, side: usize, type_: &str, is: &str) {
+        let what = format!("{type_} is {is:?} on {}", CLUSTERS[side]);
+        self.until(&what, || async { self.condition(side, type_).await == is })
+            .await;
+    }
+
+    pub fn volume(&self, side: usize, claim: &str) -> Volume {
+        self.storage
+            .volume(CLUSTERS[side], &format!("pv-{claim}"))
+            .unwrap()
+    }
+
+    pub fn open(&self, side: usize) -> Device {
+        self.drbd
+            .open(CLUSTERS[side], NODES[side], self.minor(), "qemu")
+            .unwrap()
+    }
+
+    /// Whether DRBD and loop devices have nothing on a side.
+    pub async fn is_bare(&self, side: usize) -> bool {
+        let kernel = self.drbd.kernel(CLUSTERS[side], NODES[side]);
+        kernel.status().await.unwrap().is_empty()
+            && self
+                .drbd
+                .loop_devices(CLUSTERS[side], NODES[side])
+                .is_empty()
     }
 
     /// Two clusters with a node each, and nothing protected.
@@ -132,7 +220,7 @@ impl Pair {
         Client::new(server.service(Some(&server.admin_token())), "default")
     }
 
-    fn namespaced<K>(&self, side: usize) -> Api<K>
+    pub fn namespaced<K>(&self, side: usize) -> Api<K>
     where
         K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope>,
         K::DynamicType: Default,
@@ -144,49 +232,54 @@ impl Pair {
         self.namespaced(side)
     }
 
-    async fn place(&self, side: usize) {
+    async fn place(&self, side: usize, mode: &str, staged: Option<&Value>) {
         let cluster = CLUSTERS[side];
         let meta = names::metadata_pvc(&self.name, 0);
+        let overhead = if mode == "Block" { 0 } else { 16 << 20 };
         for (pvc, size) in [
-            ("db01-root", BLOCKS * BLOCK_BYTES as i64),
+            ("db01-root", BYTES),
             (meta.as_str(), 1 << 20),
+            (ORIGIN, BYTES),
         ] {
+            let size = size + overhead;
             let pv = format!("pv-{pvc}");
             self.storage.create(cluster, &pv, size as u64);
             self.create(
                 side,
                 self.namespaced::<PersistentVolumeClaim>(side),
-                json!({"metadata": {"name": pvc}, "spec": {"accessModes": ["ReadWriteOnce"], "volumeMode": "Block", "volumeName": pv, "resources": {"requests": {"storage": size.to_string()}}}}),
+                json!({"metadata": {"name": pvc}, "spec": {"accessModes": ["ReadWriteOnce"], "volumeMode": mode, "volumeName": pv, "resources": {"requests": {"storage": size.to_string()}}}}),
             )
             .await;
         }
         let secret = json!({"metadata": {"name": names::shared_secret(&self.name)}, "stringData": {"secret": "s3cret"}});
         self.create(side, self.namespaced::<Secret>(side), secret)
             .await;
-        let endpoint =
-            |side: usize| json!({"nodeName": NODES[side], "address": format!("10.{side}.0.1")});
-        let resource = self
+        let options = staged.map(|options| json!({annotations::OPTIONS: options.to_string()}));
+        self
             .create(
                 side,
                 self.resources(side),
                 json!({
                     "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "DRBDResource",
-                    "metadata": {"name": self.name},
+                    "metadata": {"name": self.name, "annotations": options},
                     "spec": {
                         "nodeName": NODES[side], "vmRef": {"name": "db01"}, "zone": "metro1",
                         "cluster": cluster, "peerCluster": CLUSTERS[1 - side],
                         "role": if side == EAST { "Primary" } else { "Secondary" }, "roleEpoch": 1,
                         "initialSource": side == EAST,
-                        "volumes": [{"index": 0, "name": "root", "pvcName": "db01-root", "storageClass": "lab-block", "sizeBytes": BLOCKS * BLOCK_BYTES as i64, "port": PORT}],
-                        "local": endpoint(side), "peer": endpoint(1 - side),
+                        "volumes": [{"index": 0, "name": "root", "pvcName": "db01-root", "storageClass": "lab-block", "sizeBytes": BYTES, "volumeMode": mode, "port": PORT}],
+                        "local": endpoint(side), "peer": staged.is_none().then(|| endpoint(1 - side)),
                     },
                 }),
             )
             .await;
-        self.anchor(side, &resource, &meta).await;
+        self.anchor(side).await;
     }
 
-    async fn anchor(&self, side: usize, resource: &DRBDResource, meta: &str) {
+    /// Creates the anchor pod and starts it.
+    pub async fn anchor(&self, side: usize) {
+        let resource = self.resources(side).get(&self.name).await.unwrap();
+        let meta = names::metadata_pvc(&self.name, 0);
         let name = names::anchor_pod(&self.name);
         let pod = self
             .create(
@@ -200,7 +293,7 @@ impl Pair {
                 }),
             )
             .await;
-        for pvc in ["db01-root", meta] {
+        for pvc in ["db01-root", &meta, ORIGIN] {
             self.storage.attach(
                 CLUSTERS[side],
                 NODES[side],
@@ -451,7 +544,7 @@ impl Pair {
     }
 }
 
-/// Counts writes; kills its owner at one of them, after the server has done it.
+/// Counts writes, but for those of Leases; kills its owner at one of them, after the server has done it.
 #[derive(Clone)]
 struct Counting {
     inner: ApiService,
@@ -476,7 +569,8 @@ where
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        let write = request.method() != http::Method::GET;
+        let write =
+            request.method() != http::Method::GET && !request.uri().path().contains("/leases");
         let answer = self.inner.call(request);
         let (writes, die_at, kill) = (Arc::clone(&self.writes), self.die_at, self.kill.clone());
         Box::pin(async move {

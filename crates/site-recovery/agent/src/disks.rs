@@ -1,0 +1,167 @@
+//! Finds the volumes of a DRBDResource in its anchor pods.
+
+use farshore_common::kind::POD;
+use farshore_common::object::{self, items, text};
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::drbd::DiskState;
+use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
+use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::drbd::model::Disk;
+use farshore_site_recovery_core::drbd::node::{Anchor, VolumeSeen, kernel_name};
+use farshore_site_recovery_core::drbd::options::{Options, Origin};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use kube::ResourceExt;
+use serde_json::Value;
+
+use crate::context::Agent;
+use crate::kernel::{Attachment, Owner};
+use crate::memory::key;
+
+/// An anchor pod.
+pub(crate) struct Pod {
+    pub anchor: Anchor,
+    uid: String,
+}
+
+pub(crate) async fn anchor(
+    agent: &Agent,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<Pod>, ReconcileError> {
+    let pod = agent.local::<Value>(POD, namespace).get(name).await?;
+    Ok(pod.map(|pod| {
+        // A pod keeps the phase Running when its node restarts, while its volumes are not attached again yet.
+        let is_started = items(&pod["status"]["containerStatuses"])
+            .all(|container| container["state"]["running"].is_object());
+        let terminating = object::is_deleted(&pod);
+        let is_here = pod["spec"]["nodeName"] == agent.node.as_str();
+        Pod {
+            anchor: Anchor {
+                name: name.into(),
+                running: is_here && object::phase(&pod) == "Running" && is_started && !terminating,
+                terminating,
+            },
+            uid: text(&pod["metadata"]["uid"]).into(),
+        }
+    }))
+}
+
+/// Whose the kernel's resource of this name is.
+pub(crate) fn owner(resource: &DRBDResource, kernel_resource: &str) -> Owner {
+    Owner {
+        resource: kernel_resource.into(),
+        uid: resource.uid().unwrap_or_default(),
+    }
+}
+
+/// Looks for the data, the metadata and the origin of a volume.
+pub(crate) async fn find(
+    agent: &Agent,
+    resource: &DRBDResource,
+    volume: &DRBDVolumeSpec,
+    anchor: &Pod,
+    known: &mut VolumeSeen,
+) -> Result<(), ReconcileError> {
+    let mut search = Search {
+        agent,
+        resource,
+        volume,
+        anchor,
+        known,
+    };
+    let status = resource.status.as_ref();
+    let holds = status.and_then(|s| s.backing_uids.get(&volume.pvc_name));
+    let data = search.claim(&volume.pvc_name, holds).await?;
+    let metadata = names::metadata_pvc(&resource.name_any(), volume.index);
+    let metadata = search.claim(&metadata, None).await?;
+    let origin = match Options::of(resource).origin(&volume.pvc_name) {
+        Some(Origin::State { claim, .. }) => search.claim(claim, None).await?,
+        Some(Origin::ReadOnly { claim }) if !is_replicating(resource, volume) => {
+            search.claim(claim, None).await?
+        }
+        _ => None,
+    };
+    if let Some((claim_uid, _)) = &data {
+        known.copied_bytes = agent.memory.copied(resource, volume.index, claim_uid);
+    }
+    [known.data_disk, known.meta_disk, known.origin] =
+        [data, metadata, origin].map(|found| found.map(|(_, disk)| disk));
+    [known.data, known.meta] =
+        [&known.data_disk, &known.meta_disk].map(|disk| disk.as_ref()?.device.clone());
+    Ok(())
+}
+
+/// Whether DRBD has the volume, so that a read-only origin no longer matters.
+fn is_replicating(resource: &DRBDResource, volume: &DRBDVolumeSpec) -> bool {
+    let reported = resource.status.iter();
+    let mut reported = reported.flat_map(|s| s.volumes.iter().chain(&s.joining));
+    reported.any(|v| v.index == volume.index && v.disk_state > DiskState::Diskless)
+}
+
+struct Search<'a> {
+    agent: &'a Agent,
+    resource: &'a DRBDResource,
+    volume: &'a DRBDVolumeSpec,
+    anchor: &'a Pod,
+    known: &'a mut VolumeSeen,
+}
+
+impl Search<'_> {
+    /// UID and volume of a PVC; none while the PVC is not the one of this UID, where that is known.
+    async fn claim(
+        &mut self,
+        claim: &str,
+        uid: Option<&String>,
+    ) -> Result<Option<(String, Disk)>, ReconcileError> {
+        let (agent, (namespace, name)) = (self.agent, key(self.resource));
+        let claims = agent.own::<PersistentVolumeClaim>(&namespace);
+        let found = claims.get(claim).await?;
+        let ours = found.filter(|c| uid.is_none() || c.metadata.uid.as_ref() == uid);
+        let Some(mut attachment) = ours.and_then(|c| attachment(c, &self.anchor.uid)) else {
+            return Ok(None);
+        };
+        let mut disk = self.disk(&attachment).await;
+        if disk.is_none() {
+            // A claim that came later has a pod of its own, until the first is recreated.
+            let added = names::added_anchor_pod(&name, self.volume.index);
+            let added = anchor(agent, &namespace, &added).await?;
+            self.known.anchor_terminating |= added.as_ref().is_some_and(|p| p.anchor.terminating);
+            if let Some(pod) = added.filter(|pod| pod.anchor.running) {
+                attachment.pod_uid = pod.uid;
+                disk = self.disk(&attachment).await;
+            }
+        }
+        if disk.is_none() && attachment.mode == VolumeMode::Filesystem {
+            let pv = agent
+                .own::<PersistentVolume>("")
+                .get(&attachment.pv)
+                .await?;
+            if pv.and_then(|pv| pv.spec?.host_path).is_some() {
+                self.known.host_path_claim = Some(claim.into());
+            }
+        }
+        Ok(disk.map(|disk| (attachment.claim_uid, disk)))
+    }
+
+    async fn disk(&mut self, attachment: &Attachment) -> Option<Disk> {
+        let owner = owner(self.resource, &kernel_name(self.resource, self.volume));
+        let found = self.agent.kernel.volume(&owner, attachment).await;
+        found.unwrap_or_else(|error| {
+            self.known.error = Some(error.to_string());
+            None
+        })
+    }
+}
+
+fn attachment(claim: PersistentVolumeClaim, pod_uid: &str) -> Option<Attachment> {
+    let spec = claim.spec?;
+    Some(Attachment {
+        pod_uid: pod_uid.into(),
+        claim_uid: claim.metadata.uid?,
+        pv: spec.volume_name.filter(|pv| !pv.is_empty())?,
+        mode: match spec.volume_mode.as_deref() {
+            Some("Block") => VolumeMode::Block,
+            _ => VolumeMode::Filesystem,
+        },
+    })
+}
