@@ -122,7 +122,7 @@ pub fn unreplicated(
                     volume.name
                 )
             }
-            _ => continue,
+            Source::Other(_) => continue,
         };
         told.entry(volume.name.clone()).or_insert(clause);
     }

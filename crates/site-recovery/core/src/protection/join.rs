@@ -168,7 +168,7 @@ fn candidates(ctx: &RequestContext, machine: &Value) -> Vec<(String, String)> {
     let new = new.filter(|v| !known(&v.name, &v.source));
     new.filter_map(|v| match v.source {
         Source::Claim(pvc) => Some((v.name, pvc)),
-        _ => None,
+        Source::Other(_) => None,
     })
     .collect()
 }

@@ -45,10 +45,13 @@ pub(super) fn is_in_force(
 ) -> bool {
     let promoted = live.spec.role == Role::Primary && live.spec.role_epoch == epoch;
     let survivor = ctx.declared(epoch) && which == Which::Source && !promoted;
+    // Its replica is recreated, which DRBD refuses while the primary needs it.
+    let bypassed = ctx.seen.request.status.as_ref().is_some_and(|s| s.bypassed);
     let in_sync = health.in_sync && health.trouble.is_none();
     ctx.seen.strict
         && exemption(ctx).is_none()
         && !survivor
+        && !bypassed
         && (in_sync || Options::of(live).strict)
 }
 

@@ -475,7 +475,8 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
                 .push(Note::warning("RunStrategyWithheld", message));
         }
     }
-    let mut steps = state::use_plain(ctx, source, volumes);
+    let mut steps = Vec::from_iter(resource::set_options(ctx, source, |o| o.strict = false));
+    steps.extend(state::use_plain(ctx, source, volumes));
     steps.extend(ctx.patch_vm(
         source,
         machine,

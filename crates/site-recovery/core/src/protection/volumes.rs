@@ -1,5 +1,6 @@
 //! What protection does with each volume of a VM, as far as its manifest decides that.
 
+use farshore_common::object::items;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
@@ -110,8 +111,14 @@ pub fn has_persistent_state(vm: &Value) -> bool {
 /// The claim in which a running instance keeps that state.
 pub(super) fn state_claim_of(instance: &Value) -> Option<&str> {
     let mut all = instance["status"]["volumeStatus"].as_array()?.iter();
-    let is_state = |name: &str| name.starts_with("persistent-state-for");
-    let found = all.find(|v| v["name"].as_str().is_some_and(is_state))?;
+    // Its entry has the name of the claim, or in later releases one that begins like KubeVirt's own claims.
+    let found = all.find(|v| {
+        let name = v["name"].as_str().unwrap_or_default();
+        let listed = items(&instance["spec"]["volumes"]).any(|listed| listed["name"] == name);
+        let named = name.starts_with("persistent-state-for")
+            || v["persistentVolumeClaimInfo"]["claimName"] == name;
+        named && !listed && v["hotplugVolume"].is_null()
+    })?;
     found["persistentVolumeClaimInfo"]["claimName"].as_str()
 }
 

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use farshore_apiserver::ApiServer;
 use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::conditions::resource::{FRONTEND_READY, PREPARED, UP};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeStatusEntry};
 use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_core::drbd::options::Options;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
@@ -140,7 +142,12 @@ impl Workload {
             .await?
             .is_some();
         if live.metadata.deletion_timestamp.is_some() {
-            if !open || live.status.is_none() {
+            if !open
+                || live
+                    .status
+                    .as_ref()
+                    .is_none_or(|s| s.role != Some(Role::Primary))
+            {
                 self.state.lock().unwrap().copied.remove(&name);
                 let patch = json!({"metadata": {"finalizers": null}});
                 api.patch(&name, &fake(), &Patch::Merge(&patch)).await?;
@@ -150,12 +157,23 @@ impl Workload {
         if live.spec.node_name.is_none() {
             return bind(cluster, client, live).await;
         }
+        if Options::of(live).staged {
+            let status = staged(live);
+            if live.status.as_ref() != Some(&status) {
+                api.patch_status(&name, &fake(), &Patch::Merge(json!({"status": status})))
+                    .await?;
+            }
+            return Ok(());
+        }
         if live.spec.peer.is_none() {
             return Ok(());
         }
         let peer = self.peer(cluster, &name).await;
-        let peer_up =
-            peer.is_some_and(|p| p.spec.peer.is_some() && p.metadata.deletion_timestamp.is_none());
+        let peer_up = peer.is_some_and(|p| {
+            p.spec.peer.is_some()
+                && !Options::of(&p).staged
+                && p.metadata.deletion_timestamp.is_none()
+        });
         let (connected, copied) = {
             let mut state = self.state.lock().unwrap();
             let connected = state.link && peer_up && !live.spec.paused;
@@ -253,17 +271,29 @@ fn status_of(live: &DRBDResource, connected: bool, copied: i32, open: bool) -> D
             backing_pvc: None,
         })
         .collect();
-    if status.conditions.is_empty() {
-        status.conditions.push(Condition {
-            type_: farshore_site_recovery_api::conditions::resource::FRONTEND_READY.into(),
-            status: "True".into(),
-            reason: "Ready".into(),
-            message: String::new(),
-            observed_generation: None,
-            last_transition_time: Time("2026-01-01T00:00:00Z".parse().unwrap()),
-        });
-    }
+    status.conditions = vec![holds(FRONTEND_READY), holds(UP)];
     status
+}
+
+fn holds(type_: &str) -> Condition {
+    Condition {
+        type_: type_.into(),
+        status: "True".into(),
+        reason: "Ready".into(),
+        message: String::new(),
+        observed_generation: None,
+        last_transition_time: Time("2026-01-01T00:00:00Z".parse().unwrap()),
+    }
+}
+
+/// The disks are measured at once, and the checks pass when the peer is known.
+fn staged(live: &DRBDResource) -> DRBDResourceStatus {
+    DRBDResourceStatus {
+        observed_generation: live.metadata.generation,
+        volumes: status_of(live, false, 0, false).volumes,
+        conditions: Vec::from_iter(live.spec.peer.as_ref().map(|_| holds(PREPARED))),
+        ..DRBDResourceStatus::default()
+    }
 }
 
 /// Starts and stops instances; a VM on replicated disks starts only where they are Primary.

@@ -43,7 +43,7 @@ type Change = fn(&mut Observed);
 
 #[test]
 fn bad_input_lands_in_a_condition_that_says_what_to_do() {
-    let cases: [(&str, Change); 24] = [
+    let cases: [(&str, Change); 25] = [
         ("all is well", |_| {}),
         ("zone not validated", |s| {
             let zone = s.zone.as_mut().unwrap().status.as_mut().unwrap();
@@ -92,18 +92,18 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
             )
         }),
         ("hotplugged disk", |s| {
-            volumes(
-                s,
-                json!([{"name": "hot", "persistentVolumeClaim": {"claimName": "db01-data", "hotpluggable": true}}]),
-            );
+            let hot = json!({"name": "hot", "persistentVolumeClaim": {"claimName": "h", "hotpluggable": true}});
+            s.sides.get_mut(EAST).unwrap().vmi = Seen::Present(json!({"spec": {"volumes": [hot]}}));
         }),
-        ("filesystem claim", |s| {
-            let claim = serde_json::from_value(claim("db01-data", "Filesystem")).unwrap();
-            s.sides
-                .get_mut(EAST)
-                .unwrap()
-                .pvcs
-                .insert("db01-data".into(), Seen::Present(claim));
+        ("claim of another VM too", |s| {
+            s.sides.get_mut(EAST).unwrap().claim_users = vec![crate::protection::ClaimUser {
+                claim: "db01-data".into(),
+                vm: "db02".into(),
+                writes: false,
+            }];
+        }),
+        ("quota on the target", |s| {
+            s.sides.get_mut(WEST).unwrap().pod_refusal = Some("exceeded quota: small".into());
         }),
         ("claim is missing", |s| {
             s.sides

@@ -1,6 +1,7 @@
 //! From a request to a protected VM.
 
 use farshore_common::Seen;
+use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use serde_json::json;
 
@@ -28,7 +29,7 @@ fn a_disk_added_during_the_first_sync_keeps_the_request_from_being_called_protec
 #[test]
 fn a_vm_that_somebody_makes_in_the_standbys_place_is_not_touched() {
     let mut world = World::new(observed());
-    while world.phase() != Some(ProtectionPhase::Syncing) {
+    while world.phase() != Some(ProtectionPhase::CreatingDRBD) {
         world.reconcile();
         for cluster in [EAST, WEST] {
             world.agent(cluster);
@@ -36,11 +37,11 @@ fn a_vm_that_somebody_makes_in_the_standbys_place_is_not_touched() {
         }
     }
     let mut foreign = machine();
-    vm::halt(&mut foreign);
+    crate::run_state::hold(&mut foreign, crate::run_state::Guest::Alive);
     world.side(WEST).vm = Seen::Present(foreign.clone());
     world.settle();
     assert_eq!(world.seen.sides[WEST].vm, Seen::Present(foreign));
-    assert_eq!(world.phase(), Some(ProtectionPhase::Syncing));
+    assert!(world.runs(EAST));
     insta::assert_snapshot!("foreign_standby", world.says("Protected").unwrap().2);
     world.side(WEST).vm = Seen::Absent;
     world.settle();
@@ -88,7 +89,12 @@ fn short(step: &Step) -> String {
                 .collect::<Vec<_>>()
         ),
         Step::PatchResource { cluster, patch } => {
-            format!("patch DRBDResource on {cluster}: {}", patch["spec"])
+            let options = patch["metadata"]["annotations"].get(annotations::OPTIONS);
+            let options = options.map_or(String::new(), |o| format!(", options {o}"));
+            format!(
+                "patch DRBDResource on {cluster}: {}{options}",
+                patch["spec"]
+            )
         }
         Step::PatchVm {
             cluster, purpose, ..

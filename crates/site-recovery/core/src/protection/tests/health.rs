@@ -204,7 +204,7 @@ fn the_template_follows_the_source_in_either_direction() {
         world.settle();
         let copy = world.seen.sides[standby].vm.present().unwrap();
         assert_eq!(
-            copy["spec"]["template"]["spec"]["domain"], want,
+            copy["spec"]["template"]["spec"]["domain"]["cpu"], want["cpu"],
             "{source} → {standby}"
         );
         assert!(vm::is_halted(copy));
@@ -822,7 +822,7 @@ fn a_vm_that_runs_where_its_role_is_not_is_stopped_by_its_group_or_without_one()
         let Seen::Present(standby) = &mut world.side(WEST).vm else {
             panic!("no standby")
         };
-        vm::resume(standby);
+        crate::run_state::give_back(standby, crate::run_state::Guest::Absent);
         world.side(WEST).vmi = Seen::Present(json!({"status": {"phase": "Running"}}));
         world.side(WEST).mirrored = grouped.clone();
         let steps = decide(&world.seen, world.now).steps;

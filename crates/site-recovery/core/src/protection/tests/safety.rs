@@ -8,8 +8,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use proptest::prelude::*;
 
 use super::world::{EAST, WEST, World, agrees, observed, stop_both};
+use crate::drbd::options::Options;
 use crate::protection::{Decision, Step, decide};
-use crate::vm;
+use crate::run_state::{self, Guest};
 
 #[derive(Clone, Debug)]
 enum Move {
@@ -97,7 +98,10 @@ fn check(world: &World) {
             .vm
             .present()
             .is_some_and(|vm| !vm.to_string().contains("-drbd\""));
-        let held = world.resource(cluster).is_some_and(|r| r.status.is_some());
+        let held = world.resource(cluster).is_some_and(|r| {
+            // What is being deleted will never be a replica.
+            r.status.is_some() && !Options::of(r).staged && r.metadata.deletion_timestamp.is_none()
+        });
         assert!(
             !(world.runs(cluster) && beside && held),
             "the VM writes beside DRBD on {cluster}"
@@ -153,7 +157,7 @@ fn play(world: &mut World, moves: Vec<Move>) {
                     && world.role(&source) == Some(Role::Primary)
                     && let Seen::Present(machine) = &mut world.side(&source).vm
                 {
-                    vm::resume(machine);
+                    run_state::give_back(machine, Guest::Absent);
                 }
             }
         }

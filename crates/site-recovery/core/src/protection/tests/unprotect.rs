@@ -83,7 +83,7 @@ fn unprotecting_a_halted_vm_keeps_how_it_ran() {
     };
     let ran = vm::annotation(machine, "siterecovery.trilio.io/run-strategy").map(str::to_owned);
     assert_eq!(ran, None, "it runs and remembers nothing");
-    vm::halt(machine);
+    crate::run_state::hold(machine, crate::run_state::Guest::Alive);
     let ran = vm::annotation(machine, "siterecovery.trilio.io/run-strategy").map(str::to_owned);
     assert!(ran.is_some());
     world.settle();
@@ -95,7 +95,7 @@ fn unprotecting_a_halted_vm_keeps_how_it_ran() {
     let kept = vm::annotation(left, "siterecovery.trilio.io/run-strategy").map(str::to_owned);
     assert_eq!(kept, ran);
     let mut again = left.clone();
-    vm::resume(&mut again);
+    crate::run_state::give_back(&mut again, crate::run_state::Guest::Absent);
     again["metadata"]["resourceVersion"] = json!("1");
     assert_eq!(again, self::machine());
 }
@@ -332,7 +332,7 @@ fn unprotecting_stops_a_vm_that_lives_on_where_its_role_is_not() {
     let Seen::Present(standby) = &mut world.side(WEST).vm else {
         panic!("no standby")
     };
-    vm::resume(standby);
+    crate::run_state::give_back(standby, crate::run_state::Guest::Absent);
     world.side(WEST).vmi = Seen::Present(json!({"metadata": {"name": "db01"}}));
     world.delete();
     world.settle();

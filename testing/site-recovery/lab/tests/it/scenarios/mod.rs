@@ -37,7 +37,11 @@ mod whole_vm;
 mod wire;
 mod zone;
 
+use std::time::Duration;
+
 use farshore_lab::lab::LabOptions;
+use farshore_lab::objects::{condition, text};
+use farshore_lab::wait::TIMEOUT;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::{User, Vm};
 use kube::api::DynamicObject;
@@ -137,4 +141,32 @@ where
 /// The message of an API error.
 fn refusal<T: std::fmt::Debug>(result: anyhow::Result<T>) -> String {
     format!("{:#}", result.expect_err("it was accepted"))
+}
+
+/// Waits until a condition of a ProtectionRequest has this status and contains this text, and returns its message.
+async fn request_says(
+    lab: &SiteRecoveryLab,
+    name: &str,
+    (type_, status): (&str, &str),
+    part: &str,
+) -> String {
+    let message = |request: &Value| text(&condition(request, type_)["message"]).to_owned();
+    let says = |request: &Value| {
+        condition(request, type_)["status"] == status && message(request).contains(part)
+    };
+    let requests = user(lab).hub("ProtectionRequest");
+    let poll = (Duration::from_millis(200), TIMEOUT);
+    message(&requests.until(name, poll, &says).await.unwrap())
+}
+
+/// The UID of a VM's instance, or null. It changes with every restart.
+async fn instance_uid(lab: &SiteRecoveryLab, cluster: &str, vm: &Vm) -> Value {
+    let instances = lab.objects(cluster, "VirtualMachineInstance", &vm.namespace);
+    instances.get(&vm.name).await.unwrap()["metadata"]["uid"].take()
+}
+
+/// Creates the request for a VM on east, without waiting.
+async fn request(lab: &SiteRecoveryLab, vm: &Vm, mode: &str) {
+    let manifest = user(lab).protection_manifest(vm, "east", mode);
+    user(lab).apply("hub", &manifest).await.unwrap();
 }

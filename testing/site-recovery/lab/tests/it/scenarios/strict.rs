@@ -1,1 +1,79 @@
 //! Strict mode: no write is acknowledged on one site alone.
+
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
+use serde_json::json;
+
+use super::{assert_no_data_loss, lab_with_group, pass, request_says, user};
+
+const STRICT: (&str, &str) = ("Strict", "True");
+
+async fn strict_lab() -> (SiteRecoveryLab, Vec<Vm>) {
+    let (lab, vms) = lab_with_group().await;
+    let policies = user(&lab).hub("DRBDReplicationPolicy");
+    policies
+        .patch("metro-default", json!({"spec": {"strict": true}}))
+        .await
+        .unwrap();
+    for vm in &vms {
+        request_says(&lab, &vm.name, STRICT, "No write").await;
+    }
+    pass(5).await;
+    (lab, vms)
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_wait_for_the_peer_until_one_site_is_allowed() {
+    let (lab, vms) = strict_lab().await;
+    lab.drbd.link(false);
+    request_says(&lab, "db01", STRICT, "suspended").await;
+    pass(30).await;
+    assert_no_data_loss(&lab, "west", &vms).await;
+
+    let allow =
+        json!({"metadata": {"annotations": {"siterecovery.trilio.io/allow-single-site": "true"}}});
+    user(&lab)
+        .hub("ProtectionRequest")
+        .patch("db01", allow)
+        .await
+        .unwrap();
+    pass(30).await;
+    let verdicts = user(&lab).verify("west", &vms[0]).await.unwrap();
+    assert!(verdicts.values().any(|v| !v.is_complete()), "{verdicts:?}");
+    assert_no_data_loss(&lab, "west", &vms[1..]).await;
+
+    lab.drbd.link(true);
+    request_says(&lab, "db01", STRICT, "No write").await;
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unplanned_failover_after_a_cut_link_loses_nothing_and_the_vms_write_again() {
+    let (lab, vms) = strict_lab().await;
+    lab.drbd.link(false);
+    pass(40).await;
+    lab.set_site("east", false).await.unwrap();
+    user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
+    user(&lab).vm_runs("west", &vms[0]).await.unwrap();
+    let written = async || {
+        user(&lab)
+            .verify("west", &vms[0])
+            .await
+            .unwrap()
+            .values()
+            .map(|v| v.present)
+            .sum::<u64>()
+    };
+    let before = written().await;
+    pass(20).await;
+    assert!(written().await > before);
+    assert_no_data_loss(&lab, "west", &vms).await;
+
+    lab.drbd.link(true);
+    lab.set_site("east", true).await.unwrap();
+    request_says(&lab, "db01", STRICT, "No write").await;
+    assert_no_data_loss(&lab, "east", &vms).await;
+}
