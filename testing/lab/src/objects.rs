@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 35] = [
+const KINDS: [(&str, &str, bool, &str); 36] = [
     ("", "v1", true, "Pod PersistentVolumeClaim ConfigMap Secret Service ServiceAccount Event ResourceQuota LimitRange"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet ControllerRevision"),
@@ -34,7 +34,8 @@ const KINDS: [(&str, &str, bool, &str); 35] = [
     ("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition"),
     ("lab.farshore.io", "v1", true, "Database"),
     ("siterecovery.trilio.io", "v1alpha1", true, "ProtectionZone ProtectionRequest ProtectionGroup FailoverRequest \
-        ReplicationGroupStatus TestFailover DRBDResource DRBDVolume DRBDReplicationPolicy"),
+        ReplicationGroupStatus TestFailover DRBDResource DRBDReplicationPolicy"),
+    ("drbd.io", "v1alpha1", true, "DRBDVolume"),
     ("velero.io", "v1", true, "Backup Restore Schedule BackupStorageLocation PodVolumeBackup PodVolumeRestore \
         DeleteBackupRequest ServerStatusRequest BackupRepository"),
     ("velero.io", "v2alpha1", true, "DataUpload DataDownload"),

@@ -62,6 +62,7 @@ fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
                 home: "east".into(),
                 vms: vec![1],
                 offline: false,
+                variant: None,
             }],
             setup: Phase::default(),
         },
@@ -70,6 +71,7 @@ fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
             events,
             faults: vec![],
         },
+        incident: None,
         proof: false,
         unprotection: None,
     }

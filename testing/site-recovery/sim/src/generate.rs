@@ -9,7 +9,8 @@ use farshore_lab::topology::{CLUSTERS, SITES, peer_of};
 use farshore_simulation::faults::random_wire_fault;
 
 use crate::schedule::{
-    AfterUnprotection, Checkpoint, Event, EventKind, Group, Hook, Phase, Schedule, Unprotection,
+    AfterUnprotection, Checkpoint, Event, EventKind, Group, Hook, Incident, Obstacle, Phase,
+    Schedule, Unprotection, Variant,
 };
 
 const PROCESSES: [&str; 4] = [
@@ -20,6 +21,25 @@ const PROCESSES: [&str; 4] = [
 ];
 /// Names of the groups, for at most two.
 const GROUPS: [&str; 2] = ["shop", "bank"];
+
+const VARIANTS: [Variant; 8] = [
+    Variant::Filesystem,
+    Variant::PersistentState,
+    Variant::Manual,
+    Variant::MostlyOff,
+    Variant::Strict,
+    Variant::Obstructed(Obstacle::NoModule),
+    Variant::Obstructed(Obstacle::DeadAgents),
+    Variant::Obstructed(Obstacle::Quota),
+];
+const INCIDENTS: [Incident; 6] = [
+    Incident::FailOverInto(Obstacle::DeadAgents),
+    Incident::FailOverInto(Obstacle::Quota),
+    Incident::ReplacedFrontend,
+    Incident::Drain,
+    Incident::RestoredHub,
+    Incident::OwnerStops,
+];
 
 /// So many seeds in a row share the seed of their checkpoints: a checkpoint takes nearly as long as the rest of a
 /// run, and no two checkpoints see the same order of things.
@@ -44,13 +64,21 @@ fn without_a_lost_site(seed: u64) -> Schedule {
         } else {
             SEEDS_PER_CHECKPOINT
         };
+    let rng = &mut Rng::new(seed, "variant");
+    // A variant has a zone of one size, so that it adds one checkpoint.
+    let variant = (!faulty && rng.chance(25)).then(|| *rng.one_of(&VARIANTS));
     let rng = &mut Rng::new(if faulty { checkpoint_seed } else { seed }, "world");
-    let nodes = if rng.chance(15) { 2 } else { 1 };
+    let nodes = if rng.chance(15) && variant.is_none() {
+        2
+    } else {
+        1
+    };
     let mut groups = vec![Group {
         name: GROUPS[0].into(),
         home: "east".into(),
         vms: vec![1],
         offline: false,
+        variant: None,
     }];
     // Most zones are small: what can go wrong with two of a thing goes wrong in few of them.
     if rng.chance(20) {
@@ -59,11 +87,17 @@ fn without_a_lost_site(seed: u64) -> Schedule {
             home: (*rng.one_of(&SITES)).into(),
             vms: vec![1],
             offline: false,
+            variant: None,
         });
     }
     if rng.chance(25) {
         let disks = rng.between(1, 2) as usize;
         groups[0].vms.push(disks);
+    }
+    if let Some(variant) = variant {
+        groups.truncate(1);
+        groups[0].vms = vec![1; if variant == Variant::MostlyOff { 2 } else { 1 }];
+        groups[0].variant = Some(variant);
     }
     let mut setup = Phase::default();
     if faulty {
@@ -81,7 +115,9 @@ fn without_a_lost_site(seed: u64) -> Schedule {
         let label = format!("offline {} {shape}", group.name);
         group.offline = Rng::new(checkpoint_seed, &label).chance(25);
     }
+    let rng = &mut Rng::new(seed, "incident");
     Schedule {
+        incident: rng.chance(15).then(|| *rng.one_of(&INCIDENTS)),
         checkpoint: Checkpoint {
             seed: checkpoint_seed,
             nodes,
@@ -197,6 +233,31 @@ fn drill(seed: u64, nodes: usize, groups: &[Group]) -> Phase {
         };
         let at_ms = rng.between(0, 60_000);
         part.events.push(Event { at_ms, what });
+    }
+    let rng = &mut Rng::new(seed, "maintenance");
+    let cluster: String = (*rng.one_of(&SITES)).into();
+    let at_ms = (*rng.one_of(&failover_times) + rng.between(0, 30_000)).saturating_sub(15_000);
+    let for_ms = rng.between(2_000, 90_000);
+    match rng.between(0, 99) {
+        0..=3 => {
+            let group = rng.one_of(groups).name.clone();
+            let what = EventKind::Quota {
+                cluster,
+                group,
+                for_ms,
+            };
+            part.events.push(Event { at_ms, what });
+        }
+        4..=7 => {
+            let node = format!("{cluster}-{}", rng.between(1, nodes as u64));
+            let what = EventKind::Drain {
+                cluster,
+                node,
+                for_ms,
+            };
+            part.events.push(Event { at_ms, what });
+        }
+        _ => {}
     }
     let rng = &mut Rng::new(seed, "hooks");
     for event in &mut part.events {

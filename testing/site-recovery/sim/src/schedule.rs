@@ -5,6 +5,7 @@ use farshore_lab::fence::CrashPoint;
 use farshore_simulation::schedule::AnySchedule;
 use farshore_site_recovery_lab::user::Vm;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 /// Everything that a run is a function of.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -17,11 +18,60 @@ pub struct Schedule {
     pub seed: u64,
     /// Once everything is protected; times count from then.
     pub drill: Phase,
+    /// What happens to the first group when the zone is healthy again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<Incident>,
     /// Whether each group is moved once more, without any fault, when everything has healed.
     pub proof: bool,
     /// What becomes of the protection after that.
     #[serde(rename = "farewell", default, skip_serializing_if = "Option::is_none")]
     pub unprotection: Option<Unprotection>,
+}
+
+/// Something that happens to a healthy zone with no other fault, so that the zone has no excuse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Incident {
+    /// A planned failover is asked for while the standby has an obstacle.
+    FailOverInto(Obstacle),
+    /// An ordinary claim takes the place of the standby's frontend claim.
+    ReplacedFrontend,
+    /// The standby's node is drained.
+    Drain,
+    /// The hub loses the zone's objects, and gets them back with new UIDs and no status.
+    RestoredHub,
+    /// The owner stops a VM, and the group fails over.
+    OwnerStops,
+}
+
+/// What keeps a cluster from taking a VM, and can be known before the VM is stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Obstacle {
+    /// Its nodes have no DRBD module.
+    NoModule,
+    /// Its node agents cannot reach their API server.
+    DeadAgents,
+    /// A quota allows no pod in the VM's namespace.
+    Quota,
+}
+
+/// How a group differs from a plain one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Variant {
+    /// Its claims are Filesystem ones.
+    Filesystem,
+    /// Its VMs have a persistent TPM.
+    PersistentState,
+    /// Its VMs have the run strategy Manual.
+    Manual,
+    /// All its VMs but the first are off.
+    MostlyOff,
+    /// The zone is in strict mode.
+    Strict,
+    /// Its first protection meets an obstacle on the standby, and is withdrawn.
+    Obstructed(Obstacle),
 }
 
 /// Every VM is unprotected, which must keep it and its data.
@@ -76,9 +126,64 @@ pub struct Group {
     /// Whether the VMs are off while their disks are copied for the first time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub offline: bool,
+    /// How it differs from a plain group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variant: Option<Variant>,
 }
 
+/// The prefix of the labels and annotations that the owner of the VMs uses.
+pub const OWNER_PREFIX: &str = "owner.example/";
+
 impl Group {
+    /// Whether it is this variant.
+    pub fn is(&self, variant: Variant) -> bool {
+        self.variant == Some(variant)
+    }
+
+    /// The run strategy that the owner has chosen for one of its VMs.
+    pub fn run_strategy(&self, vm: &Vm) -> &'static str {
+        let is_first = self
+            .machines()
+            .first()
+            .is_some_and(|first| first.name == vm.name);
+        match self.variant {
+            Some(Variant::Manual) => "Manual",
+            Some(Variant::MostlyOff) if !is_first => "Halted",
+            _ => "Always",
+        }
+    }
+
+    /// Its VMs that are to run.
+    pub fn running_machines(&self) -> Vec<Vm> {
+        let mut all = self.machines();
+        all.retain(|vm| self.run_strategy(vm) != "Halted");
+        all
+    }
+
+    /// What the owner writes for one of its VMs.
+    pub fn manifests(&self, vm: &Vm) -> Vec<Value> {
+        let (mut all, marks) = (
+            vm.manifests(),
+            json!({ format!("{OWNER_PREFIX}team"): self.name }),
+        );
+        for manifest in &mut all {
+            manifest["metadata"]["labels"] = marks.clone();
+            manifest["metadata"]["annotations"] = marks.clone();
+            if manifest["kind"] == "PersistentVolumeClaim" && self.is(Variant::Filesystem) {
+                manifest["spec"]["volumeMode"] = json!("Filesystem");
+            }
+            if manifest["kind"] == "VirtualMachine" {
+                manifest["spec"]["runStrategy"] = json!(self.run_strategy(vm));
+                let spec = &mut manifest["spec"]["template"]["spec"];
+                spec["nodeSelector"] = json!({ "kubernetes.io/os": "linux" });
+                if self.is(Variant::PersistentState) {
+                    spec["domain"]["devices"]["tpm"] = json!({ "persistent": true });
+                }
+            }
+        }
+        all
+    }
+
     /// Its VMs.
     pub fn machines(&self) -> Vec<Vm> {
         let vm = |(n, disks): (usize, &usize)| {
@@ -202,6 +307,26 @@ pub enum EventKind {
         /// How long it is gone.
         for_ms: u64,
     },
+    /// A quota allows no new pod in a group's namespace.
+    #[serde(rename_all = "camelCase")]
+    Quota {
+        /// Cluster.
+        cluster: String,
+        /// Group.
+        group: String,
+        /// How long.
+        for_ms: u64,
+    },
+    /// A user drains a node, unless VMs run on its cluster, and uncordons it later.
+    #[serde(rename_all = "camelCase")]
+    Drain {
+        /// Cluster.
+        cluster: String,
+        /// Node.
+        node: String,
+        /// How long.
+        for_ms: u64,
+    },
     /// A user makes a second zone of the same clusters.
     RivalZone,
     /// A quorum taint appears on every node of a cluster; a user takes it off at the end.
@@ -296,6 +421,8 @@ impl EventKind {
             | Self::Link { for_ms }
             | Self::Plug { for_ms, .. }
             | Self::GiveUp { for_ms, .. }
+            | Self::Quota { for_ms, .. }
+            | Self::Drain { for_ms, .. }
             | Self::Node { for_ms, .. }
             | Self::Api { for_ms, .. }
             | Self::Site { for_ms, .. }

@@ -3,7 +3,10 @@
 //! The last line of defence (a disk that is not Primary cannot be opened) hides what the lines before
 //! it let through. So the order of the steps is checked too, not only their outcome.
 
+mod check_first;
 mod model;
+mod ownership;
+mod recoverable;
 mod replicas;
 mod split_brain;
 
@@ -17,6 +20,7 @@ use farshore_runtime::Clock;
 use farshore_simulation::model::{key, number, text};
 use farshore_simulation::outcome::Violation;
 use farshore_simulation::trace::Trace;
+use farshore_site_recovery_api::conditions::request::STRICT;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, taints};
 use farshore_site_recovery_lab::guest::Verdict;
 use farshore_site_recovery_lab::guests::Guests;
@@ -25,11 +29,11 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use self::model::ZoneModel;
+use self::model::{ZoneModel, has_condition};
 use crate::schedule::{Checkpoint, Group};
 
-/// Time for a rollback, after the timeout.
-const ROLLBACK_SECONDS: i64 = 60;
+/// Time for a rollback, after the timeout: a minute, and the guests' grace period.
+const ROLLBACK_SECONDS: i64 = 90;
 /// Longest pause of the manager between two tries, and some.
 const GRACE_SECONDS: i64 = 90;
 /// Deletions of these on a site are what the invariant about the unknown is about: nobody asked.
@@ -83,6 +87,21 @@ struct Inner {
     by_hand: bool,
     /// Whether users unprotect everything: what protection made may go then.
     unprotecting: bool,
+    groups: Vec<Group>,
+    /// The conditions that each DRBDResource has had as True, by its UID.
+    prepared: BTreeSet<(String, &'static str)>,
+    /// What is going on, if no VM may be stopped for it.
+    must_run: Option<String>,
+    /// Whether nothing hinders the processes from looking and reporting.
+    calm: bool,
+    /// Clusters whose node agents are dead.
+    dead_agents: BTreeSet<String>,
+    /// Since when each request has reported Protected for a standby that lacks something.
+    unrecoverable: BTreeMap<String, Timestamp>,
+    /// VMs that their owner keeps off.
+    off: BTreeSet<String>,
+    /// Objects that a user deletes: cluster, `namespace/name`.
+    deleted_by_user: BTreeSet<(String, String)>,
     /// Violations of the guests that were told already.
     told: usize,
     violations: Vec<Violation>,
@@ -102,6 +121,13 @@ impl Checker {
             g.machines()
                 .into_iter()
                 .map(move |vm| (vm.key(), (name.clone(), vm)))
+        };
+        let off = |g: &Group| {
+            let halted = g
+                .machines()
+                .into_iter()
+                .filter(|vm| g.run_strategy(vm) == "Halted");
+            Vec::from_iter(halted.map(|vm| vm.key()))
         };
         Self(Arc::new(Mutex::new(Inner {
             alarm: Arc::default(),
@@ -125,6 +151,14 @@ impl Checker {
             compared: Timestamp::UNIX_EPOCH,
             by_hand: false,
             unprotecting: false,
+            groups: checkpoint.groups.clone(),
+            prepared: BTreeSet::new(),
+            must_run: None,
+            calm: false,
+            dead_agents: BTreeSet::new(),
+            unrecoverable: BTreeMap::new(),
+            off: checkpoint.groups.iter().flat_map(off).collect(),
+            deleted_by_user: BTreeSet::new(),
             told: 0,
             violations: Vec::new(),
         })))
@@ -144,6 +178,42 @@ impl Checker {
     /// Says whether users unprotect everything from now on.
     pub fn unprotecting(&self, on: bool) {
         self.lock().unprotecting = on;
+    }
+
+    /// Says what is going on from now on, if it is nothing that a VM may be stopped for.
+    pub fn must_run(&self, during: Option<String>) {
+        self.lock().must_run = during;
+    }
+
+    /// Says whether nothing hinders the processes from looking and reporting from now on.
+    pub fn calm(&self, on: bool) {
+        let mut inner = self.lock();
+        inner.calm = on;
+        inner.protected_is_recoverable();
+    }
+
+    /// Says whether the node agents of a cluster are dead from now on.
+    pub fn dead_agents(&self, cluster: &str, dead: bool) {
+        set(&mut self.lock().dead_agents, cluster.into(), dead);
+    }
+
+    /// Says whether its owner keeps a VM off from now on.
+    pub fn keeps_off(&self, vm: &str, off: bool) {
+        set(&mut self.lock().off, vm.into(), off);
+    }
+
+    /// Says whether a user deletes objects of this `namespace/name` from now on.
+    pub fn user_deletes(&self, cluster: &str, key: &str, on: bool) {
+        set(
+            &mut self.lock().deleted_by_user,
+            (cluster.into(), key.into()),
+            on,
+        );
+    }
+
+    /// The zone is at rest: compares the VMs with what their owner has chosen.
+    pub fn at_rest(&self) {
+        self.lock().vms_are_as_chosen();
     }
 
     /// Says when the hub or the manager is kept from working, in order: a failover may end later then.
@@ -179,6 +249,8 @@ impl Checker {
         inner.look(cluster, commit);
         inner.model.take(cluster, commit.object, commit.deleted);
         inner.guests_on_one_side();
+        inner.off_stays_off();
+        inner.protected_is_recoverable();
         inner.replicas_match_their_status();
     }
 
@@ -227,6 +299,14 @@ impl Checker {
     /// All objects of a kind.
     pub fn objects(&self, cluster: &str, kind: &str) -> Vec<Value> {
         self.lock().model.all(cluster, kind).cloned().collect()
+    }
+}
+
+fn set<T: Ord>(all: &mut BTreeSet<T>, member: T, on: bool) {
+    if on {
+        all.insert(member);
+    } else {
+        all.remove(&member);
     }
 }
 
@@ -320,6 +400,9 @@ impl Inner {
         let object = commit.object;
         if cluster != "hub" {
             self.nothing_is_deleted(cluster, commit);
+            if let Some(before) = commit.previous {
+                self.owners_keys_stay(cluster, before, object);
+            }
         }
         match (cluster, text(object, "/kind"), commit.previous) {
             ("hub", "ProtectionRequest", Some(before)) => {
@@ -344,6 +427,7 @@ impl Inner {
             ("hub", "Lease", Some(before)) => self.one_holder(before, object, commit.deleted),
             ("hub", ..) => {}
             (_, "DRBDResource", before) => {
+                self.note_preparation(object);
                 self.roles_in_order(cluster, before, object);
                 self.differs(cluster, object);
                 self.nothing_is_given_up_alone(cluster, object);
@@ -352,6 +436,10 @@ impl Inner {
             (_, "ProtectionGroup", Some(before)) => {
                 self.starts_when_primary(cluster, before, object)
             }
+            (_, "VirtualMachine", Some(before)) => {
+                self.halts_when_prepared(cluster, before, object)
+            }
+            (_, "VirtualMachineInstance", _) => self.keeps_running(object, commit.deleted),
             (_, "Namespace", Some(before)) => self.claim_stays(cluster, before, object),
             (_, "Node", Some(before)) => self.taints_go_with_care(cluster, before, object),
             _ => {}
@@ -366,7 +454,14 @@ impl Inner {
         let theirs = !self.unprotecting || self.is_users(cluster, kind, &key(commit.object));
         let namespace = text(commit.object, "/metadata/namespace");
         let given_up = (cluster.to_owned(), namespace.to_owned());
-        if of_a_test(commit.object) || self.given_up.contains(&given_up) || is_left(commit.object) {
+        let by_user = self
+            .deleted_by_user
+            .contains(&(cluster.to_owned(), key(commit.object)));
+        if by_user
+            || of_a_test(commit.object)
+            || self.given_up.contains(&given_up)
+            || is_left(commit.object)
+        {
             return;
         }
         if NEVER_DELETED.contains(&kind) && (commit.deleted || leaving) && theirs {
@@ -479,6 +574,13 @@ impl Inner {
             );
             self.broken("data-at-risk-is-true", &what);
         }
+        if let Some(lack) = lack
+            .as_ref()
+            .filter(|_| has_condition(request, STRICT, "True"))
+        {
+            let what = format!("{} failed over in strict mode, but {lack}", key(request));
+            self.broken("strict-loses-nothing", &what);
+        }
         if lack.is_some() || running {
             self.left_behind.insert(group.to_owned());
         }
@@ -571,7 +673,7 @@ impl Inner {
         }
     }
 
-    /// The lock of a group goes from one request to another only when it is released or has expired,
+    /// The lock of a group goes from one request to another only when it is released, has expired or has lost its holder,
     /// and is released only by a request that has ended.
     fn one_holder(&mut self, before: &Value, after: &Value, deleted: bool) {
         if !text(after, "/metadata/name").starts_with("failover-lock-") {
@@ -604,7 +706,7 @@ impl Inner {
         let seconds = number(before, "/spec/leaseDurationSeconds");
         let expired =
             renewed.is_ok_and(|at| at + SignedDuration::from_secs(seconds) <= self.clock.now());
-        if !expired {
+        if !expired && self.model.failover(was).is_some() {
             let what = format!("the lock {} is taken from {was} by {is}", key(after));
             self.broken("one-holder", &what);
         }
@@ -685,7 +787,7 @@ impl Inner {
             let places = self.guests.places(&vm);
             let elsewhere = places.iter().any(|c| c != target) && !self.left_behind.contains(group);
             let arrived = since(self.ran.get(&(vm.clone(), target.into())));
-            if elsewhere || !(arrived || stopped) {
+            if elsewhere || !(arrived || stopped || self.off.contains(&vm)) {
                 let what = format!(
                     "FailoverRequest {} to {target} is Completed while {vm} runs on {}",
                     key(after),

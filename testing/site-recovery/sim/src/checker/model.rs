@@ -4,7 +4,7 @@ use farshore_simulation::model::{Model, text};
 use serde_json::Value;
 
 /// Kinds that are kept.
-const KINDS: [&str; 10] = [
+const KINDS: [&str; 13] = [
     "ProtectionGroup",
     "ProtectionRequest",
     "ReplicationGroupStatus",
@@ -15,7 +15,24 @@ const KINDS: [&str; 10] = [
     "TestFailover",
     "Namespace",
     "VolumeSnapshot",
+    "VirtualMachine",
+    "PersistentVolume",
+    "Secret",
 ];
+
+/// Whether an object has a condition with this status.
+pub(super) fn has_condition(object: &Value, kind: &str, status: &str) -> bool {
+    farshore_lab::objects::condition(object, kind)["status"] == status
+}
+
+/// The VM of a ProtectionRequest, as `namespace/name`.
+pub(super) fn vm_of(request: &Value) -> String {
+    format!(
+        "{}/{}",
+        text(request, "/spec/vmNamespace"),
+        text(request, "/spec/vmName")
+    )
+}
 
 #[derive(Default)]
 pub(super) struct ZoneModel(Model);

@@ -1,19 +1,23 @@
 //! Checks the reported state of replicas against the bytes on their disks.
 
+use farshore_lab::objects::items;
+use farshore_lab::storage::{DISK_IMAGE, Volume};
 use farshore_lab::topology::peer_of;
 use farshore_simulation::model::{key, text};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_lab::guest::Verdict;
+use farshore_site_recovery_lab::persistent_state;
 use farshore_site_recovery_lab::user::Vm;
 use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::Inner;
+use super::model::vm_of;
 
-/// Within how long a copy that falls behind is told of: a look at the replication, and a write.
-const REPORT_DELAY_SECONDS: i64 = 30;
+/// Within how long a copy that falls behind is told of: a silent agent is missed after 35 s, and a write follows.
+const REPORT_DELAY_SECONDS: i64 = 45;
 /// Most writes of a guest to a disk in that time.
-const REPORT_DELAY_WRITES: u64 = 60;
+const REPORT_DELAY_WRITES: u64 = 90;
 /// How often copies are compared with what is said of them.
 const COMPARED_SECONDS: i64 = 5;
 
@@ -71,13 +75,7 @@ impl Inner {
             return;
         }
         let said = self.model.all("hub", "ReplicationGroupStatus");
-        // With `Reachable` False, the status itself says that its values may be stale.
-        let is_partial = |status: &Value| {
-            let mut conditions = status["conditions"].as_array().into_iter().flatten();
-            conditions.any(|c| c["type"] == "Reachable" && c["status"] == "False")
-        };
-        let said = said.map(|s| &s["status"]).filter(|s| !is_partial(s));
-        let said = said.filter_map(|s| s["vms"].as_array()).flatten();
+        let said = said.filter_map(|s| s["status"]["vms"].as_array()).flatten();
         let whole = said.filter(|vm| vm["currentRPOSeconds"] == 0);
         let late = whole.into_iter().find_map(|said| {
             let vm = format!("{}/{}", text(said, "/vmNamespace"), text(said, "/vmName"));
@@ -86,8 +84,8 @@ impl Inner {
             if self.left_behind.contains(group) {
                 return None;
             }
-            let claims = machine.disks.iter().map(|(claim, _)| claim);
-            let old = claims.filter(|claim| !self.has_recent(&vm, machine, claim, peer_of(&place)));
+            let disks = self.disks(&vm, machine).into_iter();
+            let old = disks.filter(|disk| !self.has_recent(machine, disk, peer_of(&place)));
             old.map(|claim| format!("disk {claim} of {vm} on {} reports an RPO of 0, but lacks the writes of {REPORT_DELAY_SECONDS} s", peer_of(&place))).next()
         });
         if let Some(late) = late {
@@ -95,17 +93,59 @@ impl Inner {
         }
     }
 
+    /// The disks of a VM that the guest has written to or will; each has the name of its claim.
+    fn disks(&self, key: &str, vm: &Vm) -> Vec<String> {
+        let has_state = self
+            .guests
+            .ledger()
+            .last_acknowledged(key, persistent_state::DISK)
+            > 0;
+        let claims = vm.disks.iter().map(|(claim, _)| claim.clone());
+        claims
+            .chain(has_state.then(|| persistent_state::DISK.into()))
+            .collect()
+    }
+
+    /// The bytes of a disk on a cluster, and how many blocks of them the guest sees.
+    fn replica(&self, vm: &Vm, disk: &str, cluster: &str) -> Option<(Volume, u64)> {
+        let is_state = disk == persistent_state::DISK;
+        let claim = if is_state {
+            let resource = self.model.resource(cluster, &vm.namespace, &vm.name)?;
+            text(
+                items(&resource["spec"]["volumes"]).find(|v| v["name"] == disk)?,
+                "/pvcName",
+            )
+        } else {
+            disk
+        };
+        let claim = self.model.get(
+            cluster,
+            "PersistentVolumeClaim",
+            &format!("{}/{claim}", vm.namespace),
+        )?;
+        let volume = self
+            .storage
+            .volume(cluster, text(claim, "/spec/volumeName"))?;
+        let volume = volume.file(DISK_IMAGE).unwrap_or(volume);
+        let blocks = if is_state {
+            persistent_state::BLOCKS
+        } else {
+            volume.blocks()
+        };
+        Some((volume, blocks))
+    }
+
     /// Whether a copy has what the guest wrote until a moment ago.
-    fn has_recent(&self, vm: &str, machine: &Vm, claim: &str, peer: &str) -> bool {
-        let ledger = self.guests.ledger();
-        let last = ledger.last_acknowledged(vm, claim);
-        let key = format!("{}/{claim}", machine.namespace);
-        let bound = self.model.get(peer, "PersistentVolumeClaim", &key);
-        let volume = bound.and_then(|c| self.storage.volume(peer, text(c, "/spec/volumeName")));
+    fn has_recent(&self, vm: &Vm, disk: &str, peer: &str) -> bool {
+        let (ledger, key) = (self.guests.ledger(), vm.key());
+        let last = ledger.last_acknowledged(&key, disk);
         let Some(number) = last.checked_sub(REPORT_DELAY_WRITES).filter(|n| *n > 0) else {
             return true;
         };
-        volume.is_some_and(|v| ledger.holds(vm, claim, number, |block| v.read(block), v.blocks()))
+        let replica = self.replica(vm, disk, peer);
+        replica.is_some_and(|(v, blocks)| {
+            ledger.holds(&key, disk, number, |block| v.read(block), blocks)
+        })
     }
 
     /// What is wrong with the disks of a request's VM on a cluster, if a copy of what was acknowledged has to be
@@ -116,26 +156,16 @@ impl Inner {
         peer: &str,
         good: fn(&Verdict) -> bool,
     ) -> Option<String> {
-        let (namespace, name) = (
-            text(request, "/spec/vmNamespace"),
-            text(request, "/spec/vmName"),
-        );
-        let vm = format!("{namespace}/{name}");
-        let claims = self.vms.get(&vm).into_iter().flat_map(|(_, vm)| &vm.disks);
-        let mut lacks = claims.filter_map(|(claim, _)| {
-            let bound = self.model.get(
-                peer,
-                "PersistentVolumeClaim",
-                &format!("{namespace}/{claim}"),
-            );
-            let volume = bound.and_then(|c| self.storage.volume(peer, text(c, "/spec/volumeName")));
-            let Some(volume) = volume else {
-                return Some(format!("there is no disk {claim} on {peer}"));
+        let (key, (_, vm)) = self.vms.get_key_value(&vm_of(request))?;
+        self.disks(key, vm).into_iter().find_map(|disk| {
+            let Some((volume, blocks)) = self.replica(vm, &disk, peer) else {
+                return Some(format!("there is no disk {disk} on {peer}"));
             };
-            let ledger = self.guests.ledger();
-            let copy = ledger.verify(&vm, claim, |block| volume.read(block), volume.blocks());
-            (!good(&copy)).then(|| format!("disk {claim} on {peer} holds {copy:?}"))
-        });
-        lacks.next()
+            let copy = self
+                .guests
+                .ledger()
+                .verify(key, &disk, |block| volume.read(block), blocks);
+            (!good(&copy)).then(|| format!("disk {disk} on {peer} holds {copy:?}"))
+        })
     }
 }

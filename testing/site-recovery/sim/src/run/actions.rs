@@ -7,11 +7,11 @@ use farshore_lab::objects::{items, name_of};
 use farshore_lab::topology::{SITES, node_names};
 use farshore_simulation::model::text;
 use farshore_site_recovery_api::meta::{annotations, taints};
-use farshore_site_recovery_lab::user::{User, Vm};
+use farshore_site_recovery_lab::user::{User, Virtctl, Vm};
 use serde_json::{Value, json};
 
 use super::SiteRecoveryRun;
-use crate::schedule::{EventKind, Hook};
+use crate::schedule::{EventKind, Group, Hook, Variant};
 
 /// The Secret that a VM refers to, and what it holds.
 pub(super) const KEYS: &str = "keys";
@@ -120,7 +120,7 @@ impl SiteRecoveryRun<'_> {
     }
 
     /// The first VM of a group, and the cluster that has its role.
-    fn first_vm(&self, group: &str) -> Option<(Vm, String)> {
+    pub(super) fn first_vm(&self, group: &str) -> Option<(Vm, String)> {
         let group = self.checkpoint.groups.iter().find(|g| g.name == group)?;
         let vm = group.machines().into_iter().next()?;
         let request = format!("{}/{}", self.user.namespace(), vm.name);
@@ -151,8 +151,66 @@ impl SiteRecoveryRun<'_> {
                 let instances =
                     self.lab
                         .objects(cluster, "VirtualMachineInstance", &extra.namespace);
-                let _ = instances.delete(&extra.name).await;
+                if self.is_manual(group) {
+                    let _ = self.user.virtctl(cluster, &extra, Virtctl::Restart).await;
+                } else {
+                    let _ = instances.delete(&extra.name).await;
+                }
             }
+        }
+    }
+
+    fn is_manual(&self, group: &str) -> bool {
+        let mut groups = self.checkpoint.groups.iter();
+        groups.any(|g| g.name == group && g.is(Variant::Manual))
+    }
+
+    /// Nobody but its owner starts a Manual VM that has crashed with its node.
+    pub(super) async fn restart_crashed(&self, group: &Group) {
+        for vm in group
+            .machines()
+            .iter()
+            .filter(|_| group.is(Variant::Manual))
+        {
+            for cluster in SITES {
+                let instances = self
+                    .lab
+                    .objects(cluster, "VirtualMachineInstance", &vm.namespace);
+                let crashed = instances
+                    .get(&vm.name)
+                    .await
+                    .is_ok_and(|i| i["status"]["phase"] == "Failed");
+                let request = format!("{}/{}", self.user.namespace(), vm.name);
+                let request = self.checker.object("hub", "ProtectionRequest", &request);
+                let machine = self.checker.object(cluster, "VirtualMachine", &vm.key());
+                let is_primary = request.is_none_or(|r| r["spec"]["sourceCluster"] == cluster);
+                if crashed
+                    && is_primary
+                    && machine.is_some_and(|m| m["spec"]["runStrategy"] == "Manual")
+                {
+                    let _ = self.user.virtctl(cluster, vm, Virtctl::Start).await;
+                }
+            }
+        }
+    }
+
+    /// Creates a quota that refuses pods, or deletes it.
+    pub(super) async fn refuse_pods(&self, cluster: &str, group: &str, on: bool) {
+        repeat(attempts(on), async || {
+            self.quota(cluster, group, on).await.is_ok()
+        })
+        .await;
+    }
+
+    /// Drains a node for a while, if no VM runs on its cluster.
+    pub(super) async fn drain(&self, cluster: &str, node: &str, lasts: impl Future<Output = ()>) {
+        if !self.has_guests(cluster) {
+            // What is refused or cut short stays undone.
+            let (_, ()) = tokio::join!(self.user.drain(cluster, node), lasts);
+            repeat(attempts(false), async || {
+                self.user.cordon(cluster, node, false).await.is_ok()
+            })
+            .await;
         }
     }
 

@@ -101,6 +101,12 @@ impl SiteRecoveryRun<'_> {
                 lasts.await;
                 let _ = self.lab.set_node(cluster, node, true).await;
             }
+            EventKind::Quota { cluster, group, .. } => {
+                self.refuse_pods(cluster, group, true).await;
+                lasts.await;
+                self.refuse_pods(cluster, group, false).await;
+            }
+            EventKind::Drain { cluster, node, .. } => self.drain(cluster, node, lasts).await,
             EventKind::RivalZone => self.rival().await,
             EventKind::Taint { cluster } => self.taint(cluster, true).await,
         }

@@ -2,6 +2,7 @@
 
 mod actions;
 mod events;
+mod incidents;
 mod recovery;
 mod unprotection;
 
@@ -18,12 +19,12 @@ use farshore_simulation::simulation::lab_options;
 use farshore_simulation::trace::{Fields, Trace};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_lab::SiteRecoveryLab;
-use farshore_site_recovery_lab::user::{User, Vm};
-use serde_json::Value;
+use farshore_site_recovery_lab::user::{User, Virtctl};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::checker::Checker;
-use crate::schedule::{Checkpoint, Group, Schedule};
+use crate::schedule::{Checkpoint, Group, Schedule, Variant};
 
 /// Name of the zone.
 const ZONE: &str = "metro";
@@ -150,6 +151,13 @@ impl SiteRecoveryRun<'_> {
         self.heal(drill).await;
         self.recover().await?;
         self.quiet().await?;
+        self.checker.at_rest();
+        self.checker.calm(true);
+        if let Some(incident) = schedule.incident {
+            self.incident(incident).await?;
+            self.checker.calm(true);
+        }
+        self.checker.calm(false);
         if schedule.proof {
             self.final_failover().await?;
         }
@@ -207,9 +215,7 @@ impl SiteRecoveryRun<'_> {
         })
         .await?;
         for group in &self.checkpoint.groups {
-            for manifest in group.machines().iter().flat_map(Vm::manifests) {
-                self.retry(&group.home, &manifest).await?;
-            }
+            self.create(group).await?;
             self.protect(group, &group.home).await?;
         }
         for group in &self.checkpoint.groups {
@@ -223,6 +229,40 @@ impl SiteRecoveryRun<'_> {
             .await?;
         }
         Ok(())
+    }
+
+    /// Creates the VMs of a group, and does what its variant has before protection.
+    async fn create(&self, group: &Group) -> Result<(), Broken> {
+        for manifest in group.machines().iter().flat_map(|vm| group.manifests(vm)) {
+            self.retry(&group.home, &manifest).await?;
+        }
+        let Some(variant) = group.variant else {
+            return Ok(());
+        };
+        for vm in group.machines() {
+            let started = match group.run_strategy(&vm) {
+                "Halted" => continue,
+                "Manual" => self.user.virtctl(&group.home, &vm, Virtctl::Start).await,
+                _ => Ok(()),
+            };
+            let runs = started.and(self.user.vm_runs(&group.home, &vm).await);
+            runs.map_err(|error| broken("converges", error))?;
+        }
+        match variant {
+            Variant::Obstructed(obstacle) => self.obstructed_protection(group, obstacle).await,
+            Variant::Strict => {
+                let (policies, name) = (
+                    self.user.hub("DRBDReplicationPolicy"),
+                    names::default_policy(ZONE),
+                );
+                let strict = json!({ "spec": { "strict": true } });
+                self.until("strict mode", || async {
+                    Ok(policies.patch(&name, strict.clone()).await?.is_object())
+                })
+                .await
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Asks for the protection of a group that runs on `home`.
@@ -258,8 +298,9 @@ impl SiteRecoveryRun<'_> {
         group.machines().iter().all(|vm| {
             let request = stored("ProtectionRequest", &vm.name);
             let source = text(&request, "/spec/sourceCluster");
+            let runs = group.run_strategy(vm) != "Halted";
             text(&request, "/status/phase") == "Protected"
-                && self.lab.guests.places(&vm.key()) == [source]
+                && self.lab.guests.places(&vm.key()) == runs.then_some(source).as_slice()
                 && on.is_none_or(|cluster| cluster == source)
         })
     }

@@ -81,7 +81,10 @@ impl SiteRecoveryRun<'_> {
         let what = format!("group {} to be healthy", group.name);
         for help in 0..=MAX_INTERVENTIONS {
             let Err(why) = self
-                .until(&what, || async { Ok(self.is_healthy(group, None)) })
+                .until(&what, || async {
+                    self.restart_crashed(group).await;
+                    Ok(self.is_healthy(group, None))
+                })
                 .await
             else {
                 return Ok(());
@@ -213,7 +216,7 @@ impl SiteRecoveryRun<'_> {
         if self.checker.was_left_behind(&group.name) {
             return Ok(());
         }
-        for vm in group.machines() {
+        for vm in group.running_machines() {
             let places = self.lab.guests.places(&vm.key());
             let Some(place) = places.first() else {
                 return Err(broken("converges", format!("{} runs nowhere", vm.key())));

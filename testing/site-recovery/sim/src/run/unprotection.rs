@@ -56,7 +56,7 @@ impl SiteRecoveryRun<'_> {
     }
 
     /// Deletes an object, and waits until it is gone.
-    async fn remove(&self, objects: &Objects, name: &str) -> Result<(), Broken> {
+    pub(super) async fn remove(&self, objects: &Objects, name: &str) -> Result<(), Broken> {
         self.until(
             &format!("the deletion of {} {name}", objects.kind()),
             || async {
@@ -74,7 +74,8 @@ impl SiteRecoveryRun<'_> {
     async fn left_alone(&self, group: &Group) -> Result<(), Broken> {
         let what = format!("the VMs of {} running without protection", group.name);
         self.until(&what, || async {
-            let mut vms = group.machines().into_iter();
+            self.restart_crashed(group).await;
+            let mut vms = group.running_machines().into_iter();
             Ok(vms.all(|vm| self.lab.guests.places(&vm.key()).len() == 1))
         })
         .await?;
@@ -88,6 +89,7 @@ impl SiteRecoveryRun<'_> {
                 return Err(broken("unprotects", text));
             }
         }
+        self.checker.at_rest();
         self.verify(group).await
     }
 

@@ -17,12 +17,12 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 const ZONE: &str = "dr-metro";
-const VM: &str = "shop/shop0";
+pub const VM: &str = "shop/shop0";
 const BUDGET: Duration = Duration::from_secs(300);
 
 /// A world of forged objects: groups `shop` and `bank` with one VM each.
-struct Fixture {
-    checker: Checker,
+pub struct Fixture {
+    pub checker: Checker,
     guests: Guests,
     storage: Storage,
     clock: Clock,
@@ -30,12 +30,13 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let group = |name: &str| Group {
             name: name.into(),
             home: "east".into(),
             vms: vec![1],
             offline: false,
+            variant: None,
         };
         let checkpoint = Checkpoint {
             seed: 0,
@@ -71,7 +72,7 @@ impl Fixture {
     }
 
     /// An object is created or changed.
-    fn put(&mut self, cluster: &str, object: Value) {
+    pub fn put(&mut self, cluster: &str, object: Value) {
         let previous = self
             .newest
             .insert(Self::key(cluster, &object), object.clone());
@@ -84,7 +85,7 @@ impl Fixture {
         self.checker.changed(cluster, &commit);
     }
 
-    fn delete(&mut self, cluster: &str, object: &Value) {
+    pub fn delete(&mut self, cluster: &str, object: &Value) {
         let previous = self.newest.remove(&Self::key(cluster, object));
         let commit = Commit {
             revision: 1,
@@ -95,7 +96,7 @@ impl Fixture {
         self.checker.changed(cluster, &commit);
     }
 
-    fn power_on(&self, cluster: &str, vm: &str, disks: Vec<(String, Disk)>) {
+    pub fn power_on(&self, cluster: &str, vm: &str, disks: Vec<(String, Disk)>) {
         let every = Duration::from_millis(500);
         self.guests
             .start(cluster, &format!("{cluster}-1"), vm, "uid", disks, every);
@@ -106,7 +107,7 @@ impl Fixture {
     }
 
     /// Names of the invariants that are said to be broken.
-    fn violated(&self) -> Vec<String> {
+    pub fn violated(&self) -> Vec<String> {
         let all = self.checker.violations();
         all.into_iter().map(|v| v.invariant).collect()
     }
@@ -125,7 +126,7 @@ fn group(name: &str, desired: &str) -> Value {
     )
 }
 
-fn request(source: &str, phase: &str) -> Value {
+pub fn request(source: &str, phase: &str) -> Value {
     let spec = json!({ "vmNamespace": "shop", "vmName": "shop0", "sourceCluster": source });
     object(
         "ProtectionRequest",
@@ -317,6 +318,11 @@ async fn a_lock_that_is_taken_or_let_go_too_early_is_told() {
     tokio::time::sleep(Duration::from_secs(60)).await;
     fixture.put("hub", lock("other", fixture.clock.now()));
     assert!(fixture.violated().is_empty(), "it had expired");
+
+    let mut fixture = Fixture::new();
+    fixture.put("hub", lock("gone", fixture.clock.now()));
+    fixture.put("hub", lock("other", fixture.clock.now()));
+    assert!(fixture.violated().is_empty(), "its holder does not exist");
 }
 
 #[tokio::test(start_paused = true)]
@@ -424,7 +430,7 @@ async fn protected_is_told_before_the_other_side_has_a_copy_of_everything() {
 #[tokio::test(start_paused = true)]
 async fn a_failover_that_does_not_end_within_its_budget_is_told() {
     // A timeout, the time for a rollback, and the longest pause between two tries.
-    let limit = BUDGET + Duration::from_secs(150);
+    let limit = BUDGET + Duration::from_secs(180);
     let violated = async |hub_is_away: bool, after: Duration, state: &str| {
         let mut fixture = Fixture::new();
         let until = fixture.in_seconds(BUDGET.as_secs() as i64);
@@ -449,12 +455,13 @@ async fn a_failover_that_does_not_end_within_its_budget_is_told() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_person_leaves_behind_is_no_lie_unless_it_is_called_nothing() {
-    for (copied, at_risk, violated, left) in [
-        (true, "False", vec![], false),
-        (true, "Unknown", vec![], false),
-        (false, "Unknown", vec![], true),
-        (false, "True", vec![], true),
-        (false, "False", vec!["data-at-risk-is-true"], true),
+    for (copied, at_risk, strict, violated, left) in [
+        (true, "False", "False", vec![], false),
+        (true, "Unknown", "True", vec![], false),
+        (false, "Unknown", "False", vec![], true),
+        (false, "True", "False", vec![], true),
+        (false, "False", "False", vec!["data-at-risk-is-true"], true),
+        (false, "True", "True", vec!["strict-loses-nothing"], true),
     ] {
         let mut fixture = Fixture::new();
         let source = fixture.storage.create("east", "pv", 8 << 20);
@@ -477,6 +484,7 @@ async fn what_a_person_leaves_behind_is_no_lie_unless_it_is_called_nothing() {
         fixture.put("hub", request("east", "Degraded"));
         let mut moved = request("west", "Degraded");
         moved["metadata"]["annotations"] = json!({ annotations::FORCE_PRIMARY: "2" });
+        moved["status"]["conditions"] = json!([{ "type": "Strict", "status": strict }]);
         fixture.put("hub", moved);
         assert_eq!(fixture.violated(), violated, "{copied} {at_risk}");
         assert_eq!(fixture.checker.was_left_behind("shop"), left);
@@ -614,7 +622,9 @@ async fn a_copy_that_is_called_current_and_falls_behind_is_told() {
         let vm = json!({ "vmNamespace": "shop", "vmName": "shop0" });
         let mut vm: VmReplication = serde_json::from_value(vm).unwrap();
         vm.current_rpo_seconds = Some(rpo);
-        let status = json!({ "vms": [vm] });
+        // A cluster that is unreachable is no excuse.
+        let status =
+            json!({ "vms": [vm], "conditions": [{ "type": "Reachable", "status": "False" }] });
         let said = object(
             "ReplicationGroupStatus",
             "shop-replication",
