@@ -199,7 +199,9 @@ fn pv(
         },
     });
     if mode(resource, volume) == VolumeMode::Filesystem {
-        pv["spec"]["local"]["fsType"] = json!("ext4");
+        // The kubelet formats a device that it cannot open, such as a Secondary, and succeeds if that is promoted meanwhile.
+        // There is no mkfs.auto.
+        pv["spec"]["local"]["fsType"] = json!("auto");
         // Whether or not swtpm and QEMU flush, what they have written is on both sites.
         pv["spec"]["mountOptions"] = json!(["sync", "dirsync"]);
     }

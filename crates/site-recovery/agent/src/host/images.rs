@@ -28,12 +28,9 @@ struct Image {
 
 impl Drbd {
     pub(super) async fn image(&self, owner: &Owner, folder: &str) -> Result<Disk, KernelError> {
-        let free = ["stat", "--file-system", "--format=%f %S", folder];
-        let free = self.runner.run(folder, &free).await?;
-        let free = free.split_whitespace().map(|n| n.parse().unwrap_or(0));
         let mut disk = Disk {
             folder: Some(folder.into()),
-            room: free.fold(1, i64::saturating_mul),
+            room: self.free_bytes(folder).await?,
             ..Disk::default()
         };
         let Some(image) = self.inspect(folder).await? else {
@@ -57,6 +54,15 @@ impl Drbd {
             disk.device = Some(device);
         }
         Ok(disk)
+    }
+
+    /// What root can still write. ext4 counts blocks as free that it keeps for itself: 2 %, and at most 4,096.
+    async fn free_bytes(&self, folder: &str) -> Result<i64, KernelError> {
+        let words = ["stat", "--file-system", "--format=%f %b %S", folder];
+        let printed = self.runner.run(folder, &words).await?;
+        let mut numbers = printed.split_whitespace().map(|n| n.parse().unwrap_or(0));
+        let [free, total, block]: [i64; 3] = std::array::from_fn(|_| numbers.next().unwrap_or(0));
+        Ok((free - (total / 50).min(4096)).max(0).saturating_mul(block))
     }
 
     /// None also for an empty file: its creation was interrupted.

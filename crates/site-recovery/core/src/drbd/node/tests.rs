@@ -67,7 +67,14 @@ fn state(seen: &mut Observed) -> &mut ResourceState {
 fn settled(seen: &Observed, at: Timestamp) -> (Observed, DRBDResourceStatus) {
     let status = decide(seen, at).status;
     let mut seen = seen.clone();
-    seen.resource.status = Some(status.clone());
+    let before = seen.resource.status.replace(status.clone());
+    // Placement's condition stays.
+    let others = before.into_iter().flat_map(|s| s.conditions);
+    if let Some(stored) = &mut seen.resource.status {
+        stored
+            .conditions
+            .extend(others.filter(|c| c.type_ == "BackingReady"));
+    }
     seen.last_write = Some(at);
     (seen, status)
 }

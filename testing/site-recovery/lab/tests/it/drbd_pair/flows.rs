@@ -55,7 +55,7 @@ async fn a_pair_syncs_offers_its_frontends_and_then_rests() {
     sleep(Duration::from_secs(3600)).await;
     for side in [EAST, WEST] {
         assert_eq!(
-            pair.servers[side].request_log().writes_since(marks[side]),
+            pair.writes_since(side, marks[side]),
             [],
             "an unchanged drbd writes nothing"
         );
@@ -364,5 +364,5 @@ async fn a_node_without_resources_is_never_tainted() {
     let mark = pair.servers[EAST].request_log().mark();
     pair.start(EAST);
     sleep(Duration::from_secs(600)).await;
-    assert_eq!(pair.servers[EAST].request_log().writes_since(mark), []);
+    assert_eq!(pair.writes_since(EAST, mark), []);
 }

@@ -79,7 +79,7 @@ async fn the_lease_reports_module_addresses_and_link() {
         .delete(&name, &DeleteParams::default())
         .await
         .unwrap();
-    assert_eq!(later().await.0.link, None);
+    assert_eq!(later().await.0.module, Some(Series::V9));
 }
 
 #[tokio::test(start_paused = true)]

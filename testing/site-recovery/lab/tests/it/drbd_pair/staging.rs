@@ -212,7 +212,7 @@ async fn persistent_state_is_imported_once_and_exported_where_the_vm_ran_last() 
         .spec
         .unwrap();
     assert_eq!(pv.volume_mode.as_deref(), Some("Filesystem"));
-    assert_eq!(pv.local.unwrap().fs_type.as_deref(), Some("ext4"));
+    assert_eq!(pv.local.unwrap().fs_type.as_deref(), Some("auto"));
 
     pair.open(EAST).write(1, block("boot entry")).await.unwrap();
     first.cancel();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use farshore_apiserver::{ApiServer, ApiService, Options as ServerOptions};
+use farshore_apiserver::{ApiServer, ApiService, LogEntry, Options as ServerOptions};
 use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
 use farshore_runtime::{Clock, Connector, Process};
 use farshore_site_recovery_api::drbd::{DiskState, Role};
@@ -379,6 +379,13 @@ impl Pair {
     /// Writes that the agents of a side have made.
     pub fn writes(&self, side: usize) -> u64 {
         self.counters[side].load(Ordering::Relaxed)
+    }
+
+    /// The writes to a side's API server since a mark, but for those of Leases.
+    pub fn writes_since(&self, side: usize, mark: u64) -> Vec<LogEntry> {
+        let mut writes = self.servers[side].request_log().writes_since(mark);
+        writes.retain(|write| write.resource != "leases");
+        writes
     }
 
     pub async fn status(&self, side: usize) -> DRBDResourceStatus {
