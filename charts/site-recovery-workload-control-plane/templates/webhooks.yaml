@@ -95,7 +95,16 @@ webhooks:
   # pod, so that all are asked about and none may hang on an answer.
   - name: evictions.siterecovery.trilio.io
     failurePolicy: Ignore
-    {{- include "site-recovery.webhook" . | nindent 4 }}
+    timeoutSeconds: 15
+    sideEffects: None
+    matchPolicy: Equivalent
+    admissionReviewVersions: ["v1"]
+    # Also in this namespace: a drain must not take the pod that answers before those that it guards.
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: NotIn
+          values: [kube-system]
     clientConfig:
       caBundle: {{ .Values.webhook.caBundle }}
       service:

@@ -4,12 +4,14 @@
 //! `kubectl drain` retries an eviction that is refused with 429 and ends at any other refusal. So 429 is for what passes
 //! by itself, and 403 for what needs a decision.
 //!
+//! The workload manager leaves a cordoned node last: a drain evicts all pods at once, and without it nothing is refused.
+//!
 //! What could not be read refuses nothing: an outage of the product never keeps a node from being emptied.
 
 use farshore_common::text::shell;
 use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
@@ -26,18 +28,39 @@ use crate::placement::{reasons, vm_of_launcher};
 pub struct Facts {
     /// The pod; looked at where its namespace has DRBDResources.
     pub pod: Seen<Pod>,
-    /// The DRBDResources of its namespace.
+    /// The DRBDResources of its namespace; for the workload manager, those of its node if that is cordoned.
     pub resources: Seen<Vec<DRBDResource>>,
     /// The mirrors of the zone's groups; looked at where the pod is of a resource.
     pub mirrors: Seen<Vec<ProtectionGroup>>,
 }
 
 impl Facts {
-    /// The resource whose disks the pod keeps attached, or whose VM it runs.
-    pub fn resource(&self) -> Option<&DRBDResource> {
-        let (mut all, pod) = (self.resources.present()?.iter(), self.pod.present()?);
-        all.find(|r| !r.is_leaving() && is_held(r, pod))
+    /// The resources that depend on the pod: it keeps their disks attached, runs their VM, or guards those pods.
+    pub fn concerned(&self) -> Vec<&DRBDResource> {
+        let concerns = |resource: &&DRBDResource| {
+            let mut conditions = resource.status.iter().flat_map(|s| &s.conditions);
+            match self.pod.present() {
+                Some(pod) if is_workload_manager(pod) => {
+                    conditions.all(|c| c.reason != reasons::NODE_DRAINED)
+                }
+                Some(pod) => is_held(resource, pod),
+                None => false,
+            }
+        };
+        let all = self.resources.present().into_iter().flatten();
+        all.filter(|r| !r.is_leaving()).filter(concerns).collect()
     }
+}
+
+/// Whether this pod answers for the evictions of the others.
+pub fn is_workload_manager(pod: &Pod) -> bool {
+    let component = pod
+        .metadata
+        .labels
+        .as_ref()
+        .and_then(|l| l.get(labels::COMPONENT));
+    meta::namespace(&pod.metadata) == WORKLOAD_NAMESPACE
+        && component.is_some_and(|c| c == components::WORKLOAD_CONTROL_PLANE)
 }
 
 /// Answers.
@@ -45,7 +68,8 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
     let Change::Create { new } = &asked.change else {
         return Verdict::default();
     };
-    let Some(resource) = facts.resource() else {
+    let concerned = facts.concerned();
+    let Some(resource) = concerned.first() else {
         let unread = facts.resources.unknown().or_else(|| facts.pod.unknown());
         let warning = unread.map(|why| {
             format!(
@@ -55,16 +79,21 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
         });
         return super::verdict(Ok(()), warning.into_iter().collect());
     };
-    let mut warnings = vec![format!(
-        "{} is not replicated until node {} is uncordoned",
-        vm(resource),
-        node(resource)
-    )];
+    let mut warnings = Vec::new();
+    if !facts.pod.present().is_some_and(is_workload_manager) {
+        let (vm, node) = (vm(resource), node(resource));
+        warnings.push(format!(
+            "{vm} is not replicated until node {node} is uncordoned"
+        ));
+    }
     let unread = facts.mirrors.unknown();
     warnings.extend(
         unread.map(|why| format!("cannot check whether a failover is in progress ({why})")),
     );
-    super::verdict(refusal(resource, facts).map_or(Ok(()), Err), warnings)
+    // A drain that was refused for good must not go on waiting for this pod.
+    let refusals = concerned.iter().filter_map(|r| refusal(r, facts));
+    let first = refusals.min_by_key(|denial| denial.refusal.reason == Reason::TooManyRequests);
+    super::verdict(first.map_or(Ok(()), Err), warnings)
 }
 
 fn is_held(resource: &DRBDResource, pod: &Pod) -> bool {
@@ -370,6 +399,19 @@ mod tests {
                 "{pod}"
             );
         }
+    }
+
+    #[test]
+    fn the_workload_manager_stays_as_long_as_a_pod_that_it_guards() {
+        let labels = json!({labels::COMPONENT: components::WORKLOAD_CONTROL_PLANE});
+        let pod = json!({"metadata": {"name": "manager", "namespace": WORKLOAD_NAMESPACE, "labels": labels}});
+        assert_eq!(verdict(&facts(pod.clone(), &[])), Verdict::default());
+        let mut syncing = facts(pod.clone(), &[("/status/conditions", json!([]))]);
+        assert_refused(&syncing, 429, "first sync");
+        let both = [&syncing, &facts(pod, &[primary()])]
+            .map(|f| f.resources.present().unwrap()[0].clone());
+        syncing.resources = Seen::Present(both.into());
+        assert_refused(&syncing, 403, "pinned to it");
     }
 
     #[test]

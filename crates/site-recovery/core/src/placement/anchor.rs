@@ -277,6 +277,12 @@ fn replace_if_useless(
                 recreated = true;
             }
         }
+        // Only a scheduled pod keeps a PVC from being deleted.
+        recreated |= anchor.node.is_some()
+            && !anchor.runs()
+            && (of.is_some_and(|v| v.index == volume.index)
+                || (of.is_none() && anchor.has(&volume.pvc_name)))
+            && claims.iter().any(|c| c.deleting && !c.bound && !c.lost);
         let origin = origin_claim(&options, volume).zip(claims.origin.as_ref());
         origin_deleted |= origin.is_some_and(|(name, claim)| claim.deleting && anchor.has(name));
         in_the_way |= usable_by_vm(seen, (volume, claims))

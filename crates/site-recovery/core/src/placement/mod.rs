@@ -229,9 +229,11 @@ fn volumes(
     now: Timestamp,
 ) -> (NewCondition, NewCondition) {
     let (mut backing, metadata, complete) = claims::provide(seen, decision, now);
+    // The scheduler names no node for the PVC of a pod that it has already placed.
+    let scheduled = |claim: &str| anchor::all(seen).any(|(_, a)| a.node.is_some() && a.has(claim));
     for step in &mut decision.steps {
         if let Step::CreateClaim(new) = step
-            && seen.immediate_classes.contains(&new.storage_class)
+            && (seen.immediate_classes.contains(&new.storage_class) || scheduled(&new.name))
         {
             // Zonal storage would otherwise put the volume where the node cannot reach it.
             new.selected_node = Some(node.into());

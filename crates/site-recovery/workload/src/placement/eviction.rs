@@ -2,9 +2,12 @@
 
 use farshore_common::{Seen, object};
 use farshore_runtime::frame::Frame;
-use farshore_site_recovery_api::names;
-use farshore_site_recovery_core::admission::eviction::{Facts, judge};
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::admission::eviction::{Facts, is_workload_manager, judge};
 use farshore_site_recovery_core::admission::{Asked, Change, Verdict};
+use farshore_site_recovery_core::placement::Node;
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
 /// The eviction webhook.
@@ -15,17 +18,40 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
         mirrors: Seen::Absent,
     };
     if let Change::Create { new } = &asked.change {
-        let namespace = object::namespace(new);
-        facts.resources = frame.own(namespace).look_all("").await;
-        if facts.resources.present().is_some_and(|all| !all.is_empty()) {
-            facts.pod = frame.own(namespace).look(object::name(new)).await;
+        let (namespace, name) = (object::namespace(new), object::name(new));
+        if namespace == WORKLOAD_NAMESPACE {
+            facts.pod = frame.own(namespace).look(name).await;
+            if let Some(manager) = facts.pod.present().filter(|pod| is_workload_manager(pod)) {
+                facts.resources = on_cordoned_node(frame, manager).await;
+            }
+        } else {
+            facts.resources = frame.own(namespace).look_all("").await;
+            if facts.resources.present().is_some_and(|all| !all.is_empty()) {
+                facts.pod = frame.own(namespace).look(name).await;
+            }
         }
         if let Some(of_zone) = facts
-            .resource()
+            .concerned()
+            .first()
             .map(|r| names::zone_namespace(&r.spec.zone))
         {
             facts.mirrors = frame.own(&of_zone).look_all("").await;
         }
     }
     judge(&asked, &facts)
+}
+
+/// The resources of a pod's node, if that is being drained.
+async fn on_cordoned_node(frame: &Frame, pod: &Pod) -> Seen<Vec<DRBDResource>> {
+    let Some(name) = pod.spec.as_ref().and_then(|s| s.node_name.as_ref()) else {
+        return Seen::Absent;
+    };
+    match frame.own("").look(name).await {
+        Seen::Present(node) if Node::of(&node).cordoned => {
+            let here = |r: DRBDResource| (r.spec.node_name.as_ref() == Some(name)).then_some(r);
+            frame.own("").look_some("", here).await
+        }
+        Seen::Unknown(cause) => Seen::Unknown(cause),
+        _ => Seen::Absent,
+    }
 }

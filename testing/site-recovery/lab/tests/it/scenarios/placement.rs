@@ -1,7 +1,7 @@
 //! Which nodes a VM and its standby get. In every lab here a node's name differs from its label `kubernetes.io/hostname`.
 
 use farshore_common::conditions;
-use farshore_lab::objects::Objects;
+use farshore_lab::objects::{Objects, condition};
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::conditions::request::{
     NO_ELIGIBLE_NODE, NODE_NOT_READY, VALIDATED,
@@ -14,7 +14,7 @@ use farshore_site_recovery_lab::user::Vm;
 use kube::api::{Api, DynamicObject};
 use serde_json::{Value, json};
 
-use super::{assert_no_data_loss, lab, user, with_zone};
+use super::{assert_no_data_loss, lab, lab_of, user, with_zone};
 use farshore_lab::scenario::pass;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
@@ -456,4 +456,195 @@ async fn a_planned_failover_is_refused_while_a_conflicting_vm_of_another_group_r
         "{why}"
     );
     assert_eq!(lab.guests.places("shop/db02"), ["east"]);
+}
+
+/// Starts the VM on east-2, with these fields in the spec of its claims.
+async fn start_with_claims(lab: &SiteRecoveryLab, fields: Value) {
+    let edit = |claim: &mut Value| {
+        for (field, value) in fields.as_object().unwrap() {
+            claim["spec"][field] = value.clone();
+        }
+    };
+    cordon(lab, "east-1", true).await;
+    user(lab)
+        .create_vm_with("east", &vm(), edit, |_| {})
+        .await
+        .unwrap();
+    runs_on(lab, "east-2").await;
+    cordon(lab, "east-1", false).await;
+}
+
+/// Applies a ResourceQuota or a LimitRange to the VM's namespace.
+async fn restrict(lab: &SiteRecoveryLab, cluster: &str, kind: &str, spec: Value) {
+    let namespace =
+        json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "shop" } });
+    let object = json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": "limits", "namespace": "shop" }, "spec": spec });
+    for manifest in [namespace, object] {
+        user(lab).apply(cluster, &manifest).await.unwrap();
+    }
+    pass(1).await;
+}
+
+async fn resource(lab: &SiteRecoveryLab, cluster: &str) -> Value {
+    let all = lab.objects(cluster, "DRBDResource", "shop").list("").await;
+    all.unwrap().pop().unwrap_or_default()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_vm_with_exclusive_claims_fails_over_and_back() {
+    let lab = site().await;
+    start_with_claims(
+        &lab,
+        json!({ "storageClassName": "lab-local", "accessModes": ["ReadWriteOncePod"] }),
+    )
+    .await;
+    round_trip(&lab, "Offline", "west-1").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_vm_moves_to_the_source_node_that_its_request_names() {
+    let lab = site().await;
+    start_with_claims(&lab, json!({})).await;
+    request(&lab, "Offline", json!({ "sourceNode": "east-1" })).await;
+    user(&lab).protected(&vm()).await.unwrap();
+    runs_on(&lab, "east-1").await;
+    assert_no_data_loss(&lab, "east", &[vm()]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_standby_is_read_write_many_where_its_class_provides_that() {
+    for (parameters, mode) in [
+        (json!({}), "ReadWriteMany"),
+        (json!({ "nodeLocal": "true" }), "ReadWriteOnce"),
+    ] {
+        let lab = site().await;
+        user(&lab)
+            .create_class("east", "disks", json!({}))
+            .await
+            .unwrap();
+        user(&lab)
+            .create_class("west", "disks", parameters)
+            .await
+            .unwrap();
+        start_with_claims(
+            &lab,
+            json!({ "storageClassName": "disks", "accessModes": ["ReadWriteMany"] }),
+        )
+        .await;
+        protect(&lab).await;
+        let claim = lab
+            .objects("west", "PersistentVolumeClaim", "shop")
+            .get("db01-0")
+            .await;
+        assert_eq!(claim.unwrap()["spec"]["accessModes"], json!([mode]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_driver_with_a_minimum_size_gets_larger_claims() {
+    let lab = site().await;
+    user(&lab)
+        .create_class("east", "disks", json!({}))
+        .await
+        .unwrap();
+    user(&lab)
+        .create_class("west", "disks", json!({ "minimumSize": "1Gi" }))
+        .await
+        .unwrap();
+    start_with_claims(&lab, json!({ "storageClassName": "disks" })).await;
+    protect(&lab).await;
+    fail_over(&lab, "west-1").await;
+    assert_no_data_loss(&lab, "west", &[vm()]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn protection_meets_a_quota_on_limits_and_the_minima_of_a_limit_range() {
+    let lab = site().await;
+    let mut manifests = Vm::new("shop", "db01", 1, 1024).manifests();
+    let resources =
+        json!({ "requests": { "memory": "1Gi" }, "limits": { "cpu": "1", "memory": "1Gi" } });
+    manifests.last_mut().unwrap()["spec"]["template"]["spec"]["domain"]["resources"] = resources;
+    let limits = json!([
+        { "type": "PersistentVolumeClaim", "min": { "storage": "1Gi" } },
+        { "type": "Container", "min": { "memory": "32Mi" } },
+    ]);
+    for cluster in ["east", "west"] {
+        restrict(
+            &lab,
+            cluster,
+            "ResourceQuota",
+            json!({ "hard": { "limits.cpu": "8" } }),
+        )
+        .await;
+        restrict(&lab, cluster, "LimitRange", json!({ "limits": limits })).await;
+    }
+    for manifest in &manifests {
+        user(&lab).apply("east", manifest).await.unwrap();
+    }
+    user(&lab).vm_runs("east", &vm()).await.unwrap();
+    request(&lab, "Online", json!({})).await;
+    user(&lab).protected(&vm()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quota_that_refuses_the_anchor_is_named_while_the_vm_runs_on() {
+    let lab = site().await;
+    start_with_claims(&lab, json!({})).await;
+    let instance = runs_on(&lab, "east-2").await;
+    restrict(
+        &lab,
+        "east",
+        "ResourceQuota",
+        json!({ "hard": { "pods": "0" } }),
+    )
+    .await;
+    request(&lab, "Offline", json!({})).await;
+    pass(60).await;
+    let status = user(&lab)
+        .hub("ProtectionRequest")
+        .get("db01")
+        .await
+        .unwrap()["status"]
+        .to_string();
+    assert!(status.contains("exceeded quota: limits"), "{status}");
+    assert_eq!(runs_on(&lab, "east-2").await, instance);
+    lab.objects("east", "ResourceQuota", "shop")
+        .delete("limits")
+        .await
+        .unwrap();
+    protected(&lab).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_protected_vm_moves_to_a_new_replication_network_while_it_runs() {
+    // The webhook refuses this change. Activating a network that release 0.1.0 stored has the same effect.
+    let lab = with_zone(lab_of(false).await).await;
+    start_with_claims(&lab, json!({})).await;
+    protect(&lab).await;
+    let instance = runs_on(&lab, "east-2").await;
+    let addresses = [
+        ("east", "east-2", "192.0.2.2"),
+        ("west", "west-1", "192.0.2.11"),
+    ];
+    let mut zone = user(&lab).zone_manifest();
+    for (index, (cluster, node, address)) in addresses.into_iter().enumerate() {
+        lab.drbd.set_addresses(cluster, node, vec![address.into()]);
+        zone["spec"]["clusters"][index]["replicationNetwork"] = json!({ "cidr": "192.0.2.0/24" });
+    }
+    user(&lab).apply("hub", &zone).await.unwrap();
+    for (cluster, _, address) in addresses {
+        let moved = || async {
+            let resource = resource(&lab, cluster).await;
+            let (spec, connected) = (&resource["spec"], condition(&resource, "Connected"));
+            let peer = spec["peer"]["address"].as_str().unwrap_or_default();
+            let moved = spec["local"]["address"] == address && peer.starts_with("192.0.2.");
+            let current =
+                resource["status"]["observedGeneration"] == resource["metadata"]["generation"];
+            Ok((moved && current && connected["status"] == "True").then_some(()))
+        };
+        eventually("the new addresses", moved).await.unwrap();
+    }
+    assert_eq!(runs_on(&lab, "east-2").await, instance);
+    fail_over(&lab, "west-1").await;
+    assert_no_data_loss(&lab, "west", &[vm()]).await;
 }
