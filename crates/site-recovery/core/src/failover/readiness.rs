@@ -111,7 +111,10 @@ pub(super) fn devices(seen: &FailoverContext) -> Option<Problem> {
     let problem = Problem::new(format!("The disks on {cluster} are not ready"), cause);
     Some(match &first.spec.node_name {
         Some(node) if condition.reason == resource::NODE_DRAINED => {
-            problem.run(format!("kubectl --context {cluster} uncordon {node}"))
+            let outdated = "Its disks lack the writes since the drain, so an unplanned failover then needs force: true";
+            problem
+                .advise(if unplanned::is(seen) { outdated } else { "" })
+                .run(format!("kubectl --context {cluster} uncordon {node}"))
         }
         _ => problem,
     })

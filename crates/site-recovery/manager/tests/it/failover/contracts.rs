@@ -212,7 +212,11 @@ async fn requests_that_wait_take_turns_by_age() {
 async fn an_expired_lock_is_taken_over() {
     let world = World::new().await;
     let leases: Api<Lease> = Api::namespaced(world.client("hub"), NS);
-    let old = json!({"metadata": {"name": "failover-lock-shop"}, "spec": {"holderIdentity": "gone", "leaseDurationSeconds": 300, "leaseTransitions": 4,
+    // It exists, and never renews or releases this Lease.
+    let elsewhere = json!({"protectionGroupRef": {"name": "other"}});
+    world.request("holder", "west", elsewhere).await;
+    let holder = world.requests().get("holder").await.unwrap().metadata.uid;
+    let old = json!({"metadata": {"name": "failover-lock-shop"}, "spec": {"holderIdentity": holder, "leaseDurationSeconds": 300, "leaseTransitions": 4,
         "acquireTime": "2025-12-31T23:58:00.000000Z", "renewTime": "2025-12-31T23:58:00.000000Z"}});
     leases
         .create(
@@ -433,7 +437,7 @@ async fn a_hook_in_a_namespace_that_does_not_exist_ends_it_and_says_why() {
     );
 }
 
-/// C27: the budget ends it, before the flip with a rollback, after it resumable.
+/// C27: the budget ends it, with a rollback, also after the flip while the way back is open.
 #[tokio::test(start_paused = true)]
 async fn the_budget_ends_a_failover() {
     let world = World::with(json!({"failover": {"vmStopTimeoutSeconds": 3600}})).await;
@@ -457,15 +461,27 @@ async fn the_budget_ends_a_failover() {
         .request("shop-2", "west", json!({"timeoutSeconds": 60}))
         .await;
     let status = world.until("shop-2", Failed).await.status.unwrap();
+    assert_eq!((status.rolled_back, status.resumable), (Some(true), None));
+    assert!((60..=70).contains(&status.duration_seconds.unwrap()));
+    assert_eq!(world.sources().await, ["east", "east"]);
+
+    // Without the source there is no way back, and another request continues.
+    world
+        .request("shop-3", "west", json!({"timeoutSeconds": 60}))
+        .await;
+    world.until("shop-3", PromotingTarget).await;
+    world.pass(10).await;
+    world.workload["east"].set_down(true);
+    let status = world.until("shop-3", Failed).await.status.unwrap();
     assert_eq!(
         (status.rolled_back, status.resumable),
         (Some(false), Some(true))
     );
-    assert!((60..=65).contains(&status.duration_seconds.unwrap()));
+    world.workload["east"].set_down(false);
 
     world.habits.never_promotes.store(false, Ordering::Relaxed);
-    world.request("shop-3", "west", json!({})).await;
-    world.until("shop-3", Completed).await;
+    world.request("shop-4", "west", json!({})).await;
+    world.until("shop-4", Completed).await;
     assert_eq!(
         world.mirror_of("west").await.spec.desired_state,
         DesiredState::Running

@@ -87,11 +87,24 @@ async fn a_healthy_group_is_polled_every_15_seconds_and_written_once() {
     );
     let requests = world.workload["west"].request_log().entries();
     let of_manager = || requests.iter().filter(|e| e.user.ends_with("tsr-manager"));
-    assert!((20..=21).contains(&of_manager().filter(|e| e.verb == "get").count()));
+    let count = |verb, resource| {
+        of_manager()
+            .filter(|e| e.verb == verb && e.resource == resource)
+            .count()
+    };
+    assert!(
+        (20..=21).contains(&count("get", "")),
+        "the version, once for each poll"
+    );
     assert_eq!(
-        of_manager().filter(|e| e.verb == "list").count(),
+        count("list", "drbdresources"),
         2,
         "the first poll's and the watch's"
+    );
+    assert_eq!(
+        count("list", "namespaces"),
+        1,
+        "the watch of the zone's lease"
     );
 }
 
@@ -203,6 +216,7 @@ async fn a_change_is_shown_between_polls_and_a_rising_rpo_only_by_them() {
     link(&world, false).await;
     world.pass(3).await;
     assert_eq!(seen(&world).await.connected_vms, Some(0));
+    world.pass(60).await;
     let mark = world.mark();
     world.pass(60).await;
     assert_eq!(

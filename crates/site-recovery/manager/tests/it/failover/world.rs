@@ -320,13 +320,8 @@ impl World {
             && other
                 .get(&name)
                 .await
-                .unwrap()
-                .status
-                .unwrap()
-                .role
-                .unwrap()
-                .as_str()
-                == "Primary"
+                .ok()
+                .is_none_or(|peer| peer.status.unwrap().role.unwrap().as_str() == "Primary")
         {
             return;
         }

@@ -4,12 +4,14 @@ use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::TestFailover;
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
 use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::kubevirt::Webhook;
 use farshore_site_recovery_lab::user::{Vm, has_condition};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::{ZONE, assert_no_data_loss, engine, lab_with_group, pass, user};
+use super::blocked::group_of;
+use super::{ZONE, assert_no_data_loss, engine, lab_with_group, lab_with_zone, pass, user};
 
 pub(super) fn manifest(name: &str, spec: Value) -> Value {
     let mut whole = json!({
@@ -200,4 +202,115 @@ async fn a_disaster_does_not_wait_for_a_test() {
         "{status:?}"
     );
     assert_eq!(left(&lab, "west").await, Vec::<String>::new());
+}
+
+/// Runs a test until its VMs run, and returns its status.
+async fn run_test(lab: &SiteRecoveryLab) -> TestFailoverStatus {
+    user(lab)
+        .apply("hub", &manifest("friday", json!({})))
+        .await
+        .unwrap();
+    in_phase(lab, "friday", TestPhase::Running).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_vm_starts_with_kubemacpool_and_a_service_account() {
+    let (lab, vms) = (lab_with_zone().await, [Vm::new("shop", "db01", 1, 32)]);
+    let enforce = "pod-security.kubernetes.io/enforce";
+    for site in ["east", "west"] {
+        user(&lab)
+            .enable_webhook(site, Webhook::MacPool)
+            .await
+            .unwrap();
+        user(&lab)
+            .apply(site, &farshore_lab::lab::namespace("shop"))
+            .await
+            .unwrap();
+        let labels = json!({"metadata": {"labels": {enforce: "privileged"}}});
+        lab.objects(site, "Namespace", "")
+            .patch("shop", labels)
+            .await
+            .unwrap();
+        let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "db", "namespace": "shop"}});
+        user(&lab).apply(site, &account).await.unwrap();
+    }
+    let mac = "02:00:00:aa:bb:01";
+    let edit = |vm: &mut Value| {
+        let spec = &mut vm["spec"]["template"]["spec"];
+        spec["networks"] = json!([{"name": "default", "pod": {}}]);
+        spec["domain"]["devices"]["interfaces"] =
+            json!([{"name": "default", "masquerade": {}, "macAddress": mac}]);
+        let token = json!({"name": "token", "serviceAccount": {"serviceAccountName": "db"}});
+        spec["volumes"].as_array_mut().unwrap().push(token);
+    };
+    group_of(&lab, &vms, |_| {}, edit).await;
+    let namespace = run_test(&lab).await.test_namespace.unwrap();
+    let instance = lab
+        .objects("west", "VirtualMachineInstance", &namespace)
+        .get("db01")
+        .await
+        .unwrap();
+    let own = instance["status"]["interfaces"][0]["mac"].as_str();
+    assert!(own.is_some_and(|own| own != mac), "{instance:#}");
+    let created = lab
+        .objects("west", "Namespace", "")
+        .get(&namespace)
+        .await
+        .unwrap();
+    assert_eq!(created["metadata"]["labels"][enforce], "privileged");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_test_vm_starts_from_node_local_storage_that_rounds_up_with_its_state() {
+    for mode in ["Block", "Filesystem"] {
+        let (lab, vms) = (lab_with_zone().await, [Vm::new("shop", "db01", 1, 40)]);
+        user(&lab)
+            .create_class("east", "lvm", json!({"nodeLocal": "true"}))
+            .await
+            .unwrap();
+        user(&lab)
+            .create_class(
+                "west",
+                "lvm",
+                json!({"nodeLocal": "true", "roundUpTo": "64Mi"}),
+            )
+            .await
+            .unwrap();
+        let claim = |claim: &mut Value| {
+            claim["spec"]["storageClassName"] = json!("lvm");
+            claim["spec"]["volumeMode"] = json!(mode);
+        };
+        let tpm = |vm: &mut Value| {
+            vm["spec"]["template"]["spec"]["domain"]["devices"]["tpm"] = json!({"persistent": true})
+        };
+        group_of(&lab, &vms, claim, tpm).await;
+        pass(5).await;
+        let status = run_test(&lab).await;
+        let namespace = status.test_namespace.unwrap();
+        assert_eq!(lab.guests.places(&format!("{namespace}/db01")), ["west"]);
+        let resources = lab
+            .objects("west", "DRBDResource", "shop")
+            .list("")
+            .await
+            .unwrap();
+        let mut volumes = farshore_lab::objects::items(&resources[0]["spec"]["volumes"]);
+        let is_block =
+            volumes.any(|v| v["name"] == "persistent-state" && v["volumeMode"] == "Block");
+        let expected = if is_block { "True" } else { "False" };
+        assert!(
+            has_condition(&status.conditions, "StateRestored", expected),
+            "{:#?}",
+            status.conditions
+        );
+        let claims = lab.objects("west", "PersistentVolumeClaim", &namespace);
+        let state = claims.list("persistent-state-for=db01").await.unwrap();
+        assert_eq!(
+            (state.len(), state[0]["spec"]["dataSource"].is_object()),
+            (1, is_block)
+        );
+        clean_up(&lab, "friday").await;
+        in_phase(&lab, "friday", TestPhase::Completed).await;
+        assert_eq!(left(&lab, "west").await, Vec::<String>::new());
+        assert_no_data_loss(&lab, "east", &vms).await;
+    }
 }

@@ -1,5 +1,8 @@
 //! A site is lost with everything in it, and comes back.
 
+use std::time::Duration;
+
+use farshore_lab::objects::{condition, items};
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::failover_request::FailoverState;
@@ -8,7 +11,7 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_lab::user::has_condition;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{Api, ListParams, Patch, PatchParams};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::protection::{protected_says, set_volumes};
 use super::{assert_no_data_loss, lab_with_group, pass, plain, user};
@@ -247,4 +250,79 @@ async fn a_vm_whose_request_was_deleted_by_mistake_still_leaves_its_lost_site() 
         user(&lab).vm_runs("west", &vms[0]).await.unwrap();
         assert_eq!(lab.guests.places(&vms[0].key()), ["west"]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn known_data_loss_outlives_the_site_and_the_manager() {
+    let (lab, _) = lab_with_group().await;
+    let monitors = user(&lab).hub("ReplicationGroupStatus");
+    let poll = (Duration::from_millis(100), Duration::from_secs(60));
+    let bytes = |monitor: &Value| monitor["status"]["outOfSyncBytes"].as_i64().unwrap_or(0);
+    lab.inject(&"link cut".parse().unwrap()).await.unwrap();
+    let counted = |monitor: &Value| bytes(monitor) > 0;
+    let before = bytes(
+        &monitors
+            .until("shop-replication", poll, &counted)
+            .await
+            .unwrap(),
+    );
+    lab.set_site("east", false).await.unwrap();
+    let pods = user(&lab).hub("Pod");
+    for pod in pods.list("").await.unwrap() {
+        pods.delete(farshore_lab::objects::name_of(&pod))
+            .await
+            .unwrap();
+    }
+    pass(90).await;
+    let monitor = monitors.get("shop-replication").await.unwrap();
+    assert!(bytes(&monitor) >= before, "{monitor:#}");
+    assert_eq!(condition(&monitor, "Stale")["status"], "True");
+    let request = user(&lab).fail_over_unplanned("go", "shop", "west").await;
+    let request = json!(request.unwrap());
+    let risk = condition(&request, "DataAtRisk");
+    assert_eq!(risk["status"], "True", "{risk}");
+    assert!(
+        risk["message"].as_str().unwrap().contains("at least"),
+        "{risk}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_replication_status_does_not_lag_behind_a_request() {
+    let (lab, _) = lab_with_group().await;
+    for _ in 0..3 {
+        lab.inject(&"link cut".parse().unwrap()).await.unwrap();
+        protected_says(&lab, "db01", "PeerDisconnected").await;
+        pass(2).await;
+        let monitor = user(&lab)
+            .hub("ReplicationGroupStatus")
+            .get("shop-replication")
+            .await
+            .unwrap();
+        let db01 = items(&monitor["status"]["vms"])
+            .find(|vm| vm["vmName"] == "db01")
+            .unwrap();
+        assert_ne!(db01["connectionState"], "Connected", "{monitor:#}");
+        lab.inject(&"link heal".parse().unwrap()).await.unwrap();
+        user(&lab).group_ready("shop").await.unwrap();
+        pass(4).await;
+    }
+}
+
+/// No agent is left that could report the loss, and the standby's last report says that all is well.
+#[tokio::test(start_paused = true)]
+async fn an_unreachable_primary_and_a_dead_standby_show_no_rpo_of_zero() {
+    let (lab, _) = lab_with_group().await;
+    lab.cluster("east").server.set_down(true);
+    for node in ["west-1", "west-2"] {
+        lab.set_node("west", node, false).await.unwrap();
+    }
+    pass(75).await;
+    let monitor = user(&lab)
+        .hub("ReplicationGroupStatus")
+        .get("shop-replication")
+        .await
+        .unwrap();
+    assert_eq!(monitor["status"]["rpoStatus"], "Violated", "{monitor:#}");
+    assert!(monitor["status"]["currentRPOSeconds"].as_i64() > Some(0));
 }
