@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions;
-use farshore_site_recovery_api::conditions::group as condition;
+use farshore_site_recovery_api::conditions::{group as condition, request};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, names};
@@ -40,6 +40,16 @@ impl Member<'_> {
 
 fn leaves(request: &ProtectionRequest) -> bool {
     request.metadata.deletion_timestamp.is_some() && !crate::is_replicated(request)
+}
+
+/// The cluster of a request's VM. An outdated spec names the wrong one, and the VM would be stopped where it runs.
+fn runs_on(of: &ProtectionRequest) -> &str {
+    let behind = of.status.as_ref().filter(|status| {
+        let protected = conditions::get(&status.conditions, request::PROTECTED);
+        protected.is_some_and(|c| c.reason == request::HUB_BEHIND)
+    });
+    let other = behind.and_then(|status| status.target_cluster.as_deref());
+    other.unwrap_or(&of.spec.source_cluster)
 }
 
 /// The request that a member names.
@@ -153,7 +163,7 @@ impl<'a> Hub<'a> {
         for request in named.into_iter().filter(|r| all_leave || !leaves(r)) {
             let vm = request.vm().to_string();
             by_cluster
-                .entry(request.spec.source_cluster.clone())
+                .entry(runs_on(request).into())
                 .or_default()
                 .push(vm);
         }

@@ -819,3 +819,25 @@ fn the_mirrors_name_the_failover_for_as_long_as_it_exists() {
     let seen = settle(seen);
     assert!(holders(&seen).is_empty() && told(&seen, "Ready").unwrap().starts_with("True"));
 }
+
+#[test]
+fn requests_restored_with_an_outdated_source_do_not_stop_the_group() {
+    let mut seen = settle(observed());
+    let before = states(&seen);
+    for request in &mut seen.requests {
+        request.spec.source_cluster = "west".into();
+        let status = request.status.as_mut().unwrap();
+        (status.phase, status.target_cluster) =
+            (Some(ProtectionPhase::Degraded), Some("east".into()));
+        conditions::set(
+            &mut status.conditions,
+            "Protected",
+            Truth::False,
+            "HubBehind",
+            "",
+            None,
+            now(),
+        );
+    }
+    assert_eq!(states(&settle(seen)), before);
+}
