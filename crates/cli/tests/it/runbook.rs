@@ -45,9 +45,6 @@ fn the_commands_of_the_site_recovery_pages_work_as_they_stand() {
     pages.follow(r#"{"paused":true}"#, &[]);
     terminal.does(COMPLIANT);
     pages.follow("keep-standby=true", &[]);
-    pages.follow(r#"{"finalizers":null}"#, &[]);
-    // Here the manager is still there, and puts its own back.
-    terminal.does("kubectl -n dr-metro wait --for=jsonpath='{.metadata.finalizers[0]}' pr/db01 --timeout=120s");
     pages.follow("delete pr web01", &[]);
     pages.follow("delete pz metro", &[]);
     pages.finish();

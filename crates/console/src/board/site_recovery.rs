@@ -291,13 +291,13 @@ impl<'a> ZoneView<'a> {
         let harm = harm.map(|c| Health::Critical.is(&c.type_).by(c));
         let lost_node =
             || met(conditions, &[NODE_LOST]).map(|c| Health::Warning.is(NODE_LOST).by(c));
-        let unrecoverable = unmet(conditions, &[RECOVERABLE]).filter(|c| c.status == "False");
+        let unrecoverable = unmet(conditions, &[RECOVERABLE]).is_some_and(|c| c.status == "False");
         let own = || match (phase, symptom::request(request)) {
-            (Protected, None) => unrecoverable.map_or(Health::Ok.is(phase), |c| {
-                Health::Warning.is("Not recoverable").by(c)
-            }),
+            (Protected, None) => Health::Ok.is(phase),
             (Protected | Degraded | Failed, why) => {
-                let state = if phase == Protected {
+                let state = if phase == Protected && unrecoverable {
+                    "Not recoverable"
+                } else if phase == Protected {
                     "Standby not ready"
                 } else {
                     phase.as_str()

@@ -36,6 +36,12 @@ fn a_vm_is_planned_protected_and_evacuated_from_its_node() {
         &t.exits(4, "pgctl protect shop/db01 shop/db02 --dry-run"),
         &["shop/db02 would be refused"],
     );
+    // Only the zone manager knows this.
+    t.does(r#"kubectl --context east -n shop patch vm web01 --type=merge -p '{"spec":{"template":{"spec":{"nodeSelector":{"gpu":"yes"}}}}}'"#);
+    says(
+        &t.exits(4, "pgctl protect shop/web01 --dry-run"),
+        &["Refused: ", "gpu=yes"],
+    );
     assert_eq!(t.does("kubectl -n dr-metro get pr -o name"), "");
     let made =
         t.does("pgctl protect shop/db01 --target-node west-2 --online --wait -o json 2>plan");
@@ -84,6 +90,11 @@ fn a_zone_in_a_new_namespace_takes_its_clusters_and_its_vm_over() {
     let site =
         "kubectl --context east -n shop get vmi,drbdresources -o jsonpath='{..metadata.uid}'";
     let before = t.does(site);
+    t.does("gather --dest-dir bundle");
+    says(
+        &t.does("cat bundle/workload/metro/west/leases/drbd-node-agent-west-1.yaml"),
+        &["node-report"],
+    );
     t.does("kubectl annotate namespace dr-metro siterecovery.trilio.io/break-glass=true");
     t.does("kubectl delete namespace dr-metro --timeout=180s");
     t.does(ZONE);

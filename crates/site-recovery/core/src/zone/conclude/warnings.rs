@@ -164,7 +164,7 @@ impl Writer<'_> {
                 "release 0.1.0 stored its replicationNetwork.cidr {cidr} without effect, and an upgrade does not turn it on"
             );
             let problem = Problem::new(unused, cause)
-                .advise("To use it for VMs that you protect from now on, change the value or remove an annotation")
+                .advise("To turn it on, change the value or remove an annotation. Protected VMs then reconnect over it, without a full resync")
                 .run(format!("kubectl --context {name} annotate namespace {WORKLOAD_NAMESPACE} {INACTIVE_NETWORK}-"));
             return Some(warning(types::NOT_ACTIVATED, problem));
         }
