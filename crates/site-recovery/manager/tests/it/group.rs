@@ -3,8 +3,7 @@
 use farshore_common::conditions;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::protection_request::ProtectionPhase::Protected;
-use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus};
-use k8s_openapi::api::coordination::v1::Lease;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ReplicationGroupStatus};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
@@ -148,40 +147,36 @@ async fn the_hub_shows_what_the_active_mirror_reports() {
 #[tokio::test(start_paused = true)]
 async fn a_held_lock_keeps_the_hub_from_starting_a_stopped_source() {
     let world = grouped().await;
-    let failover: farshore_site_recovery_api::FailoverRequest = from(json!({
+    // Its hook never ends, for nothing runs Jobs here: so the failover holds the lock and moves nothing.
+    let pod = json!({"restartPolicy": "Never", "containers": [{"name": "wait", "image": "wait"}]});
+    let job = json!({"spec": {"template": {"spec": pod}}});
+    let hook =
+        json!({"name": "wait", "namespace": "shop", "timeoutSeconds": 3600, "jobTemplate": job});
+    patch(&world, json!({"spec": {"hooks": {"preFailover": [hook]}}})).await;
+    let failovers = world.on_hub::<FailoverRequest>();
+    let failover = from(json!({
         "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest", "metadata": {"name": "move"},
         "spec": {"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "planned"},
     }));
-    let holder = world
-        .on_hub()
+    failovers
         .create(&PostParams::default(), &failover)
         .await
         .unwrap();
-    let lease: Lease = from(json!({
-        "metadata": {"name": "failover-lock-shop"},
-        "spec": {"holderIdentity": holder.metadata.uid, "leaseDurationSeconds": 300,
-            "acquireTime": "2026-01-01T00:00:00.000000Z", "renewTime": "2026-01-01T01:00:00.000000Z"},
-    }));
-    world
-        .on_hub::<Lease>()
-        .create(&PostParams::default(), &lease)
-        .await
-        .unwrap();
+    let locked =
+        || async { conditions::is_true(&status(&world).await.conditions, "FailoverInProgress") };
+    world.until("the group is locked", locked).await;
     let stop = json!({"spec": {"desiredState": "stopped"}});
     world
         .mirrors("east")
         .patch("shop", &PatchParams::default(), &Patch::Merge(&stop))
         .await
         .unwrap();
-    world.sleep(300).await;
+    world.sleep(20).await;
+    let holder = failovers.get("move").await.unwrap().status;
+    assert!(locked().await, "{holder:?}");
     assert_eq!(desired(&world, "east").await, Some(DesiredState::Stopped));
-    assert!(conditions::is_true(
-        &status(&world).await.conditions,
-        "FailoverInProgress"
-    ));
-    world
-        .on_hub::<Lease>()
-        .delete("failover-lock-shop", &DeleteParams::default())
+    failovers
+        .delete("move", &DeleteParams::default())
         .await
         .unwrap();
     world
