@@ -167,9 +167,7 @@ async fn start(
     }
     let instance = json!({ "metadata": metadata, "spec": spec });
     match sim.beside(vm, VMI).create(instance).await {
-        Err(kube::Error::Api(refusal)) if matches!(refusal.code, 400 | 403 | 422) => {
-            Ok(Some(refusal.message))
-        }
+        Err(kube::Error::Api(refusal)) if refusal.code != 409 => Ok(Some(refusal.message)),
         other => farshore_lab::simulators::present_is_fine(other).map(|()| None),
     }
 }
