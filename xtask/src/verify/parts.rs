@@ -80,6 +80,13 @@ pub(super) const PARTS: &[Part] = &[
         run: |shell| run(&mut shell.command(shell.release("farshore-e2e-drbd")?)),
     },
     Part {
+        name: "volumes",
+        about: "the node agent on real loop devices, device nodes and mounts; needs root",
+        tools: &["e2fsprogs"],
+        peer: None,
+        run: |shell| shell.tests(&["volumes::"], &["--include-ignored"]),
+    },
+    Part {
         name: "upgrade",
         about: "today's operators on the state that each release has stored",
         tools: &["kubectl"],
