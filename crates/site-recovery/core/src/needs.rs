@@ -49,17 +49,26 @@ pub struct Need {
     pub name: String,
     /// Whether the VM starts without it too.
     pub optional: bool,
+    /// Whether this one object must not be copied, although its kind can be.
+    #[serde(skip)]
+    local: bool,
 }
 
 impl Need {
     /// A Service that selects the VM.
-    pub fn service(namespace: &str, name: &str) -> Self {
+    pub fn service(namespace: &str, name: &str, copyable: bool) -> Self {
         Self {
+            local: !copyable,
             kind: SERVICE,
             namespace: namespace.into(),
             name: name.into(),
             optional: true,
         }
+    }
+
+    /// Whether no cluster prunes or defaults such an object, so that a copy which differs from its original was edited.
+    pub fn is_stored_as_written(&self) -> bool {
+        [SECRET, CONFIG_MAP].contains(&self.kind)
     }
 
     /// Whether it is a Service.
@@ -102,7 +111,7 @@ impl Need {
     /// Whether it means the same elsewhere, so that a copy serves a VM there. Networks, accounts with their rights and
     /// what is a whole cluster's are made by whoever looks after that cluster.
     pub fn is_portable(&self) -> bool {
-        [SECRET, CONFIG_MAP, INSTANCETYPE, PREFERENCE, SERVICE].contains(&self.kind)
+        !self.local && [SECRET, CONFIG_MAP, INSTANCETYPE, PREFERENCE, SERVICE].contains(&self.kind)
     }
 
     /// `Kind namespace/name`.
@@ -191,6 +200,7 @@ pub fn of(vm: &Value) -> Vec<Need> {
         namespace,
         name,
         optional,
+        local: false,
     };
     found.into_iter().map(need).collect()
 }
@@ -257,7 +267,7 @@ mod tests {
         let service = json!({"metadata": {"name": "a"}, "spec": {"type": "NodePort", "clusterIP": "10.0.0.1",
             "externalIPs": ["192.0.2.1"], "ports": [{"port": 22, "nodePort": 30022}]}});
         assert_eq!(
-            super::Need::service("shop", "a").content(&service),
+            super::Need::service("shop", "a", true).content(&service),
             json!({"spec": {"type": "NodePort", "ports": [{"port": 22}]}})
         );
     }

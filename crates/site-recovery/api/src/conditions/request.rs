@@ -67,10 +67,12 @@ pub const VOLUMES_LEFT_BEHIND: &str = "VolumesLeftBehind";
 pub const SERVICE_MISSING: &str = "ServiceMissing";
 /// There while an object that the VM refers to has other content on the standby side.
 pub const DEPENDENCIES_DIFFER: &str = "DependenciesDiffer";
-/// There while protection or unprotection keeps the VM down, with one of the next three reasons.
+/// There while protection or unprotection keeps the VM down, with one of the next five reasons.
 pub const VM_STOPPED: &str = "VMStopped";
 pub const STOPPING: &str = "Stopping";
 pub const STOPPED: &str = "Stopped";
+pub const FAULTY: &str = "Faulty";
+pub const SWITCHING: &str = "Switching";
 pub const STARTING: &str = "Starting";
 /// Type and reason: a step failed after the VM was stopped, and the VM was started again as it was.
 pub const ROLLED_BACK: &str = "RolledBack";
@@ -88,3 +90,5 @@ pub const VOLUME_NOT_READY: &str = "VolumeNotReady";
 pub const TARGET_REFUSES: &str = "TargetRefuses";
 /// Reason of `Unprotected=False`: the cluster would refuse the VM with its own disks.
 pub const RESTORE_REFUSED: &str = "RestoreRefused";
+/// There while the VM has persistent TPM or EFI state that is not replicated.
+pub const UNREPLICATED_STATE: &str = "UnreplicatedState";

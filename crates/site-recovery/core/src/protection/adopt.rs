@@ -125,11 +125,17 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
         "Valid",
         &message,
     );
+    // Its group goes by this reason from the first moment, or it would stop the VM where it runs.
+    let reason = if holder == ctx.source {
+        "Adopting"
+    } else {
+        condition::HUB_BEHIND
+    };
     ctx.set(
         decision,
         condition::PROTECTED,
         Truth::False,
-        "Adopting",
+        reason,
         &message,
     );
     decision.notes.push(Note::normal("Adopted", message));

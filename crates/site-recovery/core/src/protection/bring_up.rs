@@ -18,8 +18,8 @@ use super::context::{RequestContext, Which};
 use super::downtime::{self, AFTER_FAULT, Stage};
 use super::health::{self, Health};
 use super::{
-    Decision, MOVING, dependencies, disks, drbd_volumes, recoverable, report, resource, roles,
-    rollback, staging, state,
+    Decision, MOVING, Step, dependencies, disks, drbd_volumes, recoverable, report, resource,
+    roles, rollback, staging, state,
 };
 use crate::{message, run_state};
 
@@ -50,6 +50,10 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         return;
     }
     if let Some((cluster, why)) = ctx.unknown() {
+        if let Some(machine) = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none()) {
+            let swapped = disks::is_swapped(machine, &decision.status.volumes);
+            decision.steps.extend(changes(ctx, machine, swapped, epoch));
+        }
         let both = conditions::get(&decision.status.conditions, condition::DRBD_CREATED)
             .is_some_and(|c| c.status != "False");
         if both {
@@ -80,19 +84,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     let volumes = decision.status.volumes.clone();
     let health = health::of(&volumes, (ctx.source, ctx.s), (ctx.target, ctx.t), epoch);
     let swapped = disks::is_swapped(machine, &volumes);
-    let prepared = staging::are_prepared(ctx);
-    // A VM that is down already does not wait for a target that has failed since.
-    let may_attach =
-        staging::is_complete(ctx) || downtime::is_held(machine) && !staging::is_staged(ctx.t);
-    let at_rest = run_state::is_at_rest(machine, ctx.guest());
-    decision
-        .steps
-        .extend(resource::changes(ctx, epoch, |which, _, options| {
-            options.staged &= match which {
-                Which::Target => !prepared,
-                Which::Source => !(may_attach && (at_rest || swapped)),
-            };
-        }));
+    decision.steps.extend(changes(ctx, machine, swapped, epoch));
     if !staging::is_staged(ctx.s) {
         decision.steps.extend(drbd_volumes::reports(ctx, &health));
         report::progress(ctx, decision, &health);
@@ -106,7 +98,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         .namespace
         .present()
         .and_then(|_| dependencies::decide(ctx, decision));
-    if prepared || swapped {
+    if staging::are_prepared(ctx) || swapped {
         decision.steps.extend(staging::make_standby(ctx, &volumes));
     }
 
@@ -125,30 +117,50 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
+/// The changes of the DRBDResources, which end the staging of each when that is due.
+fn changes(ctx: &RequestContext, machine: &Value, swapped: bool, epoch: i64) -> Vec<Step> {
+    let prepared = staging::are_prepared(ctx);
+    // A VM that is down already does not wait for a target that has failed since.
+    let may_attach =
+        staging::is_complete(ctx) || downtime::is_held(machine) && !staging::is_staged(ctx.t);
+    let at_rest = run_state::is_at_rest(machine, ctx.guest());
+    resource::changes(ctx, epoch, |which, _, options| {
+        options.staged &= match which {
+            Which::Target => !prepared,
+            Which::Source => !(may_attach && (at_rest || swapped)),
+        };
+    })
+}
+
 /// Marks the VM, stops it, moves it onto its replicated disks and starts it again, each when it is due. Returns false if
 /// the protection is rolled back instead.
 fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch: i64) -> bool {
     let volumes = decision.status.volumes.clone();
-    let down = downtime::track(ctx, decision, machine);
     let imported = state::frontend(&volumes).is_none()
         || state::is_copied(ctx.s, resource_condition::IMPORTED);
-    let ready = roles::seen(&ctx.s.resource, Role::Primary, epoch)
+    let faulty = health::fault(ctx.source, ctx.s).is_some();
+    let ready = !faulty
+        && roles::seen(&ctx.s.resource, Role::Primary, epoch)
         && health::frontend_ready(ctx.s)
         && imported;
     let switch = health::hostname(ctx.s)
         .zip(state::use_replicated(ctx, ctx.source, &volumes))
         .filter(|_| ready);
+    let may_switch = ctx.seen.request.spec.sync_mode == SyncMode::Online
+        || drbd_volumes::all_reported(ctx, &volumes)
+        || is_stalled(ctx, decision);
+    let stopped = match (faulty, switch.is_some() && may_switch) {
+        (true, _) => Stage::Faulty,
+        (false, true) => Stage::Switching,
+        (false, false) => Stage::Stopped,
+    };
+    let down = downtime::track(ctx, decision, machine, stopped);
     if let Some(cause) = rollback::due(ctx, decision, machine, down, switch.is_some()) {
         rollback::begin(ctx, decision, cause);
         return false;
     }
     let mut new = machine.clone();
     disks::mark(&mut new, &ctx.owner(), &ctx.labels());
-    let may_switch = ctx.seen.request.spec.sync_mode == SyncMode::Online
-        || drbd_volumes::all_reported(ctx, &volumes)
-        || down.is_some_and(|(stage, lasted)| {
-            stage == Stage::Stopped && lasted >= AFTER_FAULT && is_stalled(ctx, decision)
-        });
     let purpose = if disks::is_swapped(machine, &volumes) {
         downtime::release(&mut new, ctx.guest());
         "start it on its replicated disks"
@@ -157,7 +169,11 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
         disks::swap(&mut new, &volumes, node);
         downtime::release(&mut new, ctx.guest());
         "switch it to its replicated disks"
-    } else if staging::is_staged(ctx.s) && ctx.unknown().is_none() && staging::is_complete(ctx) {
+    } else if staging::is_staged(ctx.s)
+        && ctx.unknown().is_none()
+        && staging::is_complete(ctx)
+        && staging::obstacle(ctx, machine).is_none()
+    {
         downtime::hold(&mut new, ctx.guest());
         "stop it for the initial sync"
     } else {
@@ -209,7 +225,10 @@ fn phase(
 
     if staging::is_staged(ctx.s) {
         let truth = (condition::PROTECTED, Truth::False, WORKING);
-        return match staging::failed_check(ctx).or_else(|| staging::name_conflict(ctx)) {
+        return match staging::failed_check(ctx)
+            .or_else(|| staging::name_conflict(ctx))
+            .or_else(|| staging::obstacle(ctx, machine))
+        {
             Some(problem) => ctx.wait(decision, truth, problem),
             None if staging::is_complete(ctx) || downtime::is_held(machine) => {
                 let cause =

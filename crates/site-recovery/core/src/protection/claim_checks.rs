@@ -29,6 +29,13 @@ pub(super) fn all(ctx: &RequestContext, vm: &Value) -> Result<Vec<ProtectedVolum
         planned.iter().filter(|p| p.claim.is_some()).count(),
         has_state,
     )?;
+    let legacy = format!("{}-{}", backing::STATE_LABEL, ctx.vm.name);
+    if ctx.s.claim(&legacy).is_some() && backing::state_claims(ctx.s, &ctx.vm.name).next().is_none()
+    {
+        let problem = cannot(format!("its TPM and EFI state is in PersistentVolumeClaim {legacy}, which KubeVirt finds by name and not by label"))
+            .advise("Restart the VM on KubeVirt 1.4 or later, which adds the label");
+        return refuse(condition::UNSUPPORTED_VOLUME_TYPE, problem);
+    }
     let mut replicated = Vec::new();
     for volume in &planned {
         let Some(claim) = &volume.claim else { continue };

@@ -34,7 +34,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Fi
                 .present()
                 .into_iter()
                 .flatten()
-                .map(|name| Need::service(&ctx.vm.namespace, name)),
+                .map(|(name, copyable)| Need::service(&ctx.vm.namespace, name, *copyable)),
         ),
     }
     let (mut lacks, mut copies) = (Vec::new(), Vec::new());
@@ -76,7 +76,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Fi
     Some(found)
 }
 
-/// The step that makes the standby's object follow the primary's. A copy always follows. The original of the primary's
+/// The step that makes the standby's object follow the primary's. A copy follows its original. The original of the primary's
 /// copy follows only if it has not changed since that was made. Any other object is never written.
 fn follow(ctx: &RequestContext, need: &Need, here: &Found, there: Option<&Found>) -> Option<Step> {
     let origin = |cluster: &str, found: &Found| Some(format!("{cluster}/{}", found.version));
@@ -89,8 +89,8 @@ fn follow(ctx: &RequestContext, need: &Need, here: &Found, there: Option<&Found>
         })
     };
     let Some(there) = there.filter(|there| there.copied_from.is_none()) else {
-        let current = there
-            .is_some_and(|t| t.digest == here.digest && t.copied_from == origin(ctx.source, here));
+        // A copy that differs although it is current was changed there, by a user or by admission. It is named, and not fought over.
+        let current = there.is_some_and(|t| t.copied_from == origin(ctx.source, here));
         return copy(ctx.target, origin(ctx.source, here)).filter(|_| !current);
     };
     here.copied_from.as_ref()?;
@@ -98,7 +98,7 @@ fn follow(ctx: &RequestContext, need: &Need, here: &Found, there: Option<&Found>
         here.digest == there.digest,
         here.copied_from == origin(ctx.target, there),
     ) {
-        (false, true) => copy(ctx.target, None),
+        (false, true) if need.is_stored_as_written() => copy(ctx.target, None),
         // The primary's copy notes which version of the original it equals.
         (true, false) => copy(ctx.source, origin(ctx.target, there)),
         _ => None,

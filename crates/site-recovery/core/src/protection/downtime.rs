@@ -21,6 +21,10 @@ pub(super) const TIMEOUT: SignedDuration = SignedDuration::from_secs(300);
 pub(super) enum Stage {
     Stopping,
     Stopped,
+    /// It is stopped, and its own side has a fault.
+    Faulty,
+    /// It is stopped, and only its manifest is left to write.
+    Switching,
     Starting,
 }
 
@@ -29,6 +33,8 @@ impl Stage {
         match self {
             Self::Stopping => condition::STOPPING,
             Self::Stopped => condition::STOPPED,
+            Self::Faulty => condition::FAULTY,
+            Self::Switching => condition::SWITCHING,
             Self::Starting => condition::STARTING,
         }
     }
@@ -55,11 +61,12 @@ pub(super) fn release(machine: &mut Value, guest: Guest) {
     }
 }
 
-/// Keeps the condition. Returns the stage, and how long it has lasted.
+/// Keeps the condition; `stopped` is the stage of a VM that is down. Returns the stage, and how long it has lasted.
 pub(super) fn track(
     ctx: &RequestContext,
     decision: &mut Decision,
     machine: &Value,
+    stopped: Stage,
 ) -> Option<(Stage, SignedDuration)> {
     let all = &mut decision.status.conditions;
     let before = conditions::get(all, condition::VM_STOPPED).cloned();
@@ -70,7 +77,7 @@ pub(super) fn track(
         .present()
         .is_some_and(|i| i["status"]["phase"] == "Running");
     let stage = match (is_held(machine) && vm::is_halted(machine), guest) {
-        (true, Guest::Absent) => Some(Stage::Stopped),
+        (true, Guest::Absent) => Some(stopped),
         (true, _) => Some(Stage::Stopping),
         (false, _) => (before.is_some() && !runs && run_state::wants_running(machine, guest))
             .then_some(Stage::Starting),
@@ -82,7 +89,7 @@ pub(super) fn track(
     let stage = stage?;
     let message = match stage {
         Stage::Stopping => "Stopping the VM to switch its disks.",
-        Stage::Stopped => {
+        Stage::Stopped | Stage::Faulty | Stage::Switching => {
             "The VM is stopped while its disks are switched. It is started again if that fails."
         }
         Stage::Starting => "Starting the VM again.",

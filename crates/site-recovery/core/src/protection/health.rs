@@ -209,6 +209,13 @@ pub fn of(
     health
 }
 
+/// What a side has recorded of writes below DRBD. The record outlasts the writer, and the hub.
+pub(super) fn bypass(cluster: &str, side: &Side) -> Option<Cause> {
+    let found = conditions::get(side.conditions(), resource_condition::BYPASSED)
+        .filter(|c| c.status == "True")?;
+    Some(Degradation::quoting("", cluster, side, &found.message).cause)
+}
+
 /// Whether the side's agent has stopped reporting, so that the status of its DRBDResource may be stale.
 pub(super) fn is_agent_down(side: &Side) -> bool {
     conditions::get(side.conditions(), resource_condition::AGENT_READY)

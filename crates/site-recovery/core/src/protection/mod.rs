@@ -298,7 +298,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     if !deleting && !has_finalizer(&seen.request) {
         decision.steps.push(Step::AddFinalizer);
     }
-    if deleting && seen.swept && old.phase.is_some_and(unprotect::has_not_begun) {
+    if deleting && seen.swept && unprotect::can_be_left(seen, &old) {
         // Nobody asked to unprotect this VM. It replicates on, and a request that is created again adopts the pair.
         decision.steps.push(Step::RemoveFinalizer);
     } else if deleting && old.volumes.is_empty() {

@@ -3,23 +3,25 @@
 use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
 use farshore_site_recovery_api::conditions::request as condition;
-use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::context::RequestContext;
 use super::dependencies::Findings;
 use super::volumes::{self, Fate};
-use super::{Decision, namespace, state};
+use super::{Decision, backing, namespace, state};
 use crate::message::without_command;
 use crate::placement::NODE_ELIGIBLE;
+use crate::placement::reasons::NO_REPLICATION_ADDRESS;
 
 /// Sets the condition of a request whose VM is protected, and names everything that would be missing. One that is not
 /// protected is dealt with by [`not_protected`].
 pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies: &Findings) {
+    track_state(ctx, decision);
     let all = &decision.status.conditions;
     if !conditions::is_true(all, condition::PROTECTED) {
         return;
     }
-    let quoted = |c: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition| {
+    let quoted = |c: &Condition| {
         (c.status == "False").then(|| without_command(&c.message).trim_end_matches('.').to_owned())
     };
     let target = ctx.target;
@@ -35,17 +37,16 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
         ),
         (
             condition::NO_ELIGIBLE_NODE,
-            conditions::get(ctx.t.conditions(), NODE_ELIGIBLE).and_then(quoted),
+            conditions::get(ctx.t.conditions(), NODE_ELIGIBLE)
+                .filter(|c| c.reason != NO_REPLICATION_ADDRESS)
+                .and_then(quoted),
         ),
         (
             condition::STANDBY_DIFFERS,
             conditions::get(all, condition::STANDBY_IN_STEP).and_then(quoted),
         ),
         (condition::NAMESPACE_DIFFERS, namespace::difference(ctx)),
-        (
-            condition::VOLUMES_LEFT_BEHIND,
-            left_behind(ctx, &decision.status.volumes),
-        ),
+        (condition::VOLUMES_LEFT_BEHIND, left_behind(ctx, all)),
         (
             condition::SERVICE_MISSING,
             lacks(&dependencies.missing_services),
@@ -106,7 +107,31 @@ pub(super) fn not_protected(decision: &mut Decision) {
     );
 }
 
-fn left_behind(ctx: &RequestContext, replicated: &[ProtectedVolume]) -> Option<String> {
+/// Keeps the condition `UnreplicatedState`. State that a preference asks for shows only in the instance, so it is
+/// remembered while the VM is off.
+fn track_state(ctx: &RequestContext, decision: &mut Decision) {
+    let (type_, replicated) = (condition::UNREPLICATED_STATE, &decision.status.volumes);
+    let runs = ctx
+        .s
+        .vmi
+        .present()
+        .is_some_and(|i| i["status"]["phase"] == "Running");
+    let has_state = ctx
+        .s
+        .vm
+        .present()
+        .is_some_and(volumes::has_persistent_state)
+        || state::unreplicated(ctx, replicated).is_some()
+        || !runs && backing::state_claims(ctx.s, &ctx.vm.name).next().is_some();
+    if has_state && state::frontend(replicated).is_none() {
+        let message = "The persistent TPM and EFI state is not replicated. Unprotect the VM and protect it again.";
+        ctx.set(decision, type_, Truth::True, type_, message);
+    } else if runs {
+        conditions::remove(&mut decision.status.conditions, type_);
+    }
+}
+
+fn left_behind(ctx: &RequestContext, conditions: &[Condition]) -> Option<String> {
     let machine = ctx.s.vm.present()?;
     let named = volumes::plan(machine)
         .into_iter()
@@ -118,9 +143,7 @@ fn left_behind(ctx: &RequestContext, replicated: &[ProtectedVolume]) -> Option<S
             Fate::Replicated | Fate::Copied | Fate::Recreated => None,
         });
     let mut all: Vec<String> = named.collect();
-    let has_state =
-        volumes::has_persistent_state(machine) || state::unreplicated(ctx, replicated).is_some();
-    if has_state && state::frontend(replicated).is_none() {
+    if conditions::is_true(conditions, condition::UNREPLICATED_STATE) {
         all.push("the persistent TPM and EFI state is not replicated, so the guest would get a new TPM and lose its boot entries (unprotect the VM and protect it again)".into());
     }
     (!all.is_empty()).then(|| all.join("; "))

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec};
-use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use farshore_site_recovery_api::{DRBDResource, LocalRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::context::{RequestContext, Which};
-use super::{Step, backing, join_checks, policy, roles};
+use super::{Step, backing, health, join_checks, policy, roles};
 use crate::drbd::options::{Options, VolumeOptions};
 use crate::placement::Constraints;
 
@@ -244,6 +244,18 @@ pub(crate) fn changes(
         }
     }
     steps
+}
+
+/// The next step that removes a side's DRBDResource, once its VM no longer uses it. An agent that is down is not waited for:
+/// when it returns, it takes down what it finds without a DRBDResource.
+pub(super) fn remove(ctx: &RequestContext, cluster: &str) -> Option<Step> {
+    let side = ctx.side(cluster);
+    let (metadata, cluster) = (&side.resource.present()?.metadata, cluster.into());
+    if metadata.deletion_timestamp.is_none() {
+        return Some(Step::DeleteResource { cluster });
+    }
+    let held = crate::has_finalizer(metadata, finalizers::DRBD_TEARDOWN);
+    (held && health::is_agent_down(side)).then_some(Step::Release { cluster })
 }
 
 /// The step that changes the options of one side alone.

@@ -1,11 +1,11 @@
-//! A VM as unprotection gives it back, and the dry run that shows beforehand whether its cluster accepts that.
+//! A VM as unprotection gives it back, and the dry runs that show beforehand whether its cluster accepts a change of its disks.
 
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::context::RequestContext;
-use super::{DryRun, Observed, backing, disks};
+use super::{DryRun, Observed, backing, disks, downtime, health, staging};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
@@ -53,4 +53,21 @@ pub fn dry_run_patches(seen: &Observed, cluster: &str, now: Timestamp) -> Option
         vm::difference(machine, &new)
     };
     Some([patch(true)?, patch(false)?])
+}
+
+/// The merge patch to try on the source's VM when it is about to be stopped for protection.
+pub fn swap_patch(seen: &Observed, now: Timestamp) -> Option<Value> {
+    let ctx = RequestContext::new(seen, now).ok()?;
+    let machine = ctx.s.vm.present().filter(|vm| !downtime::is_held(vm))?;
+    if !staging::is_staged(ctx.s) || !staging::is_complete(&ctx) {
+        return None;
+    }
+    let mut new = machine.clone();
+    run_state::stop(&mut new, ctx.guest());
+    disks::swap(
+        &mut new,
+        &seen.request.status.as_ref()?.volumes,
+        health::hostname(ctx.s)?,
+    );
+    vm::difference(machine, &new)
 }

@@ -10,16 +10,16 @@ use serde_json::Value;
 
 use super::context::RequestContext;
 use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
-use super::{Decision, MOVING, SETTLED, Step, disks, health, state};
+use super::{Decision, MOVING, SETTLED, Step, disks, health, resource, state, volumes};
 use crate::run_state;
 
-/// Why the protection is given up now, if it is. `switchable` is whether the VM can run on its replicated disks.
+/// Why the protection is given up now, if it is. `syncs` is whether the VM only waits for the first sync.
 pub(super) fn due(
     ctx: &RequestContext,
     decision: &Decision,
     machine: &Value,
     down: Option<(Stage, SignedDuration)>,
-    switchable: bool,
+    syncs: bool,
 ) -> Option<Cause> {
     let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
     let attached = ctx.s.resource.present().is_some() && !ctx.s.options().staged;
@@ -27,19 +27,24 @@ pub(super) fn due(
         let cause = "the VM was started during the initial sync, and its writes bypassed DRBD";
         return Some(ctx.about_vm(ctx.source, cause));
     }
+    if let Some(bypassed) = health::bypass(ctx.source, ctx.s) {
+        return Some(bypassed);
+    }
     match down? {
-        (Stage::Stopped, lasted) if !switchable => {
-            let fault = health::fault(ctx.source, ctx.s).filter(|_| lasted >= AFTER_FAULT);
-            let slow = || {
-                let status = ctx.s.resource.present().and_then(|r| r.status.as_ref());
-                let message = status.and_then(|s| s.message.as_deref());
-                let cause = match message.map(crate::message::without_command) {
-                    Some(message) => format!("DRBD on {} did not come up: {message}", ctx.source),
-                    None => format!("DRBD on {} did not come up", ctx.source),
-                };
-                (lasted >= TIMEOUT).then(|| ctx.about_resource(ctx.source, cause))
+        (Stage::Faulty, lasted) if lasted >= AFTER_FAULT => {
+            Some(health::fault(ctx.source, ctx.s)?.cause)
+        }
+        (Stage::Switching, lasted) if lasted >= AFTER_FAULT => {
+            Some(ctx.about_vm(ctx.source, ctx.seen.trouble.clone()?))
+        }
+        (Stage::Stopped, lasted) if lasted >= TIMEOUT && !syncs => {
+            let status = ctx.s.resource.present().and_then(|r| r.status.as_ref());
+            let message = status.and_then(|s| s.message.as_deref());
+            let cause = match message.map(crate::message::without_command) {
+                Some(message) => format!("DRBD on {} did not come up: {message}", ctx.source),
+                None => format!("DRBD on {} did not come up", ctx.source),
             };
-            fault.map(|fault| fault.cause).or_else(slow)
+            Some(ctx.about_resource(ctx.source, cause))
         }
         (Stage::Starting, lasted) if swapped && lasted >= TIMEOUT => {
             let state = machine["status"]["printableStatus"]
@@ -80,6 +85,9 @@ pub(super) fn begin(ctx: &RequestContext, decision: &mut Decision, cause: Cause)
         conditions::remove(&mut decision.status.conditions, type_);
     }
     decision.status.sync_percent = None;
+    for volume in &mut decision.status.volumes {
+        *volume = volumes::protected(&volume.name, &volume.pvc, volume.size_bytes, volume.port);
+    }
 }
 
 /// Carries the rollback out.
@@ -89,7 +97,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         return;
     }
     if let Seen::Present(machine) = &ctx.s.vm {
-        downtime::track(ctx, decision, machine);
+        downtime::track(ctx, decision, machine, Stage::Stopped);
         let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
         if swapped && !run_state::is_at_rest(machine, ctx.guest()) {
             let mut new = machine.clone();
@@ -104,16 +112,8 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         }
         decision.steps.extend(give_back(ctx, decision, machine));
     }
-    for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
-        if side
-            .resource
-            .present()
-            .is_some_and(|r| r.metadata.deletion_timestamp.is_none())
-        {
-            let cluster = cluster.into();
-            decision.steps.push(Step::DeleteResource { cluster });
-        }
-    }
+    let removals = [ctx.source, ctx.target].map(|cluster| resource::remove(ctx, cluster));
+    decision.steps.extend(removals.into_iter().flatten());
     let waits = conditions::get(&decision.status.conditions, condition::VM_STOPPED).is_some();
     if decision.steps.is_empty() && !waits {
         decision.requeue = Some(SETTLED);

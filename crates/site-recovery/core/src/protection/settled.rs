@@ -18,7 +18,10 @@ use super::{
     Decision, MOVING, Side, Step, WAITING, backing, dependencies, disks, join, lost_node,
     namespace, recoverable, resource, roles, standby, state, strict, validate,
 };
+use crate::placement::BYPASS_CLEARED;
 use crate::{refs, run_state, vm};
+use farshore_site_recovery_api::conditions::resource::BYPASSED;
+use serde_json::json;
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
@@ -42,6 +45,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         (ctx.target, ctx.t),
         epoch,
     );
+    let recorded = health::bypass(ctx.source, ctx.s).or_else(|| health::bypass(ctx.target, ctx.t));
+    decision.status.bypassed |= recorded.is_some();
     let instance = ctx.s.vmi.present();
     let beside = instance.is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
     match ctx.s.vm.present() {
@@ -188,7 +193,14 @@ fn resync_after_bypass(
         && !health.split_brain;
     let is_chosen = ctx.keeps().as_deref() == Some(source);
     match &ctx.t.resource {
-        Seen::Absent => decision.status.bypassed = false,
+        Seen::Absent => match conditions::get(ctx.s.conditions(), BYPASSED) {
+            // The next replica gets every block, so the site may forget.
+            Some(record) => decision.steps.push(Step::PatchResource {
+                cluster: source.into(),
+                patch: json!({"metadata": {"annotations": {BYPASS_CLEARED: record.last_transition_time.0.to_string()}}}),
+            }),
+            None => decision.status.bypassed = false,
+        },
         Seen::Present(copy)
             if is_whole && is_chosen && copy.metadata.deletion_timestamp.is_none() =>
         {
@@ -274,7 +286,11 @@ fn report_choice(ctx: &RequestContext, decision: &mut Decision, before: Option<C
 /// A standby side whose DRBDResource is gone is made anew; the source's never is: its data would be
 /// taken for new.
 fn replace_target(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
-    if !ctx.t.resource.is_absent() || !roles::seen(&ctx.s.resource, Role::Primary, epoch) {
+    let recorded = health::bypass(ctx.source, ctx.s).is_some();
+    if recorded
+        || !ctx.t.resource.is_absent()
+        || !roles::seen(&ctx.s.resource, Role::Primary, epoch)
+    {
         return;
     }
     decision.steps.extend(namespace::follow(ctx));

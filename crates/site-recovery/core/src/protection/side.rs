@@ -48,8 +48,8 @@ pub struct Side {
     /// What the VM refers to beside its disks, by kind and name; on the source only what is portable.
     #[serde(default)]
     pub needs: BTreeMap<String, Seen<Found>>,
-    /// Names of the Services that select the VM; read on the source, with `needs`.
-    pub services: Seen<Vec<String>>,
+    /// The Services that select the VM, each with whether it may be copied; read on the source, with `needs`.
+    pub services: Seen<Vec<(String, bool)>>,
     /// The revisions of its instance type and preference, by the VM's field; read with `needs`.
     #[serde(default)]
     pub revisions: BTreeMap<String, Seen<Revision>>,
@@ -62,6 +62,9 @@ pub struct Side {
     /// Why a dry run of the VM's pod was refused; tried on the target while validating.
     #[serde(default)]
     pub pod_refusal: Option<Cause>,
+    /// Why a dry run of moving the VM onto its replicated disks was refused; tried on the source before the VM is stopped.
+    #[serde(default)]
+    pub swap_refusal: Option<Cause>,
 }
 
 impl Side {
@@ -86,6 +89,7 @@ impl Side {
             claim_users: Vec::new(),
             restore: DryRun::Accepted,
             pod_refusal: None,
+            swap_refusal: None,
         }
     }
 

@@ -3,11 +3,12 @@
 //! The source's DRBDResource is created staged, and its agent measures the disks. Then the target's is created, staged
 //! too. When both agents are prepared, the standby VM is created and DRBD comes up on the target. Only then may the VM stop.
 
-use farshore_common::{Cause, Problem, conditions};
+use farshore_common::{Cause, Problem, conditions, words};
 use farshore_site_recovery_api::conditions::resource as resource_condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use serde_json::Value;
 
 use super::context::{RequestContext, Which};
 use super::health::{self, Degradation};
@@ -200,4 +201,62 @@ pub(super) fn progress(ctx: &RequestContext) -> Problem {
             ctx.about_resource(ctx.target, "it is not up"),
         )
     }
+}
+
+/// What the VM is in the middle of. It is not touched meanwhile.
+pub(super) fn busy(ctx: &RequestContext, vm: &Value) -> Option<Cause> {
+    let busy = |cause: String| Some(ctx.about_vm(ctx.source, cause));
+    let vmi = ctx.s.vmi.present();
+    if vmi.is_some_and(|vmi| {
+        let conditions = vmi.pointer("/status/conditions").and_then(Value::as_array);
+        conditions
+            .into_iter()
+            .flatten()
+            .any(|c| c["type"] == "Paused" && c["status"] == "True")
+    }) {
+        return busy(format!("the VM is paused on cluster {}", ctx.source));
+    }
+    let migrating = vmi
+        .and_then(|vmi| vmi.pointer("/status/migrationState"))
+        .is_some_and(|m| {
+            m.get("endTimestamp").is_none_or(Value::is_null)
+                && m["completed"] != true
+                && m["failed"] != true
+        });
+    let migrations = ctx.s.migrations.present().map_or(&[][..], Vec::as_slice);
+    if migrating || !migrations.is_empty() {
+        return busy(format!(
+            "the VM is migrating on cluster {} ({})",
+            ctx.source,
+            words::list(migrations)
+        ));
+    }
+    for (field, what) in [
+        ("snapshotInProgress", "a snapshot"),
+        ("restoreInProgress", "a restore"),
+    ] {
+        let name = vm
+            .get("status")
+            .and_then(|s| s.get(field))
+            .and_then(Value::as_str);
+        if let Some(name) = name.filter(|n| !n.is_empty()) {
+            return busy(format!("{what} of the VM is in progress ({name})"));
+        }
+    }
+    None
+}
+
+/// What keeps the VM from being stopped now, although both sides may be ready.
+pub(super) fn obstacle(ctx: &RequestContext, machine: &Value) -> Option<Problem> {
+    let refused = ctx.s.swap_refusal.as_ref().map(|cause| {
+        let cause = format!(
+            "cluster {} would refuse the VM with its replicated disks: {cause}",
+            ctx.source
+        );
+        ctx.about_vm(ctx.source, cause)
+    });
+    let cause = refused
+        .or_else(|| busy(ctx, machine))
+        .filter(|_| !super::downtime::is_held(machine))?;
+    Some(Problem::new("Protection is waiting", cause).advise("The VM is not stopped for it"))
 }

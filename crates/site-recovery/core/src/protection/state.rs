@@ -34,8 +34,15 @@ pub(super) fn use_replicated(
     let side = ctx.side(cluster);
     // One without an owner is not the agent's.
     side.claim(&frontend)?.metadata.owner_references.as_ref()?;
-    let plain = side.plain_state_claim()?;
-    Some(move_label(ctx, cluster, &plain, &frontend))
+    let others = backing::state_claims(side, &ctx.vm.name).filter(|name| **name != frontend);
+    Some(move_label(ctx, cluster, others, &frontend))
+}
+
+/// Whether the newest state is on the source's replicated volume, and in no claim that KubeVirt would use without it.
+pub(super) fn needs_export(ctx: &RequestContext, replicated: &[ProtectedVolume]) -> bool {
+    frontend(replicated).is_some_and(|frontend| {
+        backing::state_claims(ctx.s, &ctx.vm.name).all(|name| *name == frontend)
+    })
 }
 
 /// The steps that make KubeVirt use the plain claim again.
@@ -44,14 +51,20 @@ pub(super) fn use_plain(
     cluster: &str,
     replicated: &[ProtectedVolume],
 ) -> Vec<Step> {
-    match (frontend(replicated), ctx.side(cluster).plain_state_claim()) {
-        (Some(frontend), Some(plain)) => move_label(ctx, cluster, &frontend, &plain),
+    let plain = [ctx.s, ctx.t].into_iter().find_map(Side::plain_state_claim);
+    match (frontend(replicated), plain) {
+        (Some(frontend), Some(plain)) => move_label(ctx, cluster, [&frontend], &plain),
         _ => Vec::new(),
     }
 }
 
 /// The new claim is labelled first: without any, KubeVirt would create an empty one.
-fn move_label(ctx: &RequestContext, cluster: &str, from: &str, to: &str) -> Vec<Step> {
+fn move_label<'a>(
+    ctx: &RequestContext,
+    cluster: &str,
+    from: impl IntoIterator<Item = &'a String>,
+    to: &str,
+) -> Vec<Step> {
     let step = |name: &str, value: Option<&str>| {
         let claim = ctx.side(cluster).claim(name)?;
         (backing::label(claim, STATE_LABEL) != value).then(|| Step::LabelPvc {
@@ -60,8 +73,11 @@ fn move_label(ctx: &RequestContext, cluster: &str, from: &str, to: &str) -> Vec<
             labels: json!({STATE_LABEL: value}),
         })
     };
-    let steps = [step(to, Some(&ctx.vm.name)), step(from, None)];
-    steps.into_iter().flatten().collect()
+    let unlabelled = from.into_iter().filter_map(|name| step(name, None));
+    step(to, Some(&ctx.vm.name))
+        .into_iter()
+        .chain(unlabelled)
+        .collect()
 }
 
 /// The claim in which the running VM keeps its state, if that is not the replicated one.

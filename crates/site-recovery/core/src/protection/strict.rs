@@ -76,8 +76,8 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     if ctx.s.resource.unknown().is_some() {
         return;
     }
-    if !ctx.s.options().strict {
-        let message = "Strict mode begins when the disks are in sync. Until then, writes continue without the peer.";
+    if !conditions::is_true(ctx.s.conditions(), resource_condition::STRICT_MODE) {
+        let message = "Strict mode begins when the disks are in sync and the node agent has applied it. Until then, writes continue without the peer.";
         ctx.set(decision, type_, Truth::False, "NotInSync", message);
     } else if health.connected == Some(false) {
         let problem = Problem::new("The VM's writes are suspended", format!("DRBD is not connected to {}", ctx.target))

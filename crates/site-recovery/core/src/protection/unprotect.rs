@@ -8,8 +8,8 @@ use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
-use farshore_site_recovery_api::meta::{annotations, finalizers};
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
 use jiff::SignedDuration;
 use serde_json::Value;
 
@@ -17,8 +17,8 @@ use super::context::RequestContext;
 use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
 use super::restore::restored;
 use super::{
-    Decision, DryRun, MOVING, Side, Step, backing, disks, health, report, resource, roles,
-    rollback, settled, standby, state, volumes,
+    Decision, DryRun, MOVING, Observed, Side, Step, backing, disks, health, report, resource,
+    roles, rollback, settled, standby, state, volumes,
 };
 use crate::drbd::node::was_up_to_date;
 use crate::{refs, run_state, vm};
@@ -56,13 +56,14 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
     keep_current(ctx, decision);
     let machine = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none());
-    let down = machine.and_then(|machine| downtime::track(ctx, decision, machine));
+    let down = machine.and_then(|machine| downtime::track(ctx, decision, machine, Stage::Stopped));
     // A VM that never left its own disks waits for nothing.
     let untouched = machine
         .filter(|vm| !has_replica(ctx) && !disks::is_swapped_in_part(vm, &decision.status.volumes));
-    let at_once = untouched.map_or_else(Vec::new, |machine| {
+    let mut at_once = untouched.map_or_else(Vec::new, |machine| {
         rollback::give_back(ctx, decision, machine)
     });
+    at_once.extend(keep_writable(ctx, decision));
     let (reason, wait) = if begins {
         (
             "Unprotecting",
@@ -111,6 +112,29 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
+/// The step without which the VM could not write while the removal waits: it ends strict mode, or confirms the role of
+/// a node that has restarted.
+fn keep_writable(ctx: &RequestContext, decision: &Decision) -> Option<Step> {
+    let live = ctx.s.resource.present()?;
+    let asked = live.status.as_ref().and_then(|s| s.role_asked_at.as_ref());
+    let confirm = || {
+        asked.filter(|asked| live.spec.role_confirmed_for.as_ref() != Some(asked))?;
+        let epoch = decision.status.role_epoch?;
+        let mut changes = resource::changes(ctx, epoch, |_, _, _| {}).into_iter();
+        changes.find(
+            |step| matches!(step, Step::PatchResource { cluster, .. } if cluster == ctx.source),
+        )
+    };
+    resource::set_options(ctx, ctx.source, |o| o.strict = false).or_else(confirm)
+}
+
+/// Whether the VM still uses a replicated volume, be it only for its persistent state.
+fn uses_drbd(ctx: &RequestContext, decision: &Decision, machine: &Value) -> bool {
+    let volumes = &decision.status.volumes;
+    let state = state::needs_export(ctx, volumes) && has_replica(ctx) && !ctx.discards_replica();
+    state || disks::is_swapped_in_part(machine, volumes)
+}
+
 /// Whether the other side has ever held all of the VM's data. If not, deleting it loses nothing.
 fn has_replica(ctx: &RequestContext) -> bool {
     let synced = ctx
@@ -135,7 +159,7 @@ fn end_downtime(
     down: Option<(Stage, SignedDuration)>,
     wait: &Wait,
 ) {
-    let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
+    let swapped = uses_drbd(ctx, decision, machine);
     let stalls = swapped && matches!(wait, Wait::Step(_));
     let due = match down {
         Some((Stage::Stopped, lasted)) => lasted >= if stalls { TIMEOUT } else { AFTER_FAULT },
@@ -162,6 +186,8 @@ fn end_downtime(
     let mut steps = Vec::from_iter(
         resource::set_options(ctx, ctx.source, |o| o.export_state = false).filter(|_| swapped),
     );
+    let labels = state::use_replicated(ctx, ctx.source, &decision.status.volumes);
+    steps.extend(labels.filter(|_| swapped).into_iter().flatten());
     steps.extend(ctx.patch_vm(ctx.source, machine, &new, "start it again"));
     if !stalls {
         steps.append(&mut decision.steps);
@@ -184,6 +210,18 @@ fn obstacle(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
     let problem = Problem::new(BLOCKED, fault.cause)
         .advise("The VM is not stopped until its node agent is back");
     Some((condition::AGENT_NOT_READY, problem))
+}
+
+/// Whether a request can go without its pair being touched: the VM runs from its replicated disks, or may.
+pub(crate) fn can_be_left(seen: &Observed, status: &ProtectionRequestStatus) -> bool {
+    let side = seen.sides.get(&seen.request.spec.source_cluster);
+    let moved = |vm: &Value| disks::is_swapped(vm, &status.volumes) && !downtime::is_held(vm);
+    let syncing = matches!(
+        status.phase,
+        Some(ProtectionPhase::Syncing | ProtectionPhase::CreatingDRBD)
+    );
+    status.phase.is_some_and(has_not_begun)
+        || syncing && side.and_then(|s| s.vm.present()).is_none_or(moved)
 }
 
 /// Whether the VM still runs from its replicated disks, in its group.
@@ -412,18 +450,23 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
 /// Stops the VM, copies its persistent state back and gives it its own disks. No steps once it has them.
 fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> Next {
     let (source, volumes) = (ctx.source, &decision.status.volumes);
-    if disks::is_swapped_in_part(machine, volumes) {
+    if uses_drbd(ctx, decision, machine) {
         if let Some((_, problem)) = obstacle(ctx) {
             return Err(Box::new(Wait::Blocked(problem)));
         }
         let at_rest = run_state::is_at_rest(machine, ctx.guest());
-        let exports = state::frontend(volumes).is_some()
-            && !ctx.discards_replica()
-            && ctx.s.resource.present().is_some();
-        // In strict mode, a guest without its peer could not even shut down.
-        let options = resource::set_options(ctx, source, |o| {
-            (o.strict, o.export_state) = (false, exports && at_rest)
-        });
+        let exports = state::frontend(volumes).is_some() && !ctx.discards_replica();
+        if exports && ctx.s.resource.is_absent() {
+            return blocked(
+                ctx.about_vm(source, format!("its TPM and EFI state cannot be copied back, because the DRBDResource on {source} is gone")),
+                format!(
+                    "To keep that state, set spec.sourceCluster to {}. To go on with the state from before the protection, set the annotation {} to \"true\"",
+                    ctx.target,
+                    annotations::GIVE_UP_COPY
+                ),
+            );
+        }
+        let options = resource::set_options(ctx, source, |o| o.export_state = exports && at_rest);
         if let Some(step) = options {
             return Ok(vec![step]);
         }
@@ -475,8 +518,7 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
                 .push(Note::warning("RunStrategyWithheld", message));
         }
     }
-    let mut steps = Vec::from_iter(resource::set_options(ctx, source, |o| o.strict = false));
-    steps.extend(state::use_plain(ctx, source, volumes));
+    let mut steps = state::use_plain(ctx, source, volumes);
     steps.extend(ctx.patch_vm(
         source,
         machine,
@@ -489,6 +531,10 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
 /// Which disk this side has lost, or is about to, while the other still has its copy.
 fn lost(decision: &Decision, side: &Side, other: &Side) -> Option<String> {
     let status = side.resource.present().and_then(|r| r.status.as_ref());
+    let up = conditions::get(side.conditions(), resource_condition::UP);
+    if up.is_some_and(|c| c.reason == resource_condition::DISK_IMAGE_LOST) {
+        return Some("a disk.img is gone".into());
+    }
     decision.status.volumes.iter().find_map(|volume| {
         let name = &volume.pvc;
         let copy = other.pvcs.get(name)?.present()?;
@@ -600,26 +646,8 @@ fn tear_down(ctx: &RequestContext, decision: &Decision) -> Next {
     let mut left = Vec::new();
     // The target's first: `not_current` goes by that.
     for (cluster, side) in [(ctx.target, ctx.t), (ctx.source, ctx.s)] {
-        match side.resource.present() {
-            Some(resource) if resource.metadata.deletion_timestamp.is_none() => {
-                steps.push(Step::DeleteResource {
-                    cluster: cluster.into(),
-                });
-                left.push(cluster);
-            }
-            Some(resource) => {
-                // What a returning agent finds in its kernel without a DRBDResource, it takes down.
-                let expendable = side.options().staged || cluster == ctx.target;
-                let held = crate::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN);
-                if held && expendable && health::is_agent_down(side) {
-                    steps.push(Step::Release {
-                        cluster: cluster.into(),
-                    });
-                }
-                left.push(cluster);
-            }
-            None => {}
-        }
+        steps.extend(resource::remove(ctx, cluster));
+        left.extend(side.resource.present().map(|_| cluster));
     }
     // The VM can have its disks as soon as its own side let go of them.
     let held = ctx

@@ -17,7 +17,7 @@ use super::nodes::{self, Eligible, Ineligible};
 use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
 use super::{
     Decision, MOST_DISKS, MOVING, SETTLED, backing, claim_checks, disks, ports, resource, roles,
-    state, volumes,
+    staging, state, volumes,
 };
 use crate::vm;
 
@@ -156,7 +156,9 @@ fn check(
     }
     let vm = machine(ctx)?;
     let mut replicated = claim_checks::all(ctx, vm)?;
-    at_rest(ctx, vm)?;
+    if let Some(cause) = staging::busy(ctx, vm) {
+        return wait("VMNotReady", not_yet(cause));
+    }
     standby_side(ctx, &replicated, ran_on)?;
     let planned = volumes::plan(vm);
     let claims: Vec<&str> = planned.iter().filter_map(|p| p.claim.as_deref()).collect();
@@ -283,49 +285,6 @@ fn protected_by_another(ctx: &RequestContext, vm: &Value) -> Option<String> {
     disks::owner(vm)
         .filter(|o| *o != ctx.owner())
         .map(Into::into)
-}
-
-/// A VM in the middle of something is not touched.
-fn at_rest(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
-    let busy = |cause: String| wait("VMNotReady", not_yet(ctx.about_vm(ctx.source, cause)));
-    let vmi = ctx.s.vmi.present();
-    if vmi.is_some_and(|vmi| {
-        let conditions = vmi.pointer("/status/conditions").and_then(Value::as_array);
-        conditions
-            .into_iter()
-            .flatten()
-            .any(|c| c["type"] == "Paused" && c["status"] == "True")
-    }) {
-        return busy(format!("the VM is paused on cluster {}", ctx.source));
-    }
-    let migrating = vmi
-        .and_then(|vmi| vmi.pointer("/status/migrationState"))
-        .is_some_and(|m| {
-            m.get("endTimestamp").is_none_or(Value::is_null)
-                && m["completed"] != true
-                && m["failed"] != true
-        });
-    let migrations = ctx.s.migrations.present().map_or(&[][..], Vec::as_slice);
-    if migrating || !migrations.is_empty() {
-        return busy(format!(
-            "the VM is migrating on cluster {} ({})",
-            ctx.source,
-            words::list(migrations)
-        ));
-    }
-    for (field, what) in [
-        ("snapshotInProgress", "a snapshot"),
-        ("restoreInProgress", "a restore"),
-    ] {
-        let name = vm
-            .get("status")
-            .and_then(|s| s.get(field))
-            .and_then(Value::as_str);
-        if let Some(name) = name.filter(|n| !n.is_empty()) {
-            return busy(format!("{what} of the VM is in progress ({name})"));
-        }
-    }
-    Ok(())
 }
 
 /// Says that the VM can be protected, from where its data is now.

@@ -24,7 +24,7 @@ use crate::needs;
 /// Key of the shared secret in its Secret.
 const SECRET_KEY: &str = "secret";
 
-/// Runs the steps until one fails. `request` is the request's metadata as last written.
+/// Runs the steps until one fails; a dependency that is refused holds up no other step. `request` is the request's metadata as last written.
 pub async fn act(
     hub: &Hub,
     clusters: &Clusters,
@@ -38,10 +38,15 @@ pub async fn act(
         seen,
         resource: names::drbd_resource(&seen.zone_namespace_uid, &seen.request.vm()),
     };
+    let mut copied = Ok(());
     for step in steps {
-        actor.run(step, &mut request).await?;
+        let done = actor.run(step, &mut request).await;
+        match step {
+            Step::CopyNeed { .. } => copied = copied.and(done),
+            _ => done?,
+        }
     }
-    Ok(())
+    copied
 }
 
 struct Actor<'a> {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::Seen;
+use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::conditions::request::RECOVERABLE;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::protection::volumes::{self, Fate};
@@ -30,6 +31,8 @@ pub async fn all(seen: &mut Observed, clusters: &Clusters, validating: bool) {
         }
     }
     let mut wanted = state_claims(seen);
+    // KubeVirt before 1.4 finds the state by this name.
+    wanted.extend(validating.then(|| format!("{STATE_LABEL}-{}", vm.name)));
     wanted.extend(seen.request.all_volumes().map(|v| v.pvc.clone()));
     for side in seen.sides.values() {
         for planned in side.vm.present().into_iter().flat_map(volumes::plan) {
@@ -56,6 +59,16 @@ pub async fn all(seen: &mut Observed, clusters: &Clusters, validating: bool) {
 
 /// Reads the claims of the persistent state on both sides, and with `sizes` the source's disks, which may have been expanded.
 pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
+    let (name, status) = (
+        seen.request.spec.vm_name.clone(),
+        seen.request.status.as_ref(),
+    );
+    // Once for a request of release 0.1.0, whose VM may be off and have state that only its claim shows.
+    if status.is_some_and(|s| conditions::get(&s.conditions, RECOVERABLE).is_none())
+        && names::fits_label(&name)
+    {
+        labelled(seen, clusters, &format!("{STATE_LABEL}={name}"), |_| true).await;
+    }
     let (state, source) = (state_claims(seen), seen.request.spec.source_cluster.clone());
     let disks: BTreeSet<String> = seen.request.all_volumes().map(|v| v.pvc.clone()).collect();
     let wanted = |cluster: &str| match sizes && cluster == source {

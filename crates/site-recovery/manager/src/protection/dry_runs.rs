@@ -65,3 +65,20 @@ pub async fn restore(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
         }
     }
 }
+
+/// Tries moving the VM onto its replicated disks.
+pub async fn swap(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
+    let (name, source) = (seen.request.vm(), &seen.request.spec.source_cluster);
+    let Some((patch, client)) = restore::swap_patch(seen, hub.now()).zip(clusters.get(source))
+    else {
+        return;
+    };
+    let refusal = client
+        .json(VM, &name.namespace)
+        .dry_run_merge(&name.name, &patch)
+        .await
+        .err();
+    if let Some(side) = seen.sides.get_mut(source) {
+        side.swap_refusal = refusal;
+    }
+}

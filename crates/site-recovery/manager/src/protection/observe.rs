@@ -179,6 +179,7 @@ pub async fn observe(
         dry_runs::pod(&mut seen, &reachable).await;
     } else if needs.settled || needs.building {
         references::observe(&mut seen, &reachable).await;
+        dry_runs::swap(hub, &mut seen, &reachable).await;
     }
     if let Some(cluster) = reachable
         .get(&source)

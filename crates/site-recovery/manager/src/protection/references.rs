@@ -45,7 +45,7 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
             .present()
             .into_iter()
             .flatten()
-            .map(|name| Need::service(namespace, name)),
+            .map(|(name, copyable)| Need::service(namespace, name, *copyable)),
     );
     for (cluster, side) in &mut seen.sides {
         let Some(client) = clusters.get(cluster) else {
@@ -69,9 +69,16 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
     }
 }
 
-async fn services(cluster: &ClusterClient, vm: &Value) -> Seen<Vec<String>> {
-    let selecting =
-        |service: Value| needs::selects(&service, vm).then(|| object::name(&service).into());
+async fn services(cluster: &ClusterClient, vm: &Value) -> Seen<Vec<(String, bool)>> {
+    // Whether a load balancer is public is in annotations that belong to its site.
+    let selecting = |service: Value| {
+        needs::selects(&service, vm).then(|| {
+            (
+                object::name(&service).into(),
+                service["spec"]["type"] != "LoadBalancer",
+            )
+        })
+    };
     let all = cluster
         .json(SERVICE, object::namespace(vm))
         .wake_on(&["/spec"]);

@@ -305,9 +305,11 @@ async fn kubevirt(client: &Client, vm: &Value, resource: Option<DRBDResource>) -
     let primary = resource.is_some_and(|r| r.status.is_some_and(|s| s.role == Some(Role::Primary)));
     if wanted && !runs && (primary || !frontend) {
         let vmi = from(json!({
-            "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "metadata": {"name": name}, "status": {"phase": "Running"},
+            "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "metadata": {"name": name},
         }));
         vmis(client).create(&faked(), &vmi).await?;
+        let running = Patch::Merge(json!({"status": {"phase": "Running"}}));
+        vmis(client).patch_status(name, &fake(), &running).await?;
     } else if !wanted && runs {
         vmis(client).delete(name, &DeleteParams::default()).await?;
     }
