@@ -1,6 +1,6 @@
 //! How long a failover waits for the guests to shut down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::Note;
 use farshore_common::conditions::Truth;
@@ -22,7 +22,7 @@ const RESERVE_SECONDS: i64 = 60;
 pub(super) struct StopTimeouts {
     /// When the failover rolls back.
     pub limit: i64,
-    /// When guests that are still shutting down are powered off.
+    /// The time of each start order, after which its guests are powered off.
     pub power_off: Option<i64>,
 }
 
@@ -36,6 +36,21 @@ pub(super) fn seconds(seen: &Observed) -> i64 {
         *wave = guest.map_or(0, |g| g.grace_seconds).max(*wave);
     }
     waves.values().sum()
+}
+
+/// How many start orders have stopped once this one has. The highest stops first.
+pub(super) fn place_in_stop(seen: &Observed, order: i32) -> i64 {
+    let members = seen
+        .source
+        .mirror
+        .present()
+        .into_iter()
+        .flat_map(|m| &m.spec.members);
+    let earlier: BTreeSet<i32> = members
+        .map(|m| m.start_order)
+        .filter(|o| *o >= order)
+        .collect();
+    i64::try_from(earlier.len()).unwrap_or(i64::MAX)
 }
 
 fn own_limit(seen: &Observed) -> Option<i64> {
@@ -58,9 +73,10 @@ pub(super) fn timeouts(seen: &Observed, left: i64) -> StopTimeouts {
     if seen.guests.is_empty() || needed <= own.min(left - RESERVE_SECONDS) {
         return waits(usual.max(needed.min(own)));
     }
-    let power_off = usual.min(left / 3);
+    let orders = place_in_stop(seen, i32::MIN).max(1);
+    let power_off = usual.min(left / 3).min(left * 2 / 3 / orders);
     StopTimeouts {
-        limit: power_off + CLEANUP_SECONDS,
+        limit: power_off * orders + CLEANUP_SECONDS,
         power_off: Some(power_off),
     }
 }

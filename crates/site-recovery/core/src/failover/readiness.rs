@@ -13,6 +13,7 @@ use super::evidence::{is_stale, kept_off};
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
 use crate::drbd::node_report::EXPIRY;
+use crate::placement::reasons;
 use crate::{message, refs};
 
 /// Reasons of `Recoverable=False` with which a VM would not start.
@@ -92,8 +93,16 @@ pub(super) fn devices(seen: &FailoverContext) -> Option<Problem> {
             .filter_map(|type_| conditions::get(all, type_));
         // With `force`, the other VMs of a lost site start. A drained node has no disk to promote.
         let forced = unplanned::is(seen) && seen.request.spec.force;
+        // DRBD goes on using such a claim.
+        let usable = |c: &Condition| {
+            unplanned::is(seen)
+                && [reasons::VOLUME_GROWING, reasons::VOLUME_TERMINATING]
+                    .contains(&c.reason.as_str())
+        };
         found
-            .find(|c| c.status != "True" && (!forced || c.reason == resource::NODE_DRAINED))
+            .find(|c| {
+                c.status != "True" && !usable(c) && (!forced || c.reason == resource::NODE_DRAINED)
+            })
             .cloned()
     };
     let bad: Vec<(&VmRef, &DRBDResource, Condition)> = seen
@@ -115,6 +124,9 @@ pub(super) fn devices(seen: &FailoverContext) -> Option<Problem> {
             problem
                 .advise(if unplanned::is(seen) { outdated } else { "" })
                 .run(format!("kubectl --context {cluster} uncordon {node}"))
+        }
+        _ if unplanned::is(seen) => {
+            problem.advise("force: true starts the other VMs, and also accepts inconsistent disks")
         }
         _ => problem,
     })

@@ -29,6 +29,7 @@ use super::preflight::Obstacle;
 use super::step::Step;
 use super::{LOOK_AGAIN, unplanned};
 use crate::message;
+use crate::placement::{NODE_ELIGIBLE, reasons};
 
 /// How long nothing must have happened for a failover to count as stalled, and not as slow.
 const STALLED: SignedDuration = SignedDuration::from_secs(30);
@@ -377,6 +378,7 @@ pub fn may_return(stage: &Stage) -> bool {
 ///
 /// - this request changed every role, and the source is still stopped;
 /// - both agents of each VM are alive and report its disks in sync, so the way back is open;
+/// - each VM's node on the source would take it, which a node that is being drained does not;
 /// - nothing has happened for a while. A failover that is merely slow goes forward;
 /// - once VMs were started, one that ran on the source does not run on the target.
 ///
@@ -390,7 +392,7 @@ pub fn may_reverse(stage: &Stage) -> bool {
         && seen
             .vms
             .iter()
-            .all(|m| m.in_group && is_in_sync(seen, &m.vm));
+            .all(|m| m.in_group && is_in_sync(seen, &m.vm) && is_schedulable(&seen.source, &m.vm));
     let Some(target) = seen.target.mirror.present().filter(|_| open) else {
         return false;
     };
@@ -411,7 +413,22 @@ pub fn may_reverse(stage: &Stage) -> bool {
     let last = arrivals.max().unwrap_or(stage.since);
     let delays = target.spec.members.iter().map(|m| m.start_delay_seconds);
     let delay = SignedDuration::from_secs(delays.max().unwrap_or(0).into());
-    vms().any(is_down) && stage.now >= last + STALLED + delay
+    // A first start on a node pulls the launcher's image, and a slow stop may have left it little time.
+    let began = seen
+        .request
+        .status
+        .as_ref()
+        .and_then(|s| s.start_time.as_ref());
+    let timeout = began.map_or(0, |began| stage.seconds_left(began.0));
+    let fair = stage.since + SignedDuration::from_secs((timeout / 3).min(120));
+    vms().any(is_down) && stage.now >= fair.max(last + STALLED + delay)
+}
+
+fn is_schedulable(side: &Side, vm: &VmRef) -> bool {
+    let resource = side.resource(vm);
+    let status = resource.present().and_then(|r| r.status.as_ref());
+    let unfit = status.and_then(|s| farshore_common::conditions::get(&s.conditions, NODE_ELIGIBLE));
+    unfit.is_none_or(|c| c.reason == reasons::NO_REPLICATION_ADDRESS)
 }
 
 /// Whether this request changed every role itself, and no VM was started on the target since.

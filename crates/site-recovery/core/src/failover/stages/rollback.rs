@@ -1,7 +1,7 @@
 //! `RollingBack`: restarts the source after a failover that ended before the role change, whose target could not be
 //! promoted, or whose VMs did not start there.
 
-use farshore_common::conditions::Truth;
+use farshore_common::conditions::{self, Truth};
 use farshore_common::{Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
@@ -57,6 +57,11 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
         let sentence = format!("Setting sourceCluster back to {}.", source.cluster);
         journal.fact(reason::ROLES_FLIPPED, Truth::False, RETURNED, &sentence);
     }
+    // The way back has its own time, however long the target took to stop: a group must not be left half way.
+    let returned = conditions::get(&journal.status().conditions, reason::ROLES_FLIPPED)
+        .filter(|_| was_started);
+    let timed_out = timed_out
+        && returned.is_none_or(|c| stage.now >= c.last_transition_time.0 + ROLLBACK_LIMIT);
     let (wanted, reached) = wanted(seen);
     // The source's roles come back before anything is started.
     let not_primary = match all_primary(seen, source) {

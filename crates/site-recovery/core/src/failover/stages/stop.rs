@@ -70,17 +70,28 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
         ),
     });
     let mut steps = set_desired_state(&seen.source, DesiredState::Stopped);
-    if power_off.is_some_and(|after| stage.now >= stage.since + SignedDuration::from_secs(after)) {
-        let mirror = seen.source.mirror.present().into_iter();
-        let vms = mirror.flat_map(|m| &m.status).flat_map(|s| &s.vms);
-        let stopping = vms.filter(|vm| vm.state == CurrentState::Mixed);
-        steps.extend(stopping.map(|vm| Step::PowerOff {
-            cluster: source.clone(),
-            vm: VmRef {
-                namespace: vm.namespace.clone(),
-                name: vm.name.clone(),
-            },
-        }));
+    if let Some((each, mirror)) = power_off.zip(seen.source.mirror.present()) {
+        let stopping = mirror
+            .status
+            .iter()
+            .flat_map(|s| &s.vms)
+            .filter(|vm| vm.state == CurrentState::Mixed);
+        for status in stopping {
+            let vm = VmRef {
+                namespace: status.namespace.clone(),
+                name: status.name.clone(),
+            };
+            let member = mirror
+                .spec
+                .members
+                .iter()
+                .find(|m| m.vm_ref.as_ref() == Some(&vm));
+            let place = member.map_or(1, |m| grace::place_in_stop(seen, m.start_order));
+            if stage.now >= stage.since + SignedDuration::from_secs(each * place) {
+                let cluster = source.clone();
+                steps.push(Step::PowerOff { cluster, vm });
+            }
+        }
     }
     stage.wait_for_vms(&seen.source, CurrentState::Stopped, problem, steps)
 }
