@@ -95,7 +95,12 @@ spec:
             - name: CLUSTER_NAME
               value: {{ required "cluster.name: name this cluster as the ProtectionZone does" .Values.cluster.name | quote }}
             - name: LOAD_MODULE
+              {{- if .Values.moduleLoader.enabled }}
+              # After a failed build the agent would load the 8.4 that comes with Linux, and the loader would keep it.
+              value: "false"
+              {{- else }}
               value: {{ .Values.agent.loadModule | quote }}
+              {{- end }}
             - name: RUST_LOG
               value: {{ .Values.logLevel | quote }}
           securityContext:

@@ -46,6 +46,16 @@ fn the_headers_come_from_the_driver_toolkit_or_else_from_the_node() {
 }
 
 #[test]
+fn beside_the_loader_the_agent_loads_no_module() {
+    for (enabled, loads) in [(false, "true"), (true, "false")] {
+        let pod = agent_pod(&json!({"enabled": enabled, "image": "loader"}));
+        let mut env = pod["containers"][0]["env"].as_array().unwrap().iter();
+        let found = env.find(|e| e["name"] == "LOAD_MODULE").unwrap();
+        assert_eq!(found["value"], loads);
+    }
+}
+
+#[test]
 fn the_loader_does_nothing_beside_a_module_and_never_keeps_the_agent_from_starting() {
     let root =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("loader-{}", std::process::id()));

@@ -1,5 +1,7 @@
 //! Finds the volumes of a DRBDResource in its anchor pods.
 
+use std::time::Duration;
+
 use farshore_common::kind::POD;
 use farshore_common::object::{self, items, text};
 use farshore_runtime::reconcile::ReconcileError;
@@ -9,13 +11,45 @@ use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::Disk;
 use farshore_site_recovery_core::drbd::node::{Anchor, VolumeSeen, kernel_name};
 use farshore_site_recovery_core::drbd::options::{Options, Origin};
+use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::context::Agent;
-use crate::kernel::{Attachment, Owner};
+use crate::kernel::{Attachment, KernelError, Owner};
 use crate::memory::key;
+
+/// Time for one look at a volume. It occupies one of the few workers that all resources of the node share.
+const PROBE_DEADLINE: Duration = Duration::from_secs(10);
+
+/// The probes of one look at a resource. After one that has timed out, no other is started.
+#[derive(Default)]
+pub(crate) struct Probes {
+    timed_out: Option<KernelError>,
+}
+
+impl Probes {
+    async fn run<T>(
+        &mut self,
+        what: &str,
+        probe: BoxFuture<'_, Result<T, KernelError>>,
+    ) -> Result<T, KernelError> {
+        if let Some(error) = &self.timed_out {
+            return Err(error.clone());
+        }
+        let result = tokio::time::timeout(PROBE_DEADLINE, probe).await;
+        let error = match result {
+            Ok(Err(error @ KernelError::TimedOut { .. })) => error,
+            Ok(result) => return result,
+            Err(_) => KernelError::Other(format!(
+                "the storage of {what} did not answer within {} s",
+                PROBE_DEADLINE.as_secs()
+            )),
+        };
+        Err(self.timed_out.insert(error).clone())
+    }
+}
 
 /// An anchor pod.
 pub(crate) struct Pod {
@@ -61,6 +95,7 @@ pub(crate) async fn find(
     volume: &DRBDVolumeSpec,
     anchor: &Pod,
     known: &mut VolumeSeen,
+    probes: &mut Probes,
 ) -> Result<(), ReconcileError> {
     let mut search = Search {
         agent,
@@ -68,19 +103,32 @@ pub(crate) async fn find(
         volume,
         anchor,
         known,
+        probes,
     };
     let status = resource.status.as_ref();
     let holds = status.and_then(|s| s.backing_uids.get(&volume.pvc_name));
     let data = search.claim(&volume.pvc_name, holds).await?;
     let metadata = names::metadata_pvc(&resource.name_any(), volume.index);
     let metadata = search.claim(&metadata, None).await?;
-    let origin = match Options::of(resource).origin(&volume.pvc_name) {
-        Some(Origin::State { claim, .. }) => search.claim(claim, None).await?,
+    // An origin is not below DRBD.
+    let image_replaced = search.known.image_replaced;
+    let options = Options::of(resource);
+    let origin = match options.origin(&volume.pvc_name) {
+        Some(Origin::State { claim, .. }) => {
+            let found = search.claim(claim, None).await?;
+            let folder = found.as_ref().and_then(|(_, disk)| disk.folder.as_ref());
+            if let Some(folder) = folder.filter(|_| options.staged && resource.spec.initial_source)
+            {
+                search.measure_state(claim, folder).await;
+            }
+            found
+        }
         Some(Origin::ReadOnly { claim }) if !is_replicating(resource, volume) => {
             search.claim(claim, None).await?
         }
         _ => None,
     };
+    known.image_replaced = image_replaced;
     if let Some((claim_uid, _)) = &data {
         known.copied_bytes = agent.memory.copied(resource, volume.index, claim_uid);
     }
@@ -104,6 +152,7 @@ struct Search<'a> {
     volume: &'a DRBDVolumeSpec,
     anchor: &'a Pod,
     known: &'a mut VolumeSeen,
+    probes: &'a mut Probes,
 }
 
 impl Search<'_> {
@@ -143,10 +192,23 @@ impl Search<'_> {
         Ok(disk.map(|disk| (attachment.claim_uid, disk)))
     }
 
+    async fn measure_state(&mut self, claim: &str, folder: &str) {
+        let probe = self.agent.kernel.used_bytes(folder);
+        match self.probes.run(&format!("PVC {claim}"), probe).await {
+            Ok(bytes) => self.known.state_bytes = bytes,
+            Err(error) => self.known.error = Some(error.to_string()),
+        }
+    }
+
     async fn disk(&mut self, attachment: &Attachment) -> Option<Disk> {
         let owner = owner(self.resource, &kernel_name(self.resource, self.volume));
-        let found = self.agent.kernel.volume(&owner, attachment).await;
+        let probe = self.agent.kernel.volume(&owner, attachment);
+        let found = self
+            .probes
+            .run(&format!("PV {}", attachment.pv), probe)
+            .await;
         found.unwrap_or_else(|error| {
+            self.known.image_replaced |= matches!(error, KernelError::ImageReplaced(_));
             self.known.error = Some(error.to_string());
             None
         })
@@ -164,4 +226,27 @@ fn attachment(claim: PersistentVolumeClaim, pod_uid: &str) -> Option<Attachment>
             _ => VolumeMode::Filesystem,
         },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use futures::future::{pending, ready};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn no_probe_follows_one_that_timed_out() {
+        let mut probes = Probes::default();
+        let failed = Err::<(), _>(KernelError::Other("no".into()));
+        assert_eq!(
+            probes.run("PV a", ready(failed.clone()).boxed()).await,
+            failed
+        );
+        assert_eq!(probes.run("PV b", ready(Ok(())).boxed()).await, Ok(()));
+        let hung = probes.run::<()>("PV c", pending().boxed()).await;
+        let said = "the storage of PV c did not answer within 10 s";
+        assert_eq!(hung, Err(KernelError::Other(said.into())));
+        assert_eq!(probes.run("PV d", ready(Ok(())).boxed()).await, hung);
+    }
 }

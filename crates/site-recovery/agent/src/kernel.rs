@@ -117,6 +117,9 @@ pub trait Volumes {
         attachment: &'a Attachment,
     ) -> BoxFuture<'a, Result<Option<Disk>, KernelError>>;
 
+    /// The size of all files in a folder.
+    fn used_bytes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<i64, KernelError>>;
+
     /// Creates a sparse `disk.img` in a folder or grows it, and the loop device over it too. It never shrinks.
     fn ensure_image<'a>(&'a self, folder: &'a str, bytes: i64) -> Done<'a>;
 
@@ -202,6 +205,9 @@ pub enum KernelError {
     /// No module is loaded, so nothing is up. It holds the cause.
     #[error("{0}")]
     NoModule(String),
+    /// Something else has taken the place of a `disk.img`. It holds the cause.
+    #[error("{0}")]
+    ImageReplaced(String),
     /// Anything else that the tools print.
     #[error("{0}")]
     Other(String),

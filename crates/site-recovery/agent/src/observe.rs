@@ -8,7 +8,7 @@ use farshore_site_recovery_api::drbd_resource::Endpoint;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::{
-    Left, Observed, VolumeSeen, config, kernel_name, leftovers,
+    Left, Observed, VolumeSeen, config, kernel_name, leftovers, roles,
 };
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Secret;
@@ -89,6 +89,9 @@ pub(crate) async fn observe(
         Some(String::from_utf8(bytes).ok()?.into())
     });
 
+    // A demotion needs no volume, and must not wait for storage that hangs. The look after it finds them.
+    let anchor = anchor.filter(|pod| pod.anchor.running && !roles::must_demote(&seen));
+    let mut probes = disks::Probes::default();
     for volume in seen.resource.spec.all_volumes() {
         let frontend = frontend::look(agent, &seen.resource, volume).await?;
         let mut known = VolumeSeen {
@@ -96,8 +99,16 @@ pub(crate) async fn observe(
             frontend_replaced: frontend == Frontend::Replaced,
             ..VolumeSeen::default()
         };
-        if let Some(anchor) = anchor.as_ref().filter(|pod| pod.anchor.running) {
-            disks::find(agent, &seen.resource, volume, anchor, &mut known).await?;
+        if let Some(anchor) = &anchor {
+            disks::find(
+                agent,
+                &seen.resource,
+                volume,
+                anchor,
+                &mut known,
+                &mut probes,
+            )
+            .await?;
         }
         seen.volumes.push(known);
     }

@@ -3,16 +3,18 @@
 //! The volume is touched only through commands: they have a deadline, and a system call on a dead NFS server has none.
 //! Its content is the user's, so no symbolic link in it is followed.
 
+use farshore_runtime::frame::lock;
 use farshore_site_recovery_core::drbd::model::Disk;
 use rustix::fs::{major, minor};
 
-use super::ledger::FileId;
+use super::ledger::{FileId, ImageIdentity};
 use super::{Drbd, devices};
 use crate::kernel::{KernelError, Owner};
 
 const NAME: &str = "disk.img";
-/// The user and group of KubeVirt's launcher, which opens the image when the VM is no longer protected.
-const QEMU: &str = "107";
+/// Creates the empty file `$0` for the user and group of KubeVirt's launcher, which opens the image when the VM is no
+/// longer protected. None of these follows a link that a pod puts in its place, as chmod would.
+const CREATE: &str = r#"umask 117; rm -f "$0"; dd if=/dev/null of="$0" conv=excl status=none; chown -h 107:107 "$0""#;
 
 /// The image in a folder.
 pub(super) fn path(folder: &str) -> String {
@@ -27,7 +29,12 @@ struct Image {
 }
 
 impl Drbd {
-    pub(super) async fn image(&self, owner: &Owner, folder: &str) -> Result<Disk, KernelError> {
+    pub(super) async fn image(
+        &self,
+        owner: &Owner,
+        claim_uid: &str,
+        folder: &str,
+    ) -> Result<Disk, KernelError> {
         let mut disk = Disk {
             folder: Some(folder.into()),
             room: self.free_bytes(folder).await?,
@@ -38,7 +45,10 @@ impl Drbd {
         };
         (disk.bytes, disk.read_only) = (Some(image.bytes), !image.writable);
         disk.room = disk.room.saturating_add(image.allocated);
-        let Some(device) = self.loop_over(&image.id).await? else {
+        let device = self.loop_over(&image.id).await?;
+        self.check_image(owner, claim_uid, folder, image.id.inode, device.is_some())
+            .await?;
+        let Some(device) = device else {
             return Ok(disk);
         };
         // A ledger may be lost while DRBD is up. Any other loop device that it does not name is somebody else's.
@@ -54,6 +64,52 @@ impl Drbd {
             disk.device = Some(device);
         }
         Ok(disk)
+    }
+
+    /// Remembers the image that a claim has when it is first attached, and refuses another: DRBD's metadata would pass
+    /// it off as up to date.
+    async fn check_image(
+        &self,
+        owner: &Owner,
+        claim_uid: &str,
+        folder: &str,
+        inode: u64,
+        is_attached: bool,
+    ) -> Result<(), KernelError> {
+        let is_new = lock(&self.created).remove(folder);
+        let first = self.ledgers.change(owner, |ledger| {
+            if is_new {
+                ledger.files.remove(claim_uid);
+            }
+            ledger.files.get(claim_uid).copied()
+        })?;
+        // A file that is open keeps its inode's number to itself.
+        if first.map_or(!is_attached, |first| is_attached && first.inode == inode) {
+            return Ok(());
+        }
+        let file = path(folder);
+        let born = self
+            .runner
+            .run(folder, &["stat", "--format=%W", &file])
+            .await?;
+        let born = born.trim().parse().ok().filter(|seconds| *seconds != 0);
+        let found = ImageIdentity { inode, born };
+        match first {
+            Some(first) if first.matches(found) => Ok(()),
+            Some(_) => Err(KernelError::ImageReplaced(format!(
+                "{file} is not the file that was replicated. Nothing is written to it. Put the right file back, or protect the VM again. If the data was moved to this one unchanged, delete {} on the node",
+                self.ledgers.file(&owner.resource).display()
+            ))),
+            None => {
+                // Of the file systems without birth times, others may number their inodes anew at each mount.
+                let kind = ["stat", "--file-system", "--format=%T", folder];
+                if born.is_some() || self.runner.run(folder, &kind).await?.trim() == "nfs" {
+                    self.ledgers
+                        .change(owner, |l| l.files.insert(claim_uid.into(), found))?;
+                }
+                Ok(())
+            }
+        }
     }
 
     /// What root can still write. ext4 counts blocks as free that it keeps for itself: 2 %, and at most 4,096.
@@ -96,7 +152,8 @@ impl Drbd {
             })(),
             _ => None,
         };
-        let unfit = || KernelError::Other(format!("{} is not a regular file", path(folder)));
+        let unfit =
+            || KernelError::ImageReplaced(format!("{} is not a regular file", path(folder)));
         image.ok_or_else(unfit).map(Some)
     }
 
@@ -142,19 +199,8 @@ impl Drbd {
             // A node without loop devices is found out here, while the resource is staged.
             self.runner.run("losetup", &["losetup", "--find"]).await?;
             tracing::info!(file, bytes, "creating an image");
-            run(&[
-                "install",
-                "-T",
-                "-m",
-                "660",
-                "-o",
-                QEMU,
-                "-g",
-                QEMU,
-                "/dev/null",
-                &file,
-            ])
-            .await?;
+            run(&["sh", "-ec", CREATE, &file]).await?;
+            lock(&self.created).insert(folder.into());
         }
         if image.as_ref().is_none_or(|image| image.bytes < bytes) {
             // Unlike truncating, writing the last byte cannot shrink it.

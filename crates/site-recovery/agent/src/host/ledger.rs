@@ -21,6 +21,21 @@ pub(super) struct FileId {
     pub inode: u64,
 }
 
+/// An image, by what outlives a restart of the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ImageIdentity {
+    pub inode: u64,
+    /// When it was created, in seconds.
+    pub born: Option<i64>,
+}
+
+impl ImageIdentity {
+    /// Whether NFS tells a birth time depends on the kernel, which may have changed.
+    pub(super) fn matches(self, other: Self) -> bool {
+        self.inode == other.inode && self.born.zip(other.born).is_none_or(|(a, b)| a == b)
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Ledger {
@@ -28,6 +43,8 @@ pub(super) struct Ledger {
     pub owner: String,
     /// What identified the device of each local PV when it was first seen, by UID of its PVC.
     pub identities: BTreeMap<String, String>,
+    /// The image of each Filesystem volume when it was first attached, by UID of its PVC.
+    pub files: BTreeMap<String, ImageIdentity>,
     /// The images over which the agent may have put a loop device.
     pub images: BTreeSet<FileId>,
 }
@@ -66,6 +83,7 @@ impl Ledgers {
         if ledger.owner != owner.uid {
             ledger.owner.clone_from(&owner.uid);
             ledger.identities.clear();
+            ledger.files.clear();
         }
         let result = change(&mut ledger);
         if ledger != before {

@@ -18,7 +18,7 @@ pub mod status;
 mod store;
 mod volumes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -85,6 +85,8 @@ struct Drbd {
     runner: Runner,
     store: Store,
     ledgers: Ledgers,
+    /// The folders in which an image was created since they were last looked at.
+    created: std::sync::Mutex<BTreeSet<String>>,
     module: Module,
     changed: Notify,
     syncing: AtomicBool,
@@ -102,6 +104,7 @@ impl Host {
         let drbd = Arc::new(Drbd {
             store: Store::open(folder.clone()).await?,
             ledgers: Ledgers::new(folder),
+            created: std::sync::Mutex::default(),
             runner: Runner::new(options.path.clone(), options.deadline),
             module: Module::new(options.root.clone(), options.load_module),
             changed: Notify::new(),

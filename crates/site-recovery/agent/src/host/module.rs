@@ -51,7 +51,7 @@ impl Module {
         if self.version().is_none() {
             *prepared = None;
             if !self.loads {
-                return Err(KernelError::NoModule("the kernel module drbd is not loaded, and agent.loadModule is false. Load it on this node, or set agent.loadModule".into()));
+                return Err(KernelError::NoModule("the kernel module drbd is not loaded, and agent.loadModule is false or the module loader is on. Load it on this node, set agent.loadModule, or read the log of the container drbd-module-loader".into()));
             }
             let loaded = load(runner, "drbd").await;
             loaded.map_err(|e| KernelError::NoModule(e.to_string()))?;

@@ -17,6 +17,10 @@ impl Volumes for Host {
         self.drbd.volume(owner, attachment).boxed()
     }
 
+    fn used_bytes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<i64, KernelError>> {
+        self.drbd.used_bytes(folder).boxed()
+    }
+
     fn ensure_image<'a>(&'a self, folder: &'a str, bytes: i64) -> Done<'a> {
         self.drbd.ensure_image(folder, bytes).boxed()
     }
@@ -47,7 +51,10 @@ impl Drbd {
         let root = &self.options.root;
         if of.mode == VolumeMode::Filesystem {
             return match devices::folder(root, &of.pod_uid, &of.pv)? {
-                Some(folder) => Ok(Some(self.image(owner, &folder.to_string_lossy()).await?)),
+                Some(folder) => Ok(Some(
+                    self.image(owner, &of.claim_uid, &folder.to_string_lossy())
+                        .await?,
+                )),
                 None => Ok(None),
             };
         }

@@ -192,6 +192,31 @@ async fn a_loop_device_is_found_again_grows_and_goes() {
     next.release(&owner()).await.unwrap();
     assert_eq!(sh(&node, &list), "");
 
+    next.attach_image(&owner(), &folder).await.unwrap();
+    filesystem(&next, "pv").await;
+    sh(
+        &node,
+        &format!("cd {folder}; mv disk.img kept; cp kept disk.img"),
+    );
+    let below_drbd = volume(&next, "pv", VolumeMode::Filesystem).await;
+    farshore_agent::kernel::Kernel::down(&next, "r0")
+        .await
+        .unwrap();
+    assert!(
+        matches!(below_drbd, Err(KernelError::ImageReplaced(_))),
+        "{below_drbd:?}"
+    );
+    assert_says(
+        volume(&next, "pv", VolumeMode::Filesystem).await,
+        "is not the file that was replicated",
+    );
+    sh(&node, &format!("cd {folder}; mv kept disk.img"));
+    assert_eq!(filesystem(&next, "pv").await.bytes, Some(8 * MIB));
+    // One that the agent creates in place of a lost one is no stranger.
+    sh(&node, &format!("cd {folder}; mv disk.img kept"));
+    next.ensure_image(&folder, MIB).await.unwrap();
+    assert_eq!(filesystem(&next, "pv").await.bytes, Some(MIB));
+
     let foreign = sh(&node, &format!("losetup --find --show {folder}/disk.img"));
     let refused = next.attach_image(&owner(), &folder).await;
     next.release(&owner()).await.unwrap();
@@ -258,6 +283,7 @@ async fn persistent_state_comes_back_with_its_owners_and_with_what_only_the_jour
         chown(&path, Some(107), Some(107)).unwrap();
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     }
+    assert!((6..MIB).contains(&host.used_bytes(&folder).await.unwrap()));
     host.import_state(&folder, 10, 16 * MIB).await.unwrap();
     // The copy is taken while it is mounted: what the other site has when this one dies.
     let guest = "mount -o loop,sync,dirsync dev/drbd10 mnt; echo new >mnt/swtpm/permall; rm mnt/gone; echo vars >mnt/nvram; cp dev/drbd10 dev/drbd11";
@@ -267,6 +293,14 @@ async fn persistent_state_comes_back_with_its_owners_and_with_what_only_the_jour
     // What an export that was interrupted has left.
     sh(&node, &format!("mkdir -p {folder}/.drbd-export/swtpm"));
     host.export_state(&folder, 11).await.unwrap();
+    // A link in the claim is replaced, not followed.
+    node.write("other/permall", "not the claim's");
+    sh(
+        &node,
+        &format!("rm -r {folder}/swtpm; ln -s $PWD/other {folder}/swtpm"),
+    );
+    host.export_state(&folder, 11).await.unwrap();
+    assert_eq!(node.read("other/permall"), "not the claim's");
     let listed = sh(
         &node,
         &format!(

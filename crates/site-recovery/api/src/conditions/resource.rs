@@ -47,6 +47,10 @@ pub const ANCHOR_GONE: &str = "AnchorGone";
 pub const FRONTEND_MISSING: &str = "FrontendMissing";
 /// Reason of `FrontendReady=False`: the VM's PVC does not lead to the DRBD device.
 pub const FRONTEND_REPLACED: &str = "FrontendReplaced";
+/// Reason of `Up=False`: DRBD uses an image file that was deleted or replaced, and its data goes with the device.
+pub const DISK_IMAGE_LOST: &str = "DiskImageLost";
+/// Only while it is True: something could write to a backing claim below DRBD since the last full resync (placement).
+pub const BYPASSED: &str = "Bypassed";
 
 // Reasons of `Prepared=False`.
 pub const MODULE_MISSING: &str = "ModuleMissing";

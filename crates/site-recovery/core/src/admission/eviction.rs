@@ -9,7 +9,8 @@
 //! What could not be read refuses nothing: an outage of the product never keeps a node from being emptied.
 
 use farshore_common::text::shell;
-use farshore_common::{Seen, meta};
+use farshore_common::{Seen, conditions, meta};
+use farshore_site_recovery_api::conditions::resource::{AGENT_READY, PREPARED};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
@@ -48,8 +49,17 @@ impl Facts {
             }
         };
         let all = self.resources.present().into_iter().flatten();
-        all.filter(|r| !r.is_leaving()).filter(concerns).collect()
+        all.filter(|r| !r.is_leaving() && !is_unprepared(r))
+            .filter(concerns)
+            .collect()
     }
+}
+
+/// Whether a protection has not got past its checks. That may last for ever, and the VM is still on its own disks.
+fn is_unprepared(resource: &DRBDResource) -> bool {
+    let status = resource.status.as_ref();
+    let prepared = status.and_then(|s| conditions::get(&s.conditions, PREPARED));
+    Options::of(resource).staged && prepared.is_none_or(|c| c.status != "True")
 }
 
 /// Whether this pod answers for the evictions of the others.
@@ -123,6 +133,9 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
         .conditions
         .iter()
         .any(|c| c.reason == reasons::VOLUME_TERMINATING);
+    // On a node that is not Ready, the condition has another reason.
+    let agent = conditions::get(&status.conditions, AGENT_READY);
+    let agent_is_down = agent.is_some_and(|c| c.reason == reasons::AGENT_DOWN);
     let serves_primary = status.volumes.iter().any(|v| {
         let peer_lacks = !matches!(v.peer_disk_state, DiskState::UpToDate | DiskState::DUnknown);
         v.connection_state == ConnectionState::Connected
@@ -155,6 +168,11 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
             format!(
                 "a standby PVC of {vm} is being deleted, and its data lasts only while this pod does"
             ),
+        )
+    } else if agent_is_down {
+        (
+            wait,
+            format!("its node agent is down, and cannot release the standby disks of {vm}"),
         )
     } else if !was_up_to_date(resource) {
         (wait, format!("the first sync of {vm} is in progress"))
@@ -276,6 +294,34 @@ mod tests {
         ("/spec/role", json!("Primary"))
     }
 
+    fn condition(type_: &str, status: &str, reason: &str) -> (&'static str, Value) {
+        let at = "2026-01-01T00:00:00Z";
+        let new = json!({"type": type_, "status": status, "reason": reason, "message": "", "lastTransitionTime": at});
+        ("/status/conditions/1", new)
+    }
+
+    #[test]
+    fn neither_a_protection_that_is_stuck_in_staging_nor_a_dead_standby_node_refuses() {
+        let staged = json!({annotations::OPTIONS: r#"{"staged": true}"#});
+        let staged = ("/metadata/annotations", staged);
+        let launcher = json!({"metadata": {"annotations": {"kubevirt.io/domain": "db01.prod"}}});
+        for changes in [
+            vec![staged.clone()],
+            vec![
+                staged,
+                primary(),
+                condition(PREPARED, "False", "PeerUnreachable"),
+            ],
+        ] {
+            assert_eq!(verdict(&anchor(&changes)), Verdict::default());
+            assert_eq!(
+                verdict(&facts(launcher.clone(), &changes)),
+                Verdict::default()
+            );
+        }
+        assert!(verdict(&anchor(&[condition(AGENT_READY, "False", "NodeNotReady")])).is_allowed());
+    }
+
     #[test]
     fn standby_disks_may_leave_also_while_they_resync_or_are_disconnected() {
         for changes in [
@@ -319,7 +365,20 @@ mod tests {
                 403,
                 "is being deleted",
             ),
-            (vec![primary(), option("staged")], 429, "is being protected"),
+            (
+                vec![
+                    primary(),
+                    option("staged"),
+                    condition(PREPARED, "True", "Prepared"),
+                ],
+                429,
+                "is being protected",
+            ),
+            (
+                vec![condition(AGENT_READY, "False", "AgentDown")],
+                429,
+                "agent is down",
+            ),
             (vec![("/status/conditions", json!([]))], 429, "first sync"),
             (
                 vec![("/status/role", json!("Primary"))],

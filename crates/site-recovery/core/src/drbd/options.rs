@@ -58,12 +58,19 @@ pub enum Origin {
 }
 
 impl Options {
-    /// The options of a resource.
+    /// The options of a resource; the default if they cannot be parsed.
     pub fn of(resource: &DRBDResource) -> Self {
+        Self::parse(resource).unwrap_or_default()
+    }
+
+    /// The options of a resource, for those who must not guess.
+    ///
+    /// # Errors
+    /// When the annotation cannot be parsed.
+    pub fn parse(resource: &DRBDResource) -> Result<Self, serde_json::Error> {
         let all = resource.metadata.annotations.as_ref();
         let text = all.and_then(|all| all.get(annotations::OPTIONS));
-        text.and_then(|text| serde_json::from_str(text).ok())
-            .unwrap_or_default()
+        text.map_or_else(|| Ok(Self::default()), |text| serde_json::from_str(text))
     }
 
     /// The annotation's value; none for the default.

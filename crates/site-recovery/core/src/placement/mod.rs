@@ -3,6 +3,7 @@
 
 mod anchor;
 mod anti_affinity;
+mod bypassed;
 mod claims;
 mod constraints;
 mod fit;
@@ -40,6 +41,12 @@ pub use crate::drbd::model::metadata_bytes;
 /// Condition of a DRBDResource, only while it is False: its node would not be chosen now. The binding stays.
 pub const NODE_ELIGIBLE: &str = "NodeEligible";
 
+/// Annotation of a DRBDResource: a new value says that a full resync has made the replicas equal, and ends `Bypassed`.
+pub const BYPASS_CLEARED: &str = "siterecovery.trilio.io/bypass-cleared";
+
+/// Annotation of a DRBDResource: the value of [`BYPASS_CLEARED`] that placement has acted on.
+pub const BYPASS_ACKNOWLEDGED: &str = "siterecovery.trilio.io/bypass-acknowledged";
+
 /// How long until an unfinished placement is looked at again; most changes trigger it before.
 const WAITING: Duration = Duration::from_secs(10);
 /// How long until a finished placement is looked at again.
@@ -59,7 +66,7 @@ pub struct PlacementStatus {
         skip_serializing_if = "BTreeMap::is_empty"
     )]
     pub backing_uids: BTreeMap<String, String>,
-    /// NodeBound, BackingReady, MetadataReady; while they are False, AgentReady and NodeEligible.
+    /// NodeBound, BackingReady, MetadataReady; while they are False, AgentReady and NodeEligible; while it is True, Bypassed.
     pub conditions: Vec<Condition>,
 }
 
@@ -174,6 +181,7 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     if !crate::has_finalizer(&seen.resource.metadata, finalizers::PLACEMENT) {
         decision.steps.push(Step::AddFinalizer);
     }
+    bypassed::record(seen, &mut status, &mut decision, now);
     let (node, bound) = node::bind(seen, &mut decision);
     conclude(
         &mut status,
@@ -294,7 +302,9 @@ fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
         return decision;
     }
     // Not left to the garbage collector: a VM may be waiting for a ReadWriteOncePod claim.
-    for (name, anchor) in anchor::all(seen).filter(|(_, a)| !a.deleting) {
+    let left = names::added_anchor_pod(&resource_name(seen), seen.next_index());
+    let all = anchor::all(seen).chain(seen.left.as_ref().map(|anchor| (left, anchor)));
+    for (name, anchor) in all.filter(|(_, a)| !a.deleting) {
         let uid = anchor.uid.clone();
         decision.steps.push(Step::DeleteAnchor { name, uid });
     }
@@ -354,8 +364,9 @@ fn conclude(
 }
 
 fn own_conditions(resource: &DRBDResource) -> Vec<Condition> {
-    const OWN: [&str; 5] = [
+    const OWN: [&str; 6] = [
         NODE_ELIGIBLE,
+        condition::BYPASSED,
         condition::AGENT_READY,
         condition::NODE_BOUND,
         condition::BACKING_READY,

@@ -34,6 +34,8 @@ pub enum Step {
     CreateAnchor(NewAnchor),
     /// Deletes the anchor pod.
     DeleteAnchor { name: String, uid: String },
+    /// Writes the annotation `bypass-acknowledged`.
+    AcknowledgeResync(String),
     /// Removes placement's finalizer.
     RemoveFinalizer,
 }

@@ -141,6 +141,7 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
             }
             Step::ReplaceClaim { .. } => unreachable!("these claims bind at once"),
             Step::DeleteAnchor { .. } => after.anchor = None,
+            Step::AcknowledgeResync(value) => annotate(&mut after, BYPASS_ACKNOWLEDGED, value),
         }
     }
     if let Some(status) = &decision.status {
@@ -150,6 +151,121 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
         old.conditions.clone_from(&status.conditions);
     }
     after
+}
+
+fn annotate(seen: &mut Observed, key: &str, value: &str) {
+    let all = seen.resource.metadata.annotations.get_or_insert_default();
+    all.insert(key.into(), value.into());
+}
+
+fn all_well() -> Observed {
+    serde_saphyr::from_str(include_str!("cases/all-well.yaml")).unwrap()
+}
+
+fn writer() -> User {
+    User {
+        claim: "db01-root".into(),
+        kind: UserKind::Instance,
+        name: "db01".into(),
+        node: Some("n2".into()),
+        writes: true,
+        terminating: false,
+    }
+}
+
+/// The message of `Bypassed` after some looks at these users.
+fn bypassed(world: &mut Observed, users: &[User]) -> Option<String> {
+    world.users = Some(users.into());
+    for _ in 0..2 {
+        *world = carry_out(world, &decide(world, now()));
+    }
+    previous(world, condition::BYPASSED).map(|c| c.message.clone())
+}
+
+#[test]
+fn a_bypass_is_remembered_until_the_next_full_resync() {
+    let mut world = all_well();
+    for resync in ["1", "2"] {
+        let message = bypassed(&mut world, &[writer()]).unwrap();
+        assert!(message.contains("VMI shop/db01"), "{message}");
+        assert_eq!(bypassed(&mut world, &[]), Some(message));
+        annotate(&mut world, BYPASS_CLEARED, resync);
+        assert_eq!(bypassed(&mut world, &[]), None);
+    }
+    annotate(&mut world, BYPASS_CLEARED, "3");
+    bypassed(&mut world, &[writer()]);
+    assert!(
+        bypassed(&mut world, &[]).is_some(),
+        "it outlived the resync"
+    );
+}
+
+#[test]
+fn what_cannot_write_below_drbd_is_no_bypass() {
+    let harmless = [
+        User {
+            writes: false,
+            ..writer()
+        },
+        User {
+            node: None,
+            ..writer()
+        },
+        User {
+            terminating: true,
+            ..writer()
+        },
+        User {
+            kind: UserKind::KubeVirtPod,
+            ..writer()
+        },
+        User {
+            claim: "an-origin".into(),
+            ..writer()
+        },
+    ];
+    assert_eq!(bypassed(&mut all_well(), &harmless), None);
+    let mut worlds = [all_well(), all_well(), all_well(), all_well()];
+    let options = farshore_site_recovery_api::meta::annotations::OPTIONS;
+    annotate(&mut worlds[0], options, r#"{"staged": true}"#);
+    annotate(&mut worlds[1], options, "{");
+    worlds[2].resource.spec.joining = worlds[2].resource.spec.volumes.pop();
+    worlds[3].resource.metadata.deletion_timestamp =
+        Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now()));
+    let user = User {
+        claim: "db01-data".into(),
+        ..writer()
+    };
+    for mut world in worlds {
+        world.users = Some(vec![user.clone()]);
+        let status = decide(&world, now()).status.unwrap_or_default();
+        assert_eq!(
+            conditions::get(&status.conditions, condition::BYPASSED),
+            None
+        );
+    }
+}
+
+#[test]
+fn every_anchor_goes_with_its_resource() {
+    let mut world = all_well();
+    world.resource.metadata.deletion_timestamp =
+        Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now()));
+    world.added.insert(1, Anchor::default());
+    world.left = Some(Anchor::default());
+    let deleted = decide(&world, now())
+        .steps
+        .into_iter()
+        .filter_map(|step| match step {
+            Step::DeleteAnchor { name, .. } => Some(name),
+            _ => None,
+        });
+    let name = resource_name(&world);
+    let added = |index| names::added_anchor_pod(&name, index);
+    assert_eq!(
+        Vec::from_iter(deleted),
+        [names::anchor_pod(&name), added(1), added(2)]
+    );
 }
 
 proptest! {

@@ -37,6 +37,9 @@ pub struct User {
     pub node: Option<String>,
     /// Whether it can write to the PVC.
     pub writes: bool,
+    /// Whether it is being deleted.
+    #[serde(default)]
+    pub terminating: bool,
 }
 
 impl User {
@@ -69,12 +72,13 @@ impl User {
                 name: object::name(user).into(),
                 node: Some(text(node)).filter(|n| !n.is_empty()).map(Into::into),
                 writes: source["readOnly"] != true,
+                terminating: object::is_deleted(user),
             })
         };
         volumes.filter_map(of).collect()
     }
 
-    fn kind_name(&self) -> &'static str {
+    pub(super) fn kind_name(&self) -> &'static str {
         match self.kind {
             UserKind::Instance => "VMI",
             UserKind::Pod | UserKind::KubeVirtPod => "Pod",

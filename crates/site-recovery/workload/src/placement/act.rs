@@ -6,7 +6,7 @@ use farshore_runtime::frame::Requests;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, finalizers};
-use farshore_site_recovery_core::placement::{FALLBACKS, Fallback, Step};
+use farshore_site_recovery_core::placement::{BYPASS_ACKNOWLEDGED, FALLBACKS, Fallback, Step};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};
@@ -94,6 +94,10 @@ async fn run(
                 manifests::anchors(resource, new, &cx.config),
             )
             .await
+        }
+        Step::AcknowledgeResync(value) => {
+            let patch = json!({"metadata": {"annotations": {BYPASS_ACKNOWLEDGED: value}}});
+            resources.patch(metadata, patch).await
         }
         Step::DeleteAnchor { name, uid } => pods.delete_uid(name, uid).await,
     }

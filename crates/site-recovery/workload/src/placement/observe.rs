@@ -171,20 +171,21 @@ async fn warning(cx: &Context, namespace: &str, uid: &str) -> Option<Warning> {
     })
 }
 
-/// Reads the anchor pods of the volumes that the first one lacks, or may have to leave out.
+/// Reads the anchor pods of the volumes that the first one lacks, or may have to leave out; at the end, all.
 async fn added_anchors(
     cx: &Context,
     namespace: &str,
     seen: &mut Observed,
 ) -> Result<(), ReconcileError> {
     let (name, options) = (seen.resource.name_any(), Options::of(&seen.resource));
+    let is_deleted = seen.resource.metadata.deletion_timestamp.is_some();
     for (volume, claims) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
         let expected = match (&seen.anchor, options.origin(&volume.pvc_name)) {
             (None, _) => claims.iter().any(Claim::is_exclusive),
             (Some(first), Some(Origin::State { claim, .. })) if !first.has(claim) => true,
             (Some(first), _) => !first.has(&volume.pvc_name),
         };
-        if expected {
+        if expected || is_deleted {
             let own = anchor(cx, namespace, &names::added_anchor_pod(&name, volume.index)).await?;
             seen.added.extend(own.map(|own| (volume.index, own)));
         }
@@ -194,7 +195,7 @@ async fn added_anchors(
         .status
         .as_ref()
         .is_some_and(|s| s.joining.is_none());
-    if seen.anchor.is_some() && seen.resource.spec.joining.is_none() && none_joins {
+    if seen.resource.spec.joining.is_none() && (is_deleted || seen.anchor.is_some() && none_joins) {
         seen.left = anchor(
             cx,
             namespace,

@@ -85,6 +85,14 @@ impl Volumes for NodeKernel {
         Box::pin(async move { self.up().map(|()| self.disk(attachment)) })
     }
 
+    fn used_bytes<'a>(&'a self, folder: &'a str) -> BoxFuture<'a, Result<i64, KernelError>> {
+        Box::pin(async move {
+            self.up()?;
+            let blocks = persistent_state::make_filesystem(&self.device(folder)?);
+            Ok((blocks.len() as u64 * BLOCK).cast_signed())
+        })
+    }
+
     fn ensure_image<'a>(&'a self, folder: &'a str, bytes: i64) -> Done<'a> {
         Box::pin(async move {
             self.up()?;

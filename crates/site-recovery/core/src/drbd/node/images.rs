@@ -1,7 +1,8 @@
 //! Filesystem volumes: DRBD uses a loop device over the `disk.img` of each.
 
-use farshore_common::{meta, words};
+use farshore_common::{conditions, meta, words};
 use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::names;
 
@@ -84,6 +85,46 @@ pub(super) fn missing(seen: &Observed, claim: &str, plan: &mut Plan) {
             node(seen)
         ),
     );
+}
+
+/// Fails a resource whose DRBD device uses an image that its claim no longer has: the loop device holds the last
+/// reference. It adds no step, so the VM runs on. Volumes that cannot be seen neither begin nor end that.
+pub(super) fn report_lost(seen: &Observed, plan: &mut Plan) {
+    let (resource, spec) = (&seen.resource, &seen.resource.spec);
+    let status = resource.status.as_ref();
+    let up = status.and_then(|s| conditions::get(&s.conditions, condition::UP));
+    let before = up.filter(|c| c.reason == condition::DISK_IMAGE_LOST);
+    let mut is_unseen = false;
+    for (volume, known) in spec.volumes.iter().zip(&seen.volumes) {
+        let state = seen.kernel.get(&kernel_name(resource, volume));
+        let Some(state) = state.filter(|s| s.disk_state != DiskState::Diskless) else {
+            continue;
+        };
+        let mut disks = known.data_disk.iter().chain(&known.meta_disk);
+        let is_lost = |d: &Disk| d.folder.is_some() && (d.device.is_none() || d.bytes.is_none());
+        if known.image_replaced || disks.any(is_lost) {
+            let next = match state.role {
+                Role::Primary => format!(
+                    "Do not restart the node. Fail over to {}, unprotect the VM there",
+                    spec.peer_cluster
+                ),
+                _ => "Unprotect the VM".into(),
+            };
+            return plan.fail(
+                condition::DISK_IMAGE_LOST,
+                format!(
+                    "The disk.img of PVC {}/{} or of its metadata PVC was deleted or replaced on node {}. DRBD still uses the old file, which is lost when the device goes down. {next}, then protect the VM again.",
+                    meta::namespace(&resource.metadata),
+                    volume.pvc_name,
+                    node(seen)
+                ),
+            );
+        }
+        is_unseen |= known.data_disk.is_none() || known.meta_disk.is_none();
+    }
+    if let Some(before) = before.filter(|_| is_unseen) {
+        plan.fail(condition::DISK_IMAGE_LOST, before.message.clone());
+    }
 }
 
 /// Creates and grows the images of a volume that is not up. Returns whether nothing is left to do.

@@ -31,7 +31,7 @@ use farshore_common::conditions::Truth;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::drbd::{ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
-use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::meta::{annotations, finalizers};
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -40,6 +40,7 @@ use serde::Serialize;
 use snapshot_hold::SnapshotHold;
 
 use super::model::{Disk, ResourceConfig};
+use super::options::Options;
 use volume::{join, set_up};
 
 /// How long until a wait is looked at again; most changes trigger it before.
@@ -49,6 +50,9 @@ const SETTLED: Duration = Duration::from_secs(300);
 /// How often a connection that the kernel has given up is tried again, and how often the bytes out
 /// of sync are read while the peer is away.
 const SLOW: Duration = Duration::from_secs(10);
+
+/// How often storage that does not answer is tried again below a device that is up. Each try occupies a worker.
+const UNREADABLE: Duration = Duration::from_secs(30);
 
 /// Reason of a device that is not attached to its disk.
 const DISK_DETACHED: &str = "DiskDetached";
@@ -264,8 +268,20 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             format!("Cannot read the DRBD state of this node: {error}. Retrying."),
         );
     }
+    images::report_lost(seen, plan);
     // Giving way never waits for anything else to be right, and neither does a frozen guest.
     roles::demote(seen, plan);
+    // The default would attach a disk that the VM still uses, or end strict mode.
+    if let Err(error) = Options::parse(resource) {
+        return plan.fail(
+            "ConfigInvalid",
+            format!(
+                "The annotation {} of DRBDResource {} is invalid: {error}. Nothing is changed until it is corrected.",
+                annotations::OPTIONS,
+                label(resource)
+            ),
+        );
+    }
     strict::resume(seen, plan);
     let found = problems(resource, seen.secret.as_ref(), &seen.others);
     if !found.is_empty() {

@@ -148,6 +148,10 @@ pub struct VolumeSeen {
     pub origin: Option<Disk>,
     /// How much of a read-only origin this process has copied.
     pub copied_bytes: i64,
+    /// While staged: the size of the files in the plain claim of persistent state.
+    pub state_bytes: i64,
+    /// Whether something else has taken the place of the image of its data or metadata.
+    pub image_replaced: bool,
     /// A Filesystem claim of this volume that is bound to a hostPath PV.
     pub host_path_claim: Option<String>,
     /// Whether the pod that holds this volume alone is being deleted.

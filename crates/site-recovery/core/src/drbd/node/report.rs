@@ -257,10 +257,11 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
         let all_up = up == total && !unfit;
         let unwritten =
             |c: &ResourceConfig| seen.applied.get(&c.name).is_none_or(|a| a.config != *c);
-        let waiting = plan
-            .steps
-            .iter()
-            .any(|s| matches!(s, Step::Adjust(config) if unwritten(config)));
+        let waiting = reason == "ConfigInvalid"
+            || plan
+                .steps
+                .iter()
+                .any(|s| matches!(s, Step::Adjust(config) if unwritten(config)));
         set(
             condition::CONFIG_WRITTEN,
             Truth::from(up == total && !waiting),
@@ -278,12 +279,17 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
                 told.clone()
             },
         );
+        // Replication goes on without the image, and is the way out.
+        let is_up = all_up && reason != condition::DISK_IMAGE_LOST;
         set(
             condition::UP,
-            Truth::from(all_up),
-            if all_up { "Up" } else { reason },
-            if all_up {
+            Truth::from(is_up),
+            if is_up { "Up" } else { reason },
+            if is_up {
                 format!("The DRBD devices are up on node {}.", node(seen))
+            } else if let Some(lost) = hold.filter(|h| h.reason == condition::DISK_IMAGE_LOST) {
+                // Not the step that has failed: this message is kept while the volumes cannot be seen.
+                lost.message.clone()
             } else {
                 told.clone()
             },

@@ -25,6 +25,12 @@ pub fn is_stale(seen: &Observed) -> bool {
     carried_out.is_some_and(|epoch| seen.resource.spec.role_epoch < epoch)
 }
 
+/// Whether the first step is a demotion.
+pub fn must_demote(seen: &Observed) -> bool {
+    let is_primary = seen.kernel.values().any(|s| s.role == Role::Primary);
+    is_primary && seen.resource.spec.role != Role::Primary && !is_stale(seen)
+}
+
 /// Becomes Secondary, if that is asked for; refuses a role of an older epoch.
 pub(super) fn demote(seen: &Observed, plan: &mut Plan) {
     let spec = &seen.resource.spec;

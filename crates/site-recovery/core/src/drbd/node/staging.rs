@@ -2,7 +2,7 @@
 //! those, and nothing is attached.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::meta;
+use farshore_common::{meta, words};
 use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, DRBDVolumeStatusEntry};
@@ -171,6 +171,18 @@ fn check_pair(seen: &Observed, volume: &DRBDVolumeSpec, known: &VolumeSeen, plan
             format!(
                 "Volume {} of the VM has {size} bytes, but its replica is planned with {}. Protect the VM again if this lasts.",
                 volume.name, volume.size_bytes
+            ),
+        );
+    }
+    // The file system needs the rest for its journal and its inodes.
+    let room = volume.size_bytes / 2;
+    if let Some(claim) = origin::state_claim(seen, volume).filter(|_| known.state_bytes > room) {
+        plan.hold(
+            condition::NO_ROOM,
+            format!(
+                "The files in PVC {}/{claim} do not fit the replicated volume for TPM and EFI state, which has room for {}. Remove what is not the VM's state from that PVC.",
+                meta::namespace(&seen.resource.metadata),
+                words::bytes(room)
             ),
         );
     }

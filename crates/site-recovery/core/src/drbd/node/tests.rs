@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
+use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 use serde::Deserialize;
@@ -235,6 +235,100 @@ fn a_vm_needs_every_disk_to_be_primary() {
     }
     assert_eq!(decide(&seen, now()).status.role, Some(Role::Primary));
     assert_eq!(decide(&seen, now()).status.role_epoch, Some(1));
+}
+
+fn reason(status: &DRBDResourceStatus, type_: &str) -> String {
+    let found = farshore_common::conditions::get(&status.conditions, type_);
+    found.unwrap().reason.clone()
+}
+
+fn with_options(text: &str) -> Observed {
+    let mut seen = base();
+    seen.resource.metadata.annotations = Some([(annotations::OPTIONS.into(), text.into())].into());
+    seen
+}
+
+#[test]
+fn an_image_that_is_lost_below_a_device_fails_the_resource_and_disturbs_nothing() {
+    let image = |bytes| Disk {
+        folder: Some("/claim".into()),
+        bytes,
+        ..Disk::default()
+    };
+    let unseen = VolumeSeen {
+        frontend: true,
+        error: Some("the storage did not answer".into()),
+        ..VolumeSeen::default()
+    };
+    let mut seen = base();
+    seen.volumes = vec![unseen.clone()];
+    let slow = decide(&seen, now());
+    assert_eq!(reason(&slow.status, "Up"), "Up");
+    assert_eq!(slow.requeue, Some(UNREADABLE));
+
+    for (data_disk, image_replaced) in [
+        (Some(image(None)), false),
+        (Some(image(Some(1))), false),
+        (None, true),
+    ] {
+        seen.volumes = vec![VolumeSeen {
+            data_disk,
+            image_replaced,
+            ..unseen.clone()
+        }];
+        assert_eq!(decide(&seen, now()).steps, []);
+        let (mut later, status) = settled(&seen, now());
+        assert_eq!(status.phase, Some(DRBDResourcePhase::Failed));
+        assert_eq!(
+            ["Up", "Connected", "UpToDate"].map(|type_| reason(&status, type_)),
+            ["DiskImageLost", "Connected", "UpToDate"]
+        );
+        later.volumes = vec![unseen.clone()];
+        assert_eq!(decide(&later, now()).status, status);
+        assert!(!roles::must_demote(&later));
+        later.resource.spec.role = Role::Secondary;
+        assert!(roles::must_demote(&later));
+        assert!(matches!(
+            decide(&later, now()).steps[..],
+            [Step::Secondary(_)]
+        ));
+    }
+}
+
+#[test]
+fn options_that_cannot_be_parsed_allow_nothing_but_a_demotion() {
+    let mut seen = with_options(r#"{"strict": "yes"}"#);
+    state(&mut seen).no_quorum = true;
+    let frozen = decide(&seen, now());
+    assert_eq!(frozen.steps, []);
+    assert_eq!(reason(&frozen.status, "ConfigWritten"), "ConfigInvalid");
+    state(&mut seen).no_quorum = false;
+    seen.resource.spec.role = Role::Secondary;
+    assert!(matches!(
+        decide(&seen, now()).steps[..],
+        [Step::Secondary(_)]
+    ));
+    seen.kernel.clear();
+    assert_eq!(decide(&seen, now()).steps, []);
+}
+
+#[test]
+fn persistent_state_that_does_not_fit_is_found_while_staged() {
+    let origin = serde_json::json!({"state": {"claim": "plain", "storageClass": "c"}});
+    let options = serde_json::json!({"staged": true, "volumes": {"db01-root": {"origin": origin}}});
+    let mut seen = with_options(&options.to_string());
+    seen.kernel.clear();
+    let disk = Some(Disk {
+        bytes: Some(1 << 20),
+        room: 1 << 20,
+        ..Disk::default()
+    });
+    let known = &mut seen.volumes[0];
+    (known.data_disk, known.meta_disk, known.origin) = (disk.clone(), disk.clone(), disk);
+    for (bytes, expected) in [(1 << 19, "Prepared"), (1 << 20, "NoRoom")] {
+        seen.volumes[0].state_bytes = bytes;
+        assert_eq!(reason(&decide(&seen, now()).status, "Prepared"), expected);
+    }
 }
 
 #[test]

@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use std::time::Duration;
 
 use super::{
-    DISK_DETACHED, Observed, Plan, SLOW, Step, WAITING, anchor, config, images, kernel_name, label,
-    origin, stalled, was_up_to_date,
+    DISK_DETACHED, Observed, Plan, SLOW, Step, UNREADABLE, WAITING, anchor, config, images,
+    kernel_name, label, origin, stalled, was_up_to_date,
 };
 use crate::drbd::model::ResourceState;
 
@@ -106,6 +106,9 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
     let Some(wanted) = wanted else {
         if is_detached {
             images::attach(seen, volume, plan);
+        }
+        if config::known(seen, volume).is_some_and(|v| v.error.is_some()) {
+            plan.again(UNREADABLE);
         }
         return;
     };
