@@ -372,9 +372,12 @@ impl Protect {
                 .await
                 .map_err(|e| hub.cluster.failed(e))
             {
-                Ok(warnings) => plan
-                    .plan
-                    .extend(warnings.iter().map(|why| format!("Warning: {why}"))),
+                Ok(warnings) => {
+                    let mut new =
+                        Vec::from_iter(warnings.iter().map(|why| format!("Warning: {why}")));
+                    new.retain(|line| !plan.plan.contains(line));
+                    plan.plan.extend(new);
+                }
                 Err(error) if Exit::of(&error) == Exit::Refused => {
                     plan.refused.push(error.to_string())
                 }

@@ -126,7 +126,7 @@ impl Plan {
         if plan.refused.is_empty() {
             plan.plan
                 .extend(downtime(vm, spec.sync_mode, bytes, max_rate));
-            plan.plan.push("Warning: a VirtualMachineSnapshot of a protected VM holds none of its replicated disks. Check your backups.".into());
+            plan.plan.push("Warning: VirtualMachineSnapshots of a protected VM hold none of its replicated disks".into());
         }
         plan
     }
