@@ -7,5 +7,9 @@ module=/lib/modules/withheld/drbd.ko
 modprobe --all $(modinfo --field depends "$module" | tr , ' ')
 insmod "$module" usermode_helper=disabled
 if grep -q '^version: 9' /proc/drbd; then
-    modprobe drbd_transport_tcp
+    # Not modprobe, which skips the other dependencies when it cannot find the file of drbd.
+    for needed in $(modinfo --field depends drbd_transport_tcp | tr , ' '); do
+        [ -e "/sys/module/$needed" ] || modprobe "$needed"
+    done
+    insmod "$(modinfo --filename drbd_transport_tcp)"
 fi
