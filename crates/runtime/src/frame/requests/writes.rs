@@ -91,7 +91,9 @@ impl Requests {
             dry_run: true,
             field_manager: Some(self.scope.manager.into()),
         };
-        let request = self.request().create(&params, object.to_string().into_bytes());
+        let request = self
+            .request()
+            .create(&params, object.to_string().into_bytes());
         self.send(request, &["AlreadyExists"]).await.map(drop)
     }
 

@@ -5,9 +5,7 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::{Value, json};
 
-use super::world::{
-    EAST, WEST, World, agrees, claim, machine, observed, policy, request, stop_both,
-};
+use super::world::{EAST, WEST, World, agrees, machine, observed, policy, request, stop_both};
 use crate::protection::{Observed, Side, decide, disks};
 use crate::vm;
 
