@@ -69,7 +69,8 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
     let unfinished = pair
         .iter()
         .all(|r| r.spec.initial_source == (r.spec.cluster == ctx.source));
-    if !in_use && !(unfinished && holder == ctx.source) {
+    let resumed = unfinished && holder == ctx.source;
+    if !in_use && !resumed {
         return false;
     }
 

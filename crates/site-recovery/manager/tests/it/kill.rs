@@ -25,6 +25,7 @@ async fn lives<F: Future<Output = bool>>(
         let fate = Fate::after(writes);
         world.start_with(&fate);
         lives += 1;
+        assert!(lives < 200, "each life repeats the writes of the last");
         world
             .until("death or the end", || async {
                 fate.dead.is_cancelled() || holds(look.clone()).await

@@ -78,7 +78,9 @@ impl tower::Service<http::Request<kube::client::Body>> for Watched {
     fn call(&mut self, request: http::Request<kube::client::Body>) -> Self::Future {
         // Its own Lease is renewed at any time and is no step of anything.
         let lease = request.uri().path().contains("/leases/tsr-manager");
-        let write = request.method() != http::Method::GET && !lease;
+        // A dry run stores nothing, so each life repeats it.
+        let dry_run = request.uri().query().is_some_and(|q| q.contains("dryRun="));
+        let write = request.method() != http::Method::GET && !lease && !dry_run;
         let number = if write {
             self.fate.writes.fetch_add(1, Ordering::Relaxed) + 1
         } else {
