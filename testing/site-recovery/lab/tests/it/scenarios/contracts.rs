@@ -14,8 +14,10 @@ fn each_contract_is_named_by_a_scenario() {
     for file in folders
         .iter()
         .flat_map(|f| std::fs::read_dir(repository().join(f)).unwrap())
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.is_file())
     {
-        let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
+        let text = std::fs::read_to_string(file).unwrap();
         let comments = text.lines().filter_map(|l| l.trim().strip_prefix("//"));
         let comments = comments.filter(|l| !l.starts_with('!'));
         let words = comments.flat_map(|l| l.split(|c: char| !c.is_alphanumeric()));
