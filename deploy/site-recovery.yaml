@@ -64,6 +64,7 @@ rules:
   - namespaces
   verbs:
   - get
+  - patch
 - apiGroups:
   - ""
   resources:
@@ -212,6 +213,27 @@ rules:
   verbs:
   - create
   - patch
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  labels:
+    app.kubernetes.io/component: protectionzone-controller
+    app.kubernetes.io/instance: site-recovery
+    app.kubernetes.io/name: site-recovery-protectionzone-controller
+    app.kubernetes.io/part-of: site-recovery
+    app.kubernetes.io/version: "0.1.0"
+  name: site-recovery-crd-reader
+rules:
+- apiGroups:
+  - apiextensions.k8s.io
+  resourceNames:
+  - protectionrequests.siterecovery.trilio.io
+  - protectiongroups.siterecovery.trilio.io
+  resources:
+  - customresourcedefinitions
+  verbs:
+  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -569,6 +591,25 @@ subjects:
 - kind: ServiceAccount
   name: protectionzone-controller
   namespace: site-recovery-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: protectionzone-controller
+    app.kubernetes.io/instance: site-recovery
+    app.kubernetes.io/name: site-recovery-protectionzone-controller
+    app.kubernetes.io/part-of: site-recovery
+    app.kubernetes.io/version: "0.1.0"
+  name: site-recovery-crd-reader
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: site-recovery-crd-reader
+subjects:
+- apiGroup: rbac.authorization.k8s.io
+  kind: Group
+  name: system:serviceaccounts
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -118,7 +118,7 @@ spec:
                 properties:
                   onNoQuorum:
                     default: suspend-io
-                    description: I/O without quorum.
+                    description: "Has no effect: without its peer, a VM goes on writing on one site. `spec.strict` suspends its writes instead."
                     enum:
                     - suspend-io
                     - io-error
@@ -184,6 +184,9 @@ spec:
                   - target
                   type: object
                 type: array
+              strict:
+                description: "Acknowledges no write on one site alone: without its peer, a VM's writes wait until the peer returns or you set the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9."
+                type: boolean
             type: object
           status:
             description: Use of the policy.

@@ -380,7 +380,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk."
+                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, and `Hook.pre-N` and `Hook.post-N` for each hook that has started."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -51,7 +51,9 @@ spec:
             properties:
               desiredState:
                 default: running
-                description: Whether the VMs should run on the active cluster.
+                description: >-
+                  Whether the VMs should run on the active cluster. A VM that its owner keeps
+                  powered off stays off in a running group.
                 enum:
                 - running
                 - stopped
@@ -277,7 +279,7 @@ spec:
                   type: object
                 type: array
               conditions:
-                description: "Conditions: Synced, MembersProtected, Ready, FailoverInProgress."
+                description: "Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -382,7 +384,7 @@ spec:
                   description: State of one VM of a group.
                   properties:
                     message:
-                      description: What the VM is waiting for.
+                      description: What the VM is waiting for, or that its owner keeps it off.
                       nullable: true
                       type: string
                     name:

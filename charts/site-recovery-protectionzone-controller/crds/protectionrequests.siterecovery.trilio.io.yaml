@@ -36,6 +36,12 @@ spec:
     - jsonPath: .status.targetNode
       name: Node-Target
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Recoverable")].status
+      name: Recoverable
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Recoverable")].reason
+      name: Reason
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -55,9 +61,10 @@ spec:
                 default: false
                 description: >-
                   Copies the Secrets, ConfigMaps, instance types and preferences that the VM
-                  refers to in its namespace to the standby cluster. Objects that Farshore did not
-                  create there are never overwritten. Without it, the condition DependenciesMissing
-                  lists what the standby lacks.
+                  refers to in its namespace, and the Services that select it, to the standby cluster.
+                  Later changes follow from whichever side is primary. An object that was created
+                  or changed on the standby cluster is not overwritten, unless it is such a copy.
+                  Without it, the condition Recoverable lists what the standby lacks.
                 type: boolean
               paused:
                 default: false
@@ -155,7 +162,7 @@ spec:
                 description: Whether the VM bypassed DRBD or was recreated. A full resync is then required.
                 type: boolean
               conditions:
-                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Connected, SplitBrain, StandbyInStep. Present only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, NodeLost, StandbyNodeLost, Unprotected."
+                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, Strict, VMStopped, RolledBack, Unprotected."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

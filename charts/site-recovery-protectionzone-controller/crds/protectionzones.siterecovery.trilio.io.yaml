@@ -45,6 +45,56 @@ spec:
               A disaster-recovery domain of exactly two workload clusters under this hub.
               Creating it installs the control planes on all three clusters.
             properties:
+              anchor:
+                description: >-
+                  The pods that keep the disks of protected VMs attached. A change applies to
+                  anchors that are created afterwards.
+                nullable: true
+                properties:
+                  priorityClassName:
+                    description: >-
+                      A PriorityClass that exists on both clusters, or "" for none. By default the
+                      zone creates `site-recovery-anchor`.
+                    maxLength: 253
+                    nullable: true
+                    pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$
+                    type: string
+                  resources:
+                    description: Requests and limits, in place of the built-in ones.
+                    nullable: true
+                    properties:
+                      limits:
+                        description: Limits.
+                        nullable: true
+                        properties:
+                          cpu:
+                            description: CPU, such as 10m or "1".
+                            nullable: true
+                            pattern: ^[0-9]{1,6}(m|\.[0-9]{1,3})?$
+                            type: string
+                          memory:
+                            description: Memory, such as 32Mi.
+                            nullable: true
+                            pattern: ^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$
+                            type: string
+                        type: object
+                      requests:
+                        description: Requests.
+                        nullable: true
+                        properties:
+                          cpu:
+                            description: CPU, such as 10m or "1".
+                            nullable: true
+                            pattern: ^[0-9]{1,6}(m|\.[0-9]{1,3})?$
+                            type: string
+                          memory:
+                            description: Memory, such as 32Mi.
+                            nullable: true
+                            pattern: ^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$
+                            type: string
+                        type: object
+                    type: object
+                type: object
               clusters:
                 description: The workload clusters. There must be exactly two.
                 items:
@@ -53,8 +103,8 @@ spec:
                     distributionName:
                       default: RHEL-CoreOS-9
                       description: >-
-                        Operating system family of the nodes; selects the image that loads the DRBD
-                        module.
+                        Operating system family of the nodes; selects the image of the module loader,
+                        if `spec.moduleLoader` turns it on.
                       enum:
                       - RHEL-CoreOS-9
                       - RHEL-CoreOS-10
@@ -82,11 +132,14 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     replicationNetwork:
-                      description: "The network for replication. It has no effect yet: nodes replicate over their InternalIP."
+                      description: The network for replication. Without it, nodes replicate over their InternalIP.
                       nullable: true
                       properties:
                         cidr:
-                          description: "CIDR of the replication network. It has no effect yet: nodes replicate over their InternalIP."
+                          description: >-
+                            Each node replicates over its address in this network, such as 192.0.2.0/24. A
+                            value that release 0.1.0 stored stays without effect until you turn it on, as the
+                            condition ReplicationNetworkReady describes.
                           type: string
                       required:
                       - cidr
@@ -192,7 +245,7 @@ spec:
                     properties:
                       onNoQuorum:
                         default: suspend-io
-                        description: I/O without quorum.
+                        description: "Has no effect: without its peer, a VM goes on writing on one site. `spec.strict` suspends its writes instead."
                         enum:
                         - suspend-io
                         - io-error
@@ -293,6 +346,43 @@ spec:
                 additionalProperties:
                   type: boolean
                 description: Features that are off by default, by name.
+                type: object
+              minimumMetadataSize:
+                description: >-
+                  Smallest claim to create for DRBD's metadata, such as 1Gi, for storage that has
+                  a minimum volume size.
+                nullable: true
+                pattern: ^[1-9][0-9]{0,5}(Ki|Mi|Gi|Ti|k|M|G|T)$
+                type: string
+              moduleLoader:
+                additionalProperties:
+                  description: >-
+                    An init container of the node agents that loads DRBD 9. It does nothing on a
+                    node that has a DRBD module.
+                  properties:
+                    driverToolkitImage:
+                      description: >-
+                        An image with the nodes' kernel headers, which RHEL CoreOS needs to build the
+                        module. On OpenShift, use the output of `oc adm release info
+                        --image-for=driver-toolkit`.
+                      nullable: true
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510}$
+                      type: string
+                    enabled:
+                      default: false
+                      description: Whether the loader runs.
+                      type: boolean
+                    image:
+                      description: >-
+                        A loader image of LINBIT or Piraeus, in place of the one that
+                        `distributionName` selects.
+                      nullable: true
+                      pattern: ^[A-Za-z0-9][A-Za-z0-9._:/@-]{0,510}$
+                      type: string
+                  type: object
+                description: >-
+                  The DRBD module loader of each cluster, by the cluster's name. It is off by
+                  default.
                 type: object
               paused:
                 default: false

@@ -57,7 +57,9 @@ spec:
                 type: integer
               pollingIntervalSeconds:
                 default: 15
-                description: Seconds between polls of both workload clusters.
+                description: >-
+                  Seconds between polls of both workload clusters. Changes that their agents
+                  report are shown at once.
                 format: int32
                 maximum: 3600.0
                 minimum: 5.0
@@ -89,7 +91,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: "Conditions: Reachable, Healthy, and `Reachable.CLUSTER` while that cluster cannot be read."
+                description: "Conditions: Reachable, Healthy, `Reachable.CLUSTER` while that cluster cannot be read, and Stale while the values are the last known ones."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -171,7 +173,9 @@ spec:
                 nullable: true
                 type: integer
               outOfSyncBytes:
-                description: Sum of the bytes that differ.
+                description: >-
+                  Sum of the bytes that are known to differ. Absent if none is known to, but a
+                  primary cannot be observed.
                 format: int64
                 nullable: true
                 type: integer
@@ -240,7 +244,9 @@ spec:
                       nullable: true
                       type: string
                     outOfSyncBytes:
-                      description: Bytes that differ between the sides.
+                      description: >-
+                        Bytes that differ between the sides. While the primary cannot be observed, the
+                        last known value.
                       format: int64
                       nullable: true
                       type: integer
