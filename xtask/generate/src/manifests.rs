@@ -56,6 +56,10 @@ pub fn write() -> anyhow::Result<()> {
     Ok(())
 }
 
+fn binds_group(binding: &Value) -> bool {
+    binding["subjects"][0]["kind"] == "Group"
+}
+
 /// Texts by their path in the repository.
 pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
     let crds = Vec::from_iter(farshore_api::crds::all().iter().map(|crd| json!(crd)));
@@ -92,7 +96,7 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
             }
             "ClusterRole" => match objects
                 .iter()
-                .find(|b| b["roleRef"]["name"] == name(object))
+                .find(|b| b["roleRef"]["name"] == name(object) && !binds_group(b))
             {
                 Some(binding) => {
                     install["clusterPermissions"] = json!([{"serviceAccountName": binding["subjects"][0]["name"], "rules": object["rules"]}]);
@@ -115,6 +119,16 @@ pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
             "ServiceAccount" if console.contains(object) => {
                 files.insert(
                     format!("deploy/olm/manifests/{}.serviceaccount.yaml", name(object)),
+                    yaml([object])?,
+                );
+            }
+            // OLM binds roles to service accounts only.
+            "ClusterRoleBinding" if binds_group(object) => {
+                files.insert(
+                    format!(
+                        "deploy/olm/manifests/{}.clusterrolebinding.yaml",
+                        name(object)
+                    ),
                     yaml([object])?,
                 );
             }

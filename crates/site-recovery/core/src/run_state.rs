@@ -11,6 +11,7 @@ use std::fmt;
 
 use farshore_common::object::{is_deleted, items};
 use farshore_site_recovery_api::meta::annotations;
+use farshore_site_recovery_api::protection_group::{CurrentState, GroupVmStatus};
 use serde_json::{Value, json};
 
 use crate::vm;
@@ -245,6 +246,14 @@ pub fn assume_running(machine: &mut Value) {
         let strategy = strategy(machine).map(|_| ALWAYS.into());
         remember(machine, Some(&Choice { strategy, on: true }));
     }
+}
+
+/// A group's message for a VM that it leaves off.
+pub(crate) const OFF: &str = "its owner keeps it powered off";
+
+/// Whether a running group leaves this VM off, because its owner does.
+pub fn is_off(vm: &GroupVmStatus) -> bool {
+    vm.state == CurrentState::Stopped && vm.message.as_deref() == Some(OFF)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{Cause, Problem, Seen, conditions, words};
-use farshore_site_recovery_api::conditions::{request, resource as condition};
+use farshore_site_recovery_api::conditions::request;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState, GroupVmStatus};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionRequest, VmRef};
@@ -11,7 +11,8 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionReques
 use super::context::{FailoverContext, Member};
 use super::observed::{Observed, Side};
 use crate::drbd::volume_lost;
-use crate::group::local::is_off;
+use crate::replication::is_stale;
+use crate::run_state::is_off;
 use crate::zone::access;
 use crate::{message, refs};
 
@@ -187,12 +188,6 @@ pub fn out_of_sync(side: &Side, vm: &VmRef) -> Option<String> {
             v.index, v.replication_state, v.peer_disk_state
         )
     })
-}
-
-/// Whether the agent of a resource is down, so that its status may be out of date.
-pub fn is_stale(resource: &DRBDResource) -> bool {
-    let all = resource.status.as_ref().map_or(&[][..], |s| &s.conditions);
-    conditions::get(all, condition::AGENT_READY).is_some_and(|c| c.status == "False")
 }
 
 /// The VMs that their owners keep off, on a side that is told to run.

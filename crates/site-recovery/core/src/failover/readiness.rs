@@ -9,11 +9,12 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::context::FailoverContext;
-use super::evidence::{is_stale, kept_off};
+use super::evidence::kept_off;
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
 use crate::drbd::node_report::EXPIRY;
 use crate::placement::reasons;
+use crate::replication::is_stale;
 use crate::{message, refs};
 
 /// Reasons of `Recoverable=False` with which a VM would not start.

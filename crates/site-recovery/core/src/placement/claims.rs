@@ -10,7 +10,8 @@ use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use jiff::Timestamp;
 
-use super::sizing::{self, Fallback, Wanted};
+use super::sizing::{self, Wanted};
+use super::step::Fallback;
 use super::{
     Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, kubectl, local,
     previous, reasons,

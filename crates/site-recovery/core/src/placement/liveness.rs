@@ -6,28 +6,13 @@ use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::conditions::resource::AGENT_READY;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components};
 use jiff::{SignedDuration, Timestamp};
-use serde::{Deserialize, Serialize};
 
-use super::{NewCondition, Observed, previous, reasons};
+use super::{AgentState, NewCondition, Observed, previous, reasons};
 use crate::drbd::node_report::EXPIRY;
 use crate::refs;
 
 /// After a longer gap between two reads, the agent may have been unable to reach the API server too.
 const LONGEST_GAP: SignedDuration = SignedDuration::from_secs(15);
-
-/// What is known of an agent.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AgentState {
-    /// Neither a renewal nor its lack has been seen yet. What was reported before stands.
-    #[default]
-    Undecided,
-    /// It has no Lease, as an agent of release 0.1.0.
-    NoLease,
-    /// It renews its Lease.
-    Alive,
-    /// It has stopped.
-    Down,
-}
 
 /// The reads of one agent's Lease so far.
 #[derive(Clone, Debug, Default)]

@@ -29,12 +29,12 @@ use farshore_site_recovery_api::{DRBDResource, names};
 pub use fit::{Misfit, Node, explain};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-pub use liveness::{AgentState, Liveness};
-pub use observed::{Anchor, Claim, Observed, VolumeClaims, Warning};
+pub use liveness::Liveness;
+pub use observed::{AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning};
 use serde::{Deserialize, Serialize};
-pub use sizing::{FALLBACKS, Fallback, is_outgrown, is_stuck, origin_claim, sizes_to_try};
-pub use step::{Mount, NewAnchor, NewClaim, Step};
-pub use users::{User, UserKind, vm_of_launcher};
+pub use sizing::{FALLBACKS, is_outgrown, is_stuck, origin_claim, sizes_to_try};
+pub use step::{Fallback, Mount, NewAnchor, NewClaim, Step};
+pub use users::vm_of_launcher;
 
 pub use crate::drbd::model::metadata_bytes;
 

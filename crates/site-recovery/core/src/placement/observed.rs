@@ -7,7 +7,7 @@ use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{AgentState, Node, Placed, Topology, User};
+use super::{Node, Placed, Topology};
 use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::Options;
 
@@ -242,4 +242,48 @@ impl Anchor {
     pub fn has(&self, claim: &str) -> bool {
         self.claims.iter().flatten().any(|c| c == claim)
     }
+}
+
+/// What is known of an agent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AgentState {
+    /// Neither a renewal nor its lack has been seen yet. What was reported before stands.
+    #[default]
+    Undecided,
+    /// It has no Lease, as an agent of release 0.1.0.
+    NoLease,
+    /// It renews its Lease.
+    Alive,
+    /// It has stopped.
+    Down,
+}
+
+/// The kind of a [`User`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum UserKind {
+    /// A VirtualMachineInstance.
+    Instance,
+    /// A pod.
+    Pod,
+    /// A launcher or hotplug pod, which uses the PVC for an instance.
+    KubeVirtPod,
+}
+
+/// One use of a PVC.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct User {
+    /// Name of the PVC.
+    pub claim: String,
+    /// What uses it.
+    pub kind: UserKind,
+    /// Name of that, in the PVC's namespace.
+    pub name: String,
+    /// Its node, once it has one.
+    #[serde(default)]
+    pub node: Option<String>,
+    /// Whether it can write to the PVC.
+    pub writes: bool,
+    /// Whether it is being deleted.
+    #[serde(default)]
+    pub terminating: bool,
 }

@@ -8,9 +8,8 @@ use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::names;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::{Deserialize, Serialize};
 
-use super::{Claim, NewClaim, Observed, resource_name};
+use super::{Claim, Fallback, NewClaim, Observed, resource_name};
 use crate::drbd::model::metadata_bytes;
 use crate::drbd::options::{Options, Origin};
 use crate::message::STUCK_AFTER;
@@ -62,16 +61,6 @@ pub fn origin_claim<'a>(options: &'a Options, volume: &DRBDVolumeSpec) -> Option
     match options.origin(&volume.pvc_name)? {
         Origin::ReadOnly { claim } | Origin::State { claim, .. } => Some(claim),
     }
-}
-
-/// How a PVC is recreated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Fallback {
-    /// Its least size.
-    pub bytes: i64,
-    /// Whether it is ReadWriteOnce, whatever the source's is.
-    pub read_write_once: bool,
 }
 
 impl Fallback {

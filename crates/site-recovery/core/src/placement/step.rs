@@ -5,8 +5,6 @@ use std::ops::Not;
 
 use serde::{Deserialize, Serialize};
 
-use super::Fallback;
-
 /// One write. Steps are executed in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
@@ -89,4 +87,14 @@ pub enum Mount {
     ReadOnlyFilesystem,
     /// A file system that a running VM may use: the container sees none of its files, so that the runtime relabels none.
     FilesystemOfVm,
+}
+
+/// How a PVC is recreated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Fallback {
+    /// Its least size.
+    pub bytes: i64,
+    /// Whether it is ReadWriteOnce, whatever the source's is.
+    pub read_write_once: bool,
 }

@@ -7,40 +7,9 @@ use farshore_common::object::{self, items, text};
 use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::conditions::resource::BACKING_READY;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{NewCondition, Observed, local, previous, reasons, vm};
-
-/// The kind of a [`User`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum UserKind {
-    /// A VirtualMachineInstance.
-    Instance,
-    /// A pod.
-    Pod,
-    /// A launcher or hotplug pod, which uses the PVC for an instance.
-    KubeVirtPod,
-}
-
-/// One use of a PVC.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct User {
-    /// Name of the PVC.
-    pub claim: String,
-    /// What uses it.
-    pub kind: UserKind,
-    /// Name of that, in the PVC's namespace.
-    pub name: String,
-    /// Its node, once it has one.
-    #[serde(default)]
-    pub node: Option<String>,
-    /// Whether it can write to the PVC.
-    pub writes: bool,
-    /// Whether it is being deleted.
-    #[serde(default)]
-    pub terminating: bool,
-}
+use super::{NewCondition, Observed, User, UserKind, local, previous, reasons, vm};
 
 impl User {
     /// The uses by a pod.

@@ -31,6 +31,8 @@ use farshore_site_recovery_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+pub use vm::is_stale;
+
 use crate::message;
 pub(crate) use vm::loss;
 pub use vm::{brief_request, brief_resource};

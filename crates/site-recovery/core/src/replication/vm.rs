@@ -11,7 +11,6 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::Observed;
-use crate::failover::evidence::is_stale;
 
 /// What protocol A may keep back while all is well: a write is acknowledged when it is in the buffer of the connection.
 /// Nobody can tell how much that is; no smaller number than this can be said.
@@ -267,4 +266,10 @@ pub(super) fn state(vm: &VmReplication) -> String {
         .disk_state
         .map_or_else(String::new, |d| format!(", standby disk {d}"));
     format!("{connection}{disk}")
+}
+
+/// Whether the agent of a resource is down, so that its status may be out of date.
+pub fn is_stale(resource: &DRBDResource) -> bool {
+    let all = resource.status.as_ref().map_or(&[][..], |s| &s.conditions);
+    conditions::get(all, condition::AGENT_READY).is_some_and(|c| c.status == "False")
 }

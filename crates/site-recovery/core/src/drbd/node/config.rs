@@ -6,10 +6,9 @@ use farshore_common::meta;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::{DRBDResource, names};
-use serde::{Deserialize, Serialize};
 
 use super::super::model::{Host, ResourceConfig, Secret, Series};
-use super::{Observed, VolumeSeen, kernel_name};
+use super::{Claimed, Observed, VolumeSeen, kernel_name};
 
 /// Longest name of a host that the kernel takes.
 const LONGEST_HOST: usize = 63;
@@ -19,18 +18,6 @@ const LONGEST_SECRET: usize = 63;
 const LONGEST_NAME: usize = 127;
 /// Digests that every kernel with DRBD has. The kernel refuses an unknown one only when it connects.
 const DIGESTS: [&str; 5] = ["crc32c", "md5", "sha1", "sha256", "sha512"];
-
-/// What another DRBDResource of this node takes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Claimed {
-    /// Its `namespace/name`.
-    pub owner: String,
-    /// Its ports; minor numbers follow from them.
-    pub ports: Vec<i32>,
-    /// Its PVCs as `namespace/name`.
-    pub claims: Vec<String>,
-}
 
 impl Claimed {
     /// What a resource takes.

@@ -26,7 +26,7 @@ mod volume;
 
 use std::time::Duration;
 
-pub use config::{Claimed, config, problems};
+pub use config::{config, problems};
 use farshore_common::conditions::Truth;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::drbd::{ReplicationState, Role};
@@ -35,7 +35,9 @@ use farshore_site_recovery_api::meta::{annotations, finalizers};
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-pub use observed::{Anchor, Applied, Failure, Found, Left, Observed, StateCopy, VolumeSeen};
+pub use observed::{
+    Anchor, Applied, Claimed, Failure, Found, Left, Observed, StateCopy, VolumeSeen,
+};
 use serde::Serialize;
 use snapshot_hold::SnapshotHold;
 

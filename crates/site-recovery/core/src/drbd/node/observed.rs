@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use super::super::model::{Conflict, Disk, ResourceConfig, ResourceState, Secret, Series};
 use super::super::options::Options;
-use super::Claimed;
 
 /// What the agent looks at.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -183,4 +182,22 @@ pub struct Failure {
     /// Whether a command did not end within its deadline.
     #[serde(default)]
     pub timed_out: bool,
+}
+
+/// Whether the spec asks for a role of an older epoch than one that was carried out already.
+pub fn is_stale(seen: &Observed) -> bool {
+    let carried_out = seen.resource.status.as_ref().and_then(|s| s.role_epoch);
+    carried_out.is_some_and(|epoch| seen.resource.spec.role_epoch < epoch)
+}
+
+/// What another DRBDResource of this node takes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Claimed {
+    /// Its `namespace/name`.
+    pub owner: String,
+    /// Its ports; minor numbers follow from them.
+    pub ports: Vec<i32>,
+    /// Its PVCs as `namespace/name`.
+    pub claims: Vec<String>,
 }

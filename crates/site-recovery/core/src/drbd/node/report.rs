@@ -17,7 +17,7 @@ use super::super::model::{ResourceConfig, ResourceState, Series};
 use super::config::known;
 use super::{
     DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
-    kernel_name, label, node, origin, roles, staging, strict, syncing,
+    kernel_name, label, node, origin, staging, strict, syncing,
 };
 
 /// The conditions of which the agent is the writer.
@@ -139,7 +139,7 @@ fn describe(
         n if n == states.len() && complete => Role::Primary,
         _ => Role::Unknown,
     };
-    let carried_out = role == spec.role && !roles::is_stale(seen) && !staged;
+    let carried_out = role == spec.role && !super::observed::is_stale(seen) && !staged;
     let mut status = DRBDResourceStatus {
         role: Some(role),
         role_epoch: if carried_out {

@@ -10,6 +10,7 @@ use farshore_site_recovery_api::names;
 use jiff::Timestamp;
 
 use super::super::model::ResourceState;
+use super::observed::is_stale;
 use super::{Observed, Plan, Step, WAITING, kernel_name, label, strict, was_up_to_date};
 use crate::refs;
 
@@ -18,12 +19,6 @@ const FIRST_EPOCH: i64 = 1;
 /// After a boot a side gives its peer this long to show up before it becomes Primary alone: the
 /// peer may have been promoted meanwhile.
 const ALONE_GRACE_SECONDS: i64 = 10;
-
-/// Whether the spec asks for a role of an older epoch than one that was carried out already.
-pub fn is_stale(seen: &Observed) -> bool {
-    let carried_out = seen.resource.status.as_ref().and_then(|s| s.role_epoch);
-    carried_out.is_some_and(|epoch| seen.resource.spec.role_epoch < epoch)
-}
 
 /// Whether the first step is a demotion.
 pub fn must_demote(seen: &Observed) -> bool {

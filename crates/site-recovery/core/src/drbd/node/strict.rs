@@ -7,14 +7,15 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::names;
 
 use super::super::model::Series;
+use super::observed::is_stale;
 use super::volume::protection_request;
-use super::{Finding, Observed, Plan, Step, kernel_name, node, roles};
+use super::{Finding, Observed, Plan, Step, kernel_name, node};
 
 /// Ends a suspension when strict mode is no longer asked for. `Adjust` does so too, but needs the devices to be seen.
 ///
 /// A Primary that has lost its role is not resumed: it would acknowledge writes that the new Primary does not have.
 pub(super) fn resume(seen: &Observed, plan: &mut Plan) {
-    let keeps_role = seen.resource.spec.role == Role::Primary && !roles::is_stale(seen);
+    let keeps_role = seen.resource.spec.role == Role::Primary && !is_stale(seen);
     if keeps_role && !seen.options().strict {
         let suspended = seen.kernel.values().filter(|s| s.no_quorum);
         plan.steps

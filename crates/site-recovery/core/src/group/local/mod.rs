@@ -16,7 +16,6 @@ use farshore_site_recovery_api::protection_group::{
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 pub use instance::{Instance, complaint};
 use jiff::Timestamp;
-pub use report::is_off;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -13,14 +13,8 @@ use jiff::Timestamp;
 
 use super::plan::Plan;
 use super::{Member, Observed};
-use crate::{message, run_state};
-
-const OFF: &str = "its owner keeps it powered off";
-
-/// Whether a running group leaves this VM off, because its owner does.
-pub fn is_off(vm: &GroupVmStatus) -> bool {
-    vm.state == CurrentState::Stopped && vm.message.as_deref() == Some(OFF)
-}
+use crate::message;
+use crate::run_state::{self, OFF, is_off};
 
 pub(super) fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> ProtectionGroupStatus {
     let mut status = seen.group.status.clone().unwrap_or_default();

@@ -330,10 +330,7 @@ async fn a_volume_that_takes_the_place_of_a_copy_is_not_taken_for_it() {
         Api::namespaced(lab.cluster("west").admin.clone(), "shop");
     let claim = &status.volumes[0].pvc;
     let copy = claims.get(claim).await.unwrap();
-    claims
-        .delete(claim, &DeleteParams::default())
-        .await
-        .unwrap();
+    super::break_glass_and_delete(&claims, claim).await;
     let spec = copy.spec.unwrap();
     let empty: PersistentVolumeClaim = serde_json::from_value(json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": claim },

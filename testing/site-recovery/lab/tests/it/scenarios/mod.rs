@@ -170,3 +170,20 @@ async fn request(lab: &SiteRecoveryLab, vm: &Vm, mode: &str) {
     let manifest = user(lab).protection_manifest(vm, "east", mode);
     user(lab).apply("hub", &manifest).await.unwrap();
 }
+
+/// Deletes a claim of a protected VM, past the refusal.
+async fn break_glass_and_delete(
+    claims: &kube::Api<k8s_openapi::api::core::v1::PersistentVolumeClaim>,
+    name: &str,
+) {
+    let annotated = serde_json::json!({ "metadata": { "annotations": { "siterecovery.trilio.io/break-glass": "true" } } });
+    claims
+        .patch(
+            name,
+            &Default::default(),
+            &kube::api::Patch::Merge(annotated),
+        )
+        .await
+        .unwrap();
+    claims.delete(name, &Default::default()).await.unwrap();
+}

@@ -76,7 +76,7 @@ async fn the_last_copy_of_a_vm_does_not_go_with_its_protection() {
         Api::namespaced(lab.cluster(cluster).admin.clone(), "shop")
     };
     let params = DeleteParams::default();
-    claims("east").delete(claim, &params).await.unwrap();
+    super::break_glass_and_delete(&claims("east"), claim).await;
     requests.delete(&vm.name, &params).await.unwrap();
     eventually("the last copy told", || async {
         let status = requests.get(&vm.name).await?.status.unwrap_or_default();
