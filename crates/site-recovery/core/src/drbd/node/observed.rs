@@ -31,7 +31,7 @@ pub struct Observed {
     /// What is on this node of a disk that has left it.
     #[serde(default)]
     pub left: Option<Left>,
-    /// The kernel's resources that are in the way of these and that nobody asks for any more: see [`leftovers`].
+    /// The kernel's resources that are in the way of these and that nobody asks for any more: see [`super::leftovers`].
     #[serde(default)]
     pub leftovers: Vec<String>,
     /// Which DRBD the node runs.
@@ -49,7 +49,7 @@ pub struct Observed {
     /// What this process has configured before, by the kernel's name.
     #[serde(default)]
     pub applied: BTreeMap<String, Applied>,
-    /// Since when each of the kernel's resources has been [`stalled::is_drained`] at every look.
+    /// Since when each of the kernel's resources has been [`super::stalled::is_drained`] at every look.
     #[serde(default)]
     pub drained_since: BTreeMap<String, Timestamp>,
     /// How this process found the resource.

@@ -320,7 +320,9 @@ async fn a_user_stops_the_group_and_a_vm_that_does_not_start_again_says_why() {
             return Ok(None);
         };
         let conditions = plain(&instance)["status"]["conditions"].clone();
-        let why = conditions[0]["message"].as_str().unwrap_or("?").to_string();
+        let mut conditions = conditions.as_array().into_iter().flatten();
+        let unmet = conditions.find(|c| c["type"] == "PodScheduled");
+        let why = unmet.and_then(|c| c["message"].as_str()).unwrap_or("?");
         Ok(message.contains(why.trim_end_matches('.')).then_some(()))
     })
     .await
