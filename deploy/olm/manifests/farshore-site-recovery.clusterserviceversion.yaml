@@ -176,15 +176,192 @@ spec:
       clusterPermissions:
       - rules:
         - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - protectionzones
+          verbs:
+          - get
+          - list
+          - watch
+          - patch
+        - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - protectionzones/status
+          verbs:
+          - patch
+        - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - protectionzones/finalizers
+          verbs:
+          - update
+        - apiGroups:
           - apiextensions.k8s.io
-          resourceNames:
-          - protectionrequests.siterecovery.trilio.io
-          - protectiongroups.siterecovery.trilio.io
           resources:
           - customresourcedefinitions
           verbs:
           - get
-        serviceAccountName: system:serviceaccounts
+          - list
+          - watch
+          - create
+          - patch
+        - apiGroups:
+          - ""
+          resources:
+          - namespaces
+          verbs:
+          - get
+          - patch
+        - apiGroups:
+          - ""
+          resources:
+          - secrets
+          verbs:
+          - get
+          - list
+          - watch
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - admissionregistration.k8s.io
+          resources:
+          - validatingwebhookconfigurations
+          verbs:
+          - get
+        - apiGroups:
+          - ""
+          resources:
+          - serviceaccounts
+          verbs:
+          - get
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - ""
+          resources:
+          - services
+          verbs:
+          - get
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - admissionregistration.k8s.io
+          resources:
+          - validatingwebhookconfigurations
+          verbs:
+          - get
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - apps
+          resources:
+          - deployments
+          verbs:
+          - get
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - rbac.authorization.k8s.io
+          resources:
+          - roles
+          - rolebindings
+          verbs:
+          - get
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - drbdreplicationpolicies
+          - protectionrequests
+          - protectiongroups
+          - failoverrequests
+          - testfailovers
+          verbs:
+          - get
+          - list
+          - watch
+          - patch
+        - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - replicationgroupstatuses
+          - rpoevents
+          verbs:
+          - get
+          - list
+          - watch
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - drbdreplicationpolicies
+          verbs:
+          - create
+        - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - drbdreplicationpolicies/status
+          - protectionrequests/status
+          - protectiongroups/status
+          - failoverrequests/status
+          - testfailovers/status
+          - replicationgroupstatuses/status
+          verbs:
+          - patch
+        - apiGroups:
+          - siterecovery.trilio.io
+          resources:
+          - protectionrequests/finalizers
+          - protectiongroups/finalizers
+          - replicationgroupstatuses/finalizers
+          verbs:
+          - update
+        - apiGroups:
+          - drbd.io
+          resources:
+          - drbdvolumes
+          verbs:
+          - get
+          - list
+          - watch
+          - create
+          - patch
+          - delete
+        - apiGroups:
+          - drbd.io
+          resources:
+          - drbdvolumes/status
+          verbs:
+          - patch
+        - apiGroups:
+          - coordination.k8s.io
+          resources:
+          - leases
+          verbs:
+          - get
+          - list
+          - watch
+          - create
+          - update
+          - delete
+        - apiGroups:
+          - ""
+          resources:
+          - events
+          verbs:
+          - create
+          - patch
+        serviceAccountName: protectionzone-controller
       deployments:
       - label:
           app.kubernetes.io/component: protectionzone-controller
