@@ -205,6 +205,19 @@ impl Hub {
 
     /// A workload cluster of the zone. If another hub has claimed it, every request to it fails.
     pub async fn cluster(&self, zone: &ProtectionZone, cluster: &ZoneCluster) -> ClusterClient {
+        let client = self.cluster_to_read(zone, cluster).await;
+        match self.check_claim(&client).await {
+            Ok(()) => client,
+            Err(cause) => client.refusing(cause),
+        }
+    }
+
+    /// The same, whoever has claimed it. For a webhook, which only reads and has no time for two more requests.
+    pub async fn cluster_to_read(
+        &self,
+        zone: &ProtectionZone,
+        cluster: &ZoneCluster,
+    ) -> ClusterClient {
         let secret = &cluster.kubeconfig_secret_ref;
         let reference =
             ClusterRef::stored(&cluster.name, &zone.metadata, &secret.name, &secret.key);
@@ -216,11 +229,7 @@ impl Hub {
         if let Some(uid) = known.and_then(|c| c.cluster_uid.as_ref()) {
             self.expect_identity(reference.clone(), uid);
         }
-        let client = self.frame.cluster(reference).await;
-        match self.check_claim(&client).await {
-            Ok(()) => client,
-            Err(cause) => client.refusing(cause),
-        }
+        self.frame.cluster(reference).await
     }
 
     /// Both workload clusters; none without a zone.

@@ -156,7 +156,7 @@ impl Look {
             return Seen::Unknown(format!("the zone has no cluster {cluster}").into());
         };
         self.hub
-            .cluster(zone, cluster)
+            .cluster_to_read(zone, cluster)
             .await
             .json(VM, &vm.namespace)
             .look(&vm.name)

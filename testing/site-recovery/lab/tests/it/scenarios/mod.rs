@@ -171,12 +171,12 @@ async fn request(lab: &SiteRecoveryLab, vm: &Vm, mode: &str) {
     user(lab).apply("hub", &manifest).await.unwrap();
 }
 
-/// Deletes a claim of a protected VM, past the refusal.
+/// Deletes a claim of a protected VM, past the refusal and the finalizer of a claim in use.
 async fn break_glass_and_delete(
     claims: &kube::Api<k8s_openapi::api::core::v1::PersistentVolumeClaim>,
     name: &str,
 ) {
-    let annotated = serde_json::json!({ "metadata": { "annotations": { "siterecovery.trilio.io/break-glass": "true" } } });
+    let annotated = serde_json::json!({ "metadata": { "annotations": { "siterecovery.trilio.io/break-glass": "true" }, "finalizers": null } });
     claims
         .patch(
             name,
