@@ -115,11 +115,16 @@ async fn the_node_of_a_primary_is_drained_only_after_a_failover() {
 async fn a_drain_waits_for_the_first_sync() {
     let lab = lab_with_zone().await;
     request(&lab, "Block").await;
-    let scheduled = || async {
+    // A protection that has not passed its checks holds up no drain.
+    let prepared = || async {
+        let resources = lab.objects("west", "DRBDResource", "shop").list("").await?;
+        let ready = resources
+            .iter()
+            .any(|r| condition(r, "Prepared")["status"] == "True");
         let mut all = anchors(&lab).await.into_iter();
-        Ok(all.find(|pod| pod["spec"]["nodeName"] == "west-1"))
+        Ok(all.find(|pod| ready && pod["spec"]["nodeName"] == "west-1"))
     };
-    let anchor = eventually("the anchor", scheduled).await.unwrap();
+    let anchor = eventually("the prepared standby", prepared).await.unwrap();
     let eviction = json!({
         "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name_of(&anchor), "namespace": "shop" },
     });
