@@ -144,7 +144,7 @@ async fn protected_with_a_standby_that_lacks_something_is_reported() {
         );
         assert!(
             violated(damage, "True", false, 100).await.is_empty(),
-            "nobody can report it"
+            "no process can report it"
         );
     }
 }

@@ -83,7 +83,7 @@ pub fn cases() -> Vec<(&'static str, World)> {
     case(
         "pending_takes_the_lock_of_a_holder_that_is_gone",
         fresh(),
-        &|w| w.hold_lock("uid-nobody", at(-10)),
+        &|w| w.hold_lock("uid-absent", at(-10)),
     );
     case("pending_takes_over_an_expired_lock", fresh(), &|w| {
         w.hold_lock("uid-of-shop-0", at(-300))
