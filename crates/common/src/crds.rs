@@ -1,8 +1,11 @@
 //! Post-processing of derived CustomResourceDefinitions.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
+use schemars::JsonSchema;
 
 /// Derived CRDs, made ready to install.
 pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinition> {
@@ -14,6 +17,29 @@ pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDef
         }
     }
     all
+}
+
+/// Adds the fields of `T` to the spec of a CRD.
+pub fn with_fields<T: JsonSchema>(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    let schema = schemars::generate::SchemaSettings::openapi3()
+        .with(|settings| settings.inline_subschemas = true)
+        .with_transform(kube::core::schema::StructuralSchemaRewriter)
+        .into_generator()
+        .into_root_schema_for::<T>();
+    let fields = schema.get("properties").cloned();
+    let fields: BTreeMap<String, JSONSchemaProps> = fields
+        .and_then(|fields| serde_json::from_value(fields).ok())
+        .unwrap_or_default();
+    let specs = crd.spec.versions.iter_mut().filter_map(|version| {
+        let root = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
+        root.properties
+            .as_mut()?
+            .get_mut("spec")?
+            .properties
+            .as_mut()
+    });
+    specs.for_each(|spec| spec.extend(fields.clone()));
+    crd
 }
 
 /// Limits integers to what their type holds. The API server makes nothing of their format, and one object that the

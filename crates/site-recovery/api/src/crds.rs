@@ -3,14 +3,10 @@
 //! A new field in a released struct would break the programs that construct it. So the fields that a spec gains are in a
 //! struct of their own, such as [`PolicySettingsSpec`], and join the kind's schema here.
 
-use std::collections::BTreeMap;
-
-use farshore_common::crds::finished;
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, JSONSchemaProps,
-};
+use farshore_common::crds::{finished, with_fields};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::{Schema, SchemaGenerator, json_schema};
 
 use crate::policy_settings::PolicySettingsSpec;
 use crate::zone_settings::ZoneSettingsSpec;
@@ -29,29 +25,6 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         crate::DRBDResource::crd(),
         crate::DRBDVolume::crd(),
     ])
-}
-
-/// Adds the fields of `T` to the spec of a CRD.
-fn with_fields<T: JsonSchema>(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    let schema = schemars::generate::SchemaSettings::openapi3()
-        .with(|settings| settings.inline_subschemas = true)
-        .with_transform(kube::core::schema::StructuralSchemaRewriter)
-        .into_generator()
-        .into_root_schema_for::<T>();
-    let fields = schema.get("properties").cloned();
-    let fields: BTreeMap<String, JSONSchemaProps> = fields
-        .and_then(|fields| serde_json::from_value(fields).ok())
-        .unwrap_or_default();
-    let specs = crd.spec.versions.iter_mut().filter_map(|version| {
-        let root = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
-        root.properties
-            .as_mut()?
-            .get_mut("spec")?
-            .properties
-            .as_mut()
-    });
-    specs.for_each(|spec| spec.extend(fields.clone()));
-    crd
 }
 
 /// Schema of a Job template. Its content is opaque to rules, which compare the value of `spec` as a

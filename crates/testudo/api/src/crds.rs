@@ -1,21 +1,29 @@
 //! The CustomResourceDefinitions of Testudo. They are installed on the hub alone.
+//!
+//! A new field in a released struct would break the programs that construct it. So the fields that a spec gains are in a
+//! struct of their own, such as [`OperationSettingsSpec`], and join the kind's schema here.
 
+use farshore_common::crds::{finished, with_fields};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 
+use crate::cluster_settings::ClusterSettingsSpec;
+use crate::instance_settings::InstanceSettingsSpec;
+use crate::operation_settings::OperationSettingsSpec;
+
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    farshore_common::crds::finished(vec![
-        super::Cluster::crd(),
+    finished(vec![
+        with_fields::<ClusterSettingsSpec>(super::Cluster::crd()),
         super::StorageRepository::crd(),
         super::DisasterConfig::crd(),
         super::DisasterPolicy::crd(),
-        super::DisasterInstance::crd(),
+        with_fields::<InstanceSettingsSpec>(super::DisasterInstance::crd()),
         super::DataSync::crd(),
         super::ResourceSync::crd(),
         super::AppBackup::crd(),
         super::AppRestore::crd(),
-        super::DisasterOperation::crd(),
+        with_fields::<OperationSettingsSpec>(super::DisasterOperation::crd()),
         super::DisasterDrill::crd(),
         super::DisasterGroup::crd(),
         super::BackupRestoreStatistics::crd(),

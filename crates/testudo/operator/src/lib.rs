@@ -17,11 +17,13 @@ mod location;
 mod operation;
 mod policy;
 mod probe;
+mod recoverable;
 mod runtime_config;
 mod statistics;
 mod storage;
 mod store;
 mod sync;
+mod velero_install;
 
 use context::{Context, Velero};
 use farshore_runtime::frame::{self, ClusterClient, Controller};

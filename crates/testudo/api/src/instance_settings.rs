@@ -1,0 +1,21 @@
+//! The fields that a DisasterInstance's spec has gained since release 0.1.0. See [`crate::crds`] for why they are apart.
+
+use kube::core::ObjectMeta;
+use kube::{KubeSchema, Resource};
+use serde::{Deserialize, Serialize};
+
+use crate::DisasterInstance;
+
+/// A DisasterInstance, read for these fields alone.
+#[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[resource(inherit = DisasterInstance)]
+pub struct InstanceSettings {
+    pub metadata: ObjectMeta,
+    #[serde(default)]
+    pub spec: InstanceSettingsSpec,
+}
+
+/// The added fields.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InstanceSettingsSpec {}

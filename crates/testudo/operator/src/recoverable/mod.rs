@@ -1,0 +1,1 @@
+//! Whether the application would start on the standby.

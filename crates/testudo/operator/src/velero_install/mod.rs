@@ -1,0 +1,1 @@
+//! Installs and upgrades Velero on a workload cluster.

@@ -1,0 +1,1 @@
+//! Failed backups and restores are explained, and do not spread.

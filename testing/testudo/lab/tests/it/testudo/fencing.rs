@@ -1,0 +1,1 @@
+//! What is stopped on the source and held on the standby.

@@ -1,0 +1,1 @@
+//! The standby follows the source, and a drill leaves it alone.

@@ -1,0 +1,1 @@
+//! Stores, schedules and manifests as users have them.

@@ -1,0 +1,1 @@
+//! A planned failover that loses no write.

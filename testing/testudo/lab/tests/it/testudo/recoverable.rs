@@ -1,0 +1,1 @@
+//! What the standby lacks is named before the source stops.

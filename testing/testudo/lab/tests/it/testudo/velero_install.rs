@@ -1,0 +1,1 @@
+//! Installing Velero, and finding one that is installed.
