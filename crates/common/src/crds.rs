@@ -19,7 +19,7 @@ pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDef
     all
 }
 
-/// Adds the fields of `T` to the spec of a CRD.
+/// Adds the fields of `T` to the spec of a CRD, at any depth.
 pub fn with_fields<T: JsonSchema>(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let schema = schemars::generate::SchemaSettings::openapi3()
         .with(|settings| settings.inline_subschemas = true)
@@ -38,8 +38,23 @@ pub fn with_fields<T: JsonSchema>(mut crd: CustomResourceDefinition) -> CustomRe
             .properties
             .as_mut()
     });
-    specs.for_each(|spec| spec.extend(fields.clone()));
+    specs.for_each(|spec| extend(spec, fields.clone()));
     crd
+}
+
+fn extend(
+    fields: &mut BTreeMap<String, JSONSchemaProps>,
+    added: BTreeMap<String, JSONSchemaProps>,
+) {
+    for (name, schema) in added {
+        match fields
+            .get_mut(&name)
+            .and_then(|old| old.properties.as_mut())
+        {
+            Some(below) => extend(below, schema.properties.unwrap_or_default()),
+            None => drop(fields.insert(name, schema)),
+        }
+    }
 }
 
 /// Limits integers to what their type holds. The API server makes nothing of their format, and one object that the

@@ -12,6 +12,7 @@ pub mod object;
 pub mod pod;
 pub mod problem;
 pub mod quantity;
+pub mod scheduling;
 pub mod seen;
 pub mod status;
 mod string_enum;

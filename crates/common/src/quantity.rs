@@ -1,4 +1,4 @@
-//! Kubernetes quantities of storage.
+//! Kubernetes quantities.
 
 /// Bytes of a quantity such as `10Gi`, `500M`, `1e9` or `4096`; rounded up. `None` when it is none.
 pub fn bytes(text: &str) -> Option<i64> {
@@ -37,6 +37,15 @@ pub fn text(bytes: i64) -> String {
         || bytes.to_string(),
         |(unit, size)| format!("{}{unit}", bytes / size),
     )
+}
+
+/// Thousandths of a quantity.
+pub fn millis(text: &str) -> Option<i128> {
+    match (text.strip_suffix('m'), text.parse::<f64>()) {
+        (Some(millis), _) => bytes(millis).map(i128::from),
+        (None, Ok(plain)) => Some((plain * 1000.0).round() as i128),
+        (None, Err(_)) => bytes(text).map(|units| i128::from(units) * 1000),
+    }
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ use kube::{Client, Config};
 
 use crate::error::ConnectError;
 use crate::kubeconfig::{Stored, local};
-use crate::proxy;
 use crate::timeouts::{ANSWER_LIMIT, TimeoutLayer};
+use crate::{proxy, tls};
 
 /// Time to open a connection: a dead cluster fails fast.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -102,11 +102,15 @@ pub fn client(mut config: Config, user_agent: &str) -> Result<Client, ConnectErr
         .map_err(|_| ConnectError::Invalid(format!("{user_agent:?} is no User-Agent")))?;
     config.headers.push((USER_AGENT, agent));
     let plugin = config.auth_info.exec.clone();
-    let client = match &config.proxy_url {
+    let service = match &config.proxy_url {
+        Some(url) => Some(proxy::service(&config, url, CONNECT_TIMEOUT)),
+        None => tls::is_pinned(&config).then(|| proxy::direct(&config, CONNECT_TIMEOUT)),
+    };
+    let client = match service {
         None => {
             ClientBuilder::try_from(config).map(|builder| builder.with_layer(&TimeoutLayer).build())
         }
-        Some(url) => proxy::service(&config, url, CONNECT_TIMEOUT).map(|service| {
+        Some(service) => service.map(|service| {
             ClientBuilder::new(service, &config.default_namespace)
                 .with_layer(&TimeoutLayer)
                 .build()

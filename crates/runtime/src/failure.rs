@@ -6,6 +6,7 @@ use farshore_common::{Cause, CauseKind};
 use rustls::AlertDescription as Alert;
 
 use crate::proxy::ProxyError;
+use crate::tls;
 
 /// Classifies a failed request. The text is the API server's own message, where it sent one.
 pub fn cause_of(error: &kube::Error) -> Cause {
@@ -59,9 +60,14 @@ fn chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn 
 /// The innermost cause, such as the invalid certificate or the refused connection, and the proxy if that failed.
 pub fn cause(error: &(dyn Error + 'static)) -> String {
     let innermost = chain(error).last().unwrap_or(error);
+    let innermost = if innermost.downcast_ref().is_some_and(tls::is_ca_as_server) {
+        "invalid peer certificate: it is self-signed. Configure that certificate as the CA; it must have the server's host in its subjectAltName".to_owned()
+    } else {
+        innermost.to_string()
+    };
     match chain(error).find_map(|error| error.downcast_ref::<ProxyError>()) {
         Some(proxy) => format!("{proxy}: {innermost}"),
-        None => innermost.to_string(),
+        None => innermost,
     }
 }
 

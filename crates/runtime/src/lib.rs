@@ -27,6 +27,7 @@ pub mod s3;
 pub mod secret;
 pub mod serve;
 mod timeouts;
+mod tls;
 pub mod webhook;
 
 pub use clock::Clock;

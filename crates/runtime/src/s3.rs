@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use kube::client::Body;
 use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
@@ -188,7 +188,7 @@ impl Bucket {
                 .send(TIMEOUT, Box::pin(self.connection.client.send(request)))
                 .await;
             let answer = answer.map_err(|why| cause(&why).replace(&query, ""))?;
-            let status = answer.status();
+            let (status, headers) = (answer.status(), answer.headers().clone());
             let body = tokio::time::timeout(
                 BODY_LIMIT,
                 Limited::new(answer.into_body(), LARGEST).collect(),
@@ -200,17 +200,51 @@ impl Bucket {
             if [StatusCode::OK, StatusCode::NO_CONTENT].contains(&status) {
                 return Ok(Some(body));
             }
-            // The rest of a refusal may quote the signature.
             let text = String::from_utf8_lossy(&body);
-            match text
-                .split_once("<Code>")
-                .and_then(|(_, rest)| rest.split('<').next())
-            {
-                code @ Some(_) if code == expected => Ok(None),
-                Some(code) => Err(format!("the store answers {status} ({code})")),
-                None => Err(format!("the store answers {status}")),
+            if expected.is_some() && element(&text, "Code") == expected {
+                return Ok(None);
             }
+            Err(refusal(status, &headers, &text, self.bucket.region()))
         })
+    }
+}
+
+fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+    xml.split_once(&format!("<{name}>"))?.1.split('<').next()
+}
+
+/// Why the store has refused a request that was signed for `region`. The rest of its answer may quote the signature.
+fn refusal(status: StatusCode, headers: &HeaderMap, body: &str, region: &str) -> String {
+    let code = element(body, "Code");
+    let answer = match code {
+        Some(code) => format!("the store answers {status} ({code})"),
+        None => format!("the store answers {status}"),
+    };
+    let header = headers.get("x-amz-bucket-region");
+    let named = element(body, "Region").or(header.and_then(|value| value.to_str().ok()));
+    let is_name = |name: &&str| {
+        (1..=64).contains(&name.len())
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+    };
+    // Stores also name their region in refusals that have another cause.
+    let about_region = matches!(
+        code,
+        Some(
+            "AuthorizationHeaderMalformed"
+                | "AuthorizationQueryParametersError"
+                | "InvalidRegion"
+                | "IllegalLocationConstraintException"
+                | "PermanentRedirect"
+        )
+    );
+    match named.filter(is_name) {
+        Some(right) if about_region && right != region => {
+            format!("region {region} is wrong, and the store expects {right}: {answer}")
+        }
+        None if about_region => format!("region {region} may be wrong: {answer}"),
+        _ => answer,
     }
 }
 
@@ -218,4 +252,24 @@ fn listed(page: &[u8]) -> Result<ListObjectsV2Response, String> {
     ListObjectsV2::parse_response(&String::from_utf8_lossy(page)).map_err(|_| {
         "the answer is not one of S3; the endpoint may be that of a web console".into()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_region_is_named() {
+        let refused = |headers: &HeaderMap, code: &str, rest: &str| {
+            let body = format!("<Error><Code>{code}</Code>{rest}</Error>");
+            refusal(StatusCode::BAD_REQUEST, headers, &body, "us-east-1")
+        };
+        let wrong = "region us-east-1 is wrong, and the store expects eu-west-1";
+        let (mut headers, region) = (HeaderMap::new(), "<Region>eu-west-1</Region>");
+        assert!(refused(&headers, "AuthorizationHeaderMalformed", region).starts_with(wrong));
+        assert!(refused(&headers, "InvalidRegion", "").starts_with("region us-east-1 may be"));
+        assert!(!refused(&headers, "SignatureDoesNotMatch", region).contains("region"));
+        headers.insert("x-amz-bucket-region", "eu-west-1".parse().unwrap());
+        assert!(refused(&headers, "PermanentRedirect", "").starts_with(wrong));
+    }
 }

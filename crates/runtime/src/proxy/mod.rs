@@ -6,7 +6,7 @@ mod transport;
 
 use http::Uri;
 
-pub(crate) use transport::{ProxyError, service};
+pub(crate) use transport::{ProxyError, direct, service};
 
 use crate::ConnectError;
 

@@ -10,8 +10,8 @@ use http::{Request, Response, Uri};
 use hyper::body::Incoming;
 use hyper::rt::{Read, Write};
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::Connection;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
+use hyper_util::client::legacy::connect::{Connection, HttpConnector};
 use hyper_util::rt::TokioExecutor;
 use kube::Config;
 use kube::client::{Body, ConfigExt};
@@ -20,6 +20,10 @@ use tower::util::{BoxCloneService, BoxService};
 use tower::{BoxError, Service, ServiceBuilder, ServiceExt, service_fn};
 
 use super::port;
+use crate::tls;
+
+type Requests = BoxService<Request<Body>, Response<Incoming>, BoxError>;
+type Transport = BoxCloneService<Request<Body>, Response<Incoming>, BoxError>;
 
 /// No connection could be made through a proxy.
 #[derive(Debug, thiserror::Error)]
@@ -124,7 +128,7 @@ pub(crate) fn service(
     config: &Config,
     url: &Uri,
     connect_timeout: Duration,
-) -> kube::Result<BoxService<Request<Body>, Response<Incoming>, BoxError>> {
+) -> kube::Result<Requests> {
     // kube installs it only in its own builder. An error means that it is installed already.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let proxy = Proxy::new(url, connect_timeout).map_err(kube::Error::HttpError)?;
@@ -140,7 +144,7 @@ pub(crate) fn service(
                 .connect(connector.clone(), Some(server))
                 .boxed()
         });
-        pooled(config.rustls_https_connector_with_connector(tunnels)?)
+        pooled(tls::connector(config, tunnels)?)
     } else {
         // Proxies commonly allow CONNECT to port 443 only.
         BoxCloneService::new(service_fn(move |request| {
@@ -149,6 +153,18 @@ pub(crate) fn service(
             async move { forward(connecting.await?, authorization, request).await }.boxed()
         }))
     };
+    configured(config, transport)
+}
+
+/// The same without a proxy, for a server that kube's own client would reject: see [`tls`].
+pub(crate) fn direct(config: &Config, connect_timeout: Duration) -> kube::Result<Requests> {
+    let mut connections = HttpConnector::new();
+    connections.enforce_http(false);
+    connections.set_connect_timeout(Some(connect_timeout));
+    configured(config, pooled(tls::connector(config, connections)?))
+}
+
+fn configured(config: &Config, transport: Transport) -> kube::Result<Requests> {
     Ok(ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
@@ -157,7 +173,7 @@ pub(crate) fn service(
         .boxed())
 }
 
-fn pooled<C>(connector: C) -> BoxCloneService<Request<Body>, Response<Incoming>, BoxError>
+fn pooled<C>(connector: C) -> Transport
 where
     C: Service<Uri, Error = BoxError> + Clone + Send + Sync + 'static,
     C::Response: Connection + Read + Write + Unpin + Send + 'static,

@@ -65,6 +65,7 @@ impl Frame {
             name: cluster
                 .map(|cluster| cluster.name.clone())
                 .unwrap_or_default(),
+            namespace: String::new(),
             scope: self.scope.clone(),
             cluster: cluster.cloned().map(Arc::new),
             connection,
@@ -241,6 +242,8 @@ impl Frame {
 pub struct ClusterClient {
     /// Name of the cluster; empty for the process's own.
     pub name: String,
+    /// The namespace in which the engine works there, if it has one. The engine sets it.
+    pub namespace: String,
     scope: Scope,
     cluster: Option<Arc<ClusterRef>>,
     connection: Result<Arc<Connection>, Cause>,

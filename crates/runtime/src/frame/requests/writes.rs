@@ -52,8 +52,17 @@ impl Requests {
         object: Value,
         expected: &'a [&str],
     ) -> BoxFuture<'a, Result<Option<Value>>> {
+        self.post_validated(object, expected, self.scope.shared.strict)
+    }
+
+    fn post_validated<'a>(
+        &'a self,
+        object: Value,
+        expected: &'a [&str],
+        strict: bool,
+    ) -> BoxFuture<'a, Result<Option<Value>>> {
         Box::pin(async move {
-            let validation = if self.scope.shared.strict {
+            let validation = if strict {
                 "&fieldValidation=Strict"
             } else {
                 ""
@@ -72,6 +81,12 @@ impl Requests {
         })
     }
 
+    /// Creates an object, of which the API server drops the fields that it does not know. None if one of its name exists.
+    pub async fn create_pruned(&self, object: &Value) -> Result<Option<Value>> {
+        self.post_validated(object.clone(), &["AlreadyExists"], false)
+            .await
+    }
+
     /// Creates an object. False if one of its name exists.
     pub async fn create(&self, object: &(impl Serialize + Sync)) -> Result<bool> {
         Ok(self
@@ -87,6 +102,11 @@ impl Requests {
 
     /// Whether the API server, with its admission and quotas, would create this object. Stores nothing.
     pub async fn dry_run_create(&self, object: &Value) -> Result<(), Cause> {
+        self.dry_run_admitted(object).await.map(drop)
+    }
+
+    /// As [`Self::dry_run_create`], and returns the object as it would be stored. None if one of its name exists.
+    pub async fn dry_run_admitted(&self, object: &Value) -> Result<Option<Value>, Cause> {
         let params = PostParams {
             dry_run: true,
             field_manager: Some(self.scope.manager.into()),
@@ -94,7 +114,7 @@ impl Requests {
         let request = self
             .request()
             .create(&params, object.to_string().into_bytes());
-        self.send(request, &["AlreadyExists"]).await.map(drop)
+        self.send(request, &["AlreadyExists"]).await
     }
 
     /// Whether the API server would accept this JSON merge patch. Stores nothing.

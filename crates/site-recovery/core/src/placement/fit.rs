@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use farshore_common::{pod, quantity};
+use farshore_common::pod;
+use farshore_common::quantity::millis;
+use farshore_common::scheduling::{self, describe, tolerates};
 use farshore_site_recovery_api::meta::{components, taints};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{
-    self as core, NodeSelectorRequirement, NodeSelectorTerm, Pod, Taint, Toleration,
-};
+use k8s_openapi::api::core::v1::{self as core, NodeSelectorTerm, Pod, Taint};
 use serde::{Deserialize, Serialize};
 
 use super::constraints::{Constraints, HOSTNAME, Topology};
@@ -206,63 +206,9 @@ impl Node {
         terms.iter().any(|term| self.matches(term))
     }
 
-    /// An empty term matches no node.
     fn matches(&self, term: &NodeSelectorTerm) -> bool {
-        let mut labels = term.match_expressions.iter().flatten();
-        let mut fields = term.match_fields.iter().flatten();
-        requirements(term).next().is_some()
-            && labels.all(|r| holds(r, self.labels.get(&r.key)))
-            && fields.all(|r| holds(r, (r.key == "metadata.name").then_some(&self.name)))
+        scheduling::matches(term, &self.name, &self.labels)
     }
-}
-
-fn requirements(term: &NodeSelectorTerm) -> impl Iterator<Item = &NodeSelectorRequirement> {
-    let both = term.match_expressions.iter().chain(&term.match_fields);
-    both.flatten()
-}
-
-fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
-    let values = requirement.values.as_deref().unwrap_or_default();
-    let number = |text: Option<&String>| text?.parse::<i64>().ok();
-    let numbers = number(value).zip(number(values.first()));
-    match requirement.operator.as_str() {
-        "In" => value.is_some_and(|v| values.contains(v)),
-        "NotIn" => value.is_none_or(|v| !values.contains(v)),
-        "Exists" => value.is_some(),
-        "DoesNotExist" => value.is_none(),
-        "Gt" => numbers.is_some_and(|(has, bound)| has > bound),
-        "Lt" => numbers.is_some_and(|(has, bound)| has < bound),
-        _ => false,
-    }
-}
-
-fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
-    let any_or =
-        |field: &Option<String>, is: &str| field.as_deref().is_none_or(|f| f.is_empty() || f == is);
-    let value = |value: &Option<String>| value.clone().unwrap_or_default();
-    any_or(&toleration.effect, &taint.effect)
-        && any_or(&toleration.key, &taint.key)
-        && (toleration.operator.as_deref() == Some("Exists")
-            || value(&toleration.value) == value(&taint.value))
-}
-
-/// Thousandths of a quantity.
-fn millis(text: &str) -> Option<i128> {
-    match (text.strip_suffix('m'), text.parse::<f64>()) {
-        (Some(millis), _) => quantity::bytes(millis).map(i128::from),
-        (None, Ok(plain)) => Some((plain * 1000.0).round() as i128),
-        (None, Err(_)) => quantity::bytes(text).map(|units| i128::from(units) * 1000),
-    }
-}
-
-/// `zone In [a, b] and gpu Exists or …`
-fn describe(terms: &[NodeSelectorTerm]) -> String {
-    let one = |r: &NodeSelectorRequirement| match r.values.as_deref().unwrap_or_default() {
-        [] => format!("{} {}", r.key, r.operator),
-        values => format!("{} {} [{}]", r.key, r.operator, values.join(", ")),
-    };
-    let term = |t| requirements(t).map(one).collect::<Vec<_>>().join(" and ");
-    terms.iter().map(term).collect::<Vec<_>>().join(" or ")
 }
 
 /// Why a node is not eligible. It reads as a clause after the node's name.
