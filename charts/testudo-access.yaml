@@ -1,7 +1,11 @@
-# Testudo's ServiceAccount and permissions on a workload cluster. Apply it after Velero is installed,
-# and again with each new version:
+# Testudo's ServiceAccount and permissions on a workload cluster. The namespace velero must exist.
+# Apply it again with each new version:
 #
 #   kubectl --context east apply -f charts/testudo-access.yaml
+#
+# If Velero is in another namespace, replace it here, and set spec.veleroNamespace in the Cluster:
+#
+#   sed 's/namespace: velero$/namespace: openshift-adp/' charts/testudo-access.yaml | kubectl --context east apply -f -
 #
 # docs/install/testudo.md shows how to create its kubeconfig. Protect it like an administrator's: anyone who can create Velero's
 # Backups and Restores can read and write whatever Velero can.
@@ -29,10 +33,10 @@ metadata:
   labels:
     app.kubernetes.io/part-of: testudo
 rules:
-  # Only the namespaces of drills are created and deleted.
+  # Only the namespaces of drills are created and deleted. A standby's labels and annotations follow the source's.
   - apiGroups: [""]
     resources: ["namespaces"]
-    verbs: ["get", "list", "create", "delete"]
+    verbs: ["get", "list", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["nodes", "services"]
     verbs: ["list"]
@@ -44,24 +48,83 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumes"]
     verbs: ["get"]
-  # Only trafficless pods are deleted.
+  # Only trafficless pods are created and deleted. The application's pods are created as a dry run.
   - apiGroups: [""]
     resources: ["pods"]
-    verbs: ["list", "delete"]
+    verbs: ["list", "create", "delete"]
   # A failover stops workloads on one side and starts them on the other.
   - apiGroups: ["apps"]
-    resources: ["deployments", "statefulsets", "daemonsets"]
+    resources: ["deployments", "statefulsets", "daemonsets", "replicasets"]
+    verbs: ["list", "patch"]
+  - apiGroups: [""]
+    resources: ["replicationcontrollers"]
+    verbs: ["list", "patch"]
+  - apiGroups: ["apps.openshift.io"]
+    resources: ["deploymentconfigs"]
+    verbs: ["list", "patch"]
+  - apiGroups: ["argoproj.io"]
+    resources: ["rollouts"]
     verbs: ["list", "patch"]
   - apiGroups: ["batch"]
     resources: ["cronjobs", "jobs"]
     verbs: ["list", "patch"]
-  # The targets of class mappings.
-  - apiGroups: ["storage.k8s.io"]
-    resources: ["storageclasses"]
+  # What could start a stopped workload again.
+  - apiGroups: ["autoscaling"]
+    resources: ["horizontalpodautoscalers"]
     verbs: ["list"]
+  # Whether the standby has what the application needs. Only the metadata of these three is read.
+  - apiGroups: [""]
+    resources: ["configmaps", "secrets", "serviceaccounts"]
+    verbs: ["get"]
+  - apiGroups: [""]
+    resources: ["resourcequotas"]
+    verbs: ["list"]
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    verbs: ["get"]
+  - apiGroups: ["scheduling.k8s.io"]
+    resources: ["priorityclasses"]
+    verbs: ["get"]
+  - apiGroups: ["node.k8s.io"]
+    resources: ["runtimeclasses"]
+    verbs: ["get"]
+  - apiGroups: ["storage.k8s.io"]
+    resources: ["storageclasses", "csidrivers"]
+    verbs: ["get", "list"]
   - apiGroups: ["networking.k8s.io"]
     resources: ["ingressclasses", "ingresses"]
+    verbs: ["get", "list"]
+  - apiGroups: ["rbac.authorization.k8s.io"]
+    resources: ["roles", "clusterroles"]
+    verbs: ["get"]
+  - apiGroups: ["rbac.authorization.k8s.io"]
+    resources: ["rolebindings", "clusterrolebindings"]
     verbs: ["list"]
+  # Objects that have left the backup are named. They are deleted only with an instance's spec.propagateDeletions.
+  - apiGroups: [""]
+    resources: ["configmaps", "secrets", "services", "endpoints", "serviceaccounts", "resourcequotas", "limitranges", "replicationcontrollers"]
+    verbs: ["get", "delete"]
+  - apiGroups: ["apps"]
+    resources: ["deployments", "statefulsets", "daemonsets", "replicasets"]
+    verbs: ["get", "delete"]
+  - apiGroups: ["batch"]
+    resources: ["cronjobs", "jobs"]
+    verbs: ["get", "delete"]
+  - apiGroups: ["networking.k8s.io"]
+    resources: ["ingresses", "networkpolicies"]
+    verbs: ["get", "delete"]
+  - apiGroups: ["discovery.k8s.io"]
+    resources: ["endpointslices"]
+    verbs: ["get", "delete"]
+  - apiGroups: ["autoscaling"]
+    resources: ["horizontalpodautoscalers"]
+    verbs: ["get", "delete"]
+  - apiGroups: ["policy"]
+    resources: ["poddisruptionbudgets"]
+    verbs: ["get", "delete"]
+  - apiGroups: ["rbac.authorization.k8s.io"]
+    resources: ["roles", "rolebindings"]
+    verbs: ["get", "delete"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -96,6 +159,10 @@ rules:
   - apiGroups: ["velero.io"]
     resources: ["podvolumebackups", "podvolumerestores"]
     verbs: ["list", "watch", "patch"]
+  # Created on the standby from the bucket, so that no sync waits for Velero to do that.
+  - apiGroups: ["velero.io"]
+    resources: ["podvolumebackups"]
+    verbs: ["create"]
   # They share the node agents' queue with the copies of a restore.
   - apiGroups: ["velero.io"]
     resources: ["datauploads", "datadownloads"]

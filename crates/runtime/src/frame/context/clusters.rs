@@ -310,6 +310,15 @@ impl ClusterClient {
         self.requests(Collection::of_manifest(manifest)).into()
     }
 
+    /// As [`Self::of_manifest`], for a kind whose plural is known.
+    pub fn of_resource(&self, plural: &str, manifest: &Value) -> Objects<Value> {
+        let collection = Collection {
+            plural: plural.to_owned().into(),
+            ..Collection::of_manifest(manifest)
+        };
+        self.requests(collection).into()
+    }
+
     /// What the API server has at a path, such as `/version`, live.
     pub async fn at(&self, path: &str) -> Result<Option<Value>, Cause> {
         self.requests(Collection::default()).at(path).await
