@@ -10,6 +10,9 @@ use kube::CustomResourceExt;
 use crate::cluster_settings::ClusterSettingsSpec;
 use crate::instance_settings::InstanceSettingsSpec;
 use crate::operation_settings::OperationSettingsSpec;
+use crate::upstream_fields::{
+    BackupTemplateFields, RestoreTemplateFields, RuntimeSectionNames, WithTemplate,
+};
 
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
@@ -21,13 +24,13 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         with_fields::<InstanceSettingsSpec>(super::DisasterInstance::crd()),
         super::DataSync::crd(),
         super::ResourceSync::crd(),
-        super::AppBackup::crd(),
-        super::AppRestore::crd(),
+        with_fields::<WithTemplate<BackupTemplateFields>>(super::AppBackup::crd()),
+        with_fields::<WithTemplate<RestoreTemplateFields>>(super::AppRestore::crd()),
         with_fields::<OperationSettingsSpec>(super::DisasterOperation::crd()),
         super::DisasterDrill::crd(),
         super::DisasterGroup::crd(),
         super::BackupRestoreStatistics::crd(),
-        super::OperatorRuntimeConfig::crd(),
+        with_fields::<RuntimeSectionNames>(super::OperatorRuntimeConfig::crd()),
         super::legacy::BackupPolicy::crd(),
         super::legacy::DisasterBackup::crd(),
         super::legacy::DisasterJob::crd(),

@@ -25,11 +25,13 @@ pub mod operation;
 pub mod operation_settings;
 mod operation_type;
 pub mod policy;
+mod reference;
 pub mod restore_policy;
 pub mod runtime_config;
 pub mod statistics;
 pub mod storage;
 pub mod sync;
+pub mod upstream_fields;
 pub mod velero;
 
 pub use app_backup::AppBackup;
@@ -50,5 +52,5 @@ pub use sync::{DataSync, ResourceSync};
 pub const GROUP: &str = "testudo.softcdata.com";
 /// Their `apiVersion`.
 pub const API_VERSION: &str = "testudo.softcdata.com/v1";
-/// Pattern of a duration: `90s`, `1h30m`.
-const DURATION: &str = "^([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?$";
+/// Pattern of a duration: `90s`, `1h30m`, `1.5h`.
+const DURATION: &str = r"^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$";

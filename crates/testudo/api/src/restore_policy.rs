@@ -2,8 +2,10 @@
 //! and the resource modifier rules that it is compiled to.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+use std::borrow::Cow;
 
 /// What is restored, and how it is changed for the other cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -170,11 +172,32 @@ pub struct VeleroRule {
 }
 
 /// A merge patch.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PatchData {
     /// YAML or JSON.
     pub patch_data: String,
+}
+
+// Softcdata's CRDs have the text itself, and release 0.1.0 has Velero's object. A schema can only allow both by allowing anything.
+impl JsonSchema for PatchData {
+    fn schema_name() -> Cow<'static, str> {
+        "PatchData".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({"description": "A patch as text, or an object with that text in patchData.", "x-kubernetes-preserve-unknown-fields": true})
+    }
+}
+
+impl<'de> Deserialize<'de> for PatchData {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let patch = Value::deserialize(from)?;
+        let text = patch.as_str().or(patch["patchData"].as_str());
+        Ok(Self {
+            patch_data: text.map_or_else(|| patch.to_string(), Into::into),
+        })
+    }
 }
 
 /// A field with one value for each cluster. Values may hold the placeholders SourceCluster, TargetCluster and Flow in Go template syntax.

@@ -6,6 +6,9 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Annotation with the `<endpoint>/<bucket>` that was last read. Set it to a new one to leave the restore points behind.
+pub const ADDRESS: &str = "testudo.softcdata.com/bucket-address";
+
 /// A bucket of an S3-compatible object store. Each cluster writes under a prefix with its name.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
@@ -50,8 +53,13 @@ pub struct StorageRepositorySpec {
     /// Whether the bucket is part of the URL's path or host name. Default PathStyle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addressing_style: Option<AddressingStyle>,
-    /// Secret in the same namespace with the store's CA in the key `ca.crt`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Secret in the same namespace with the store's CA, or its self-signed certificate, in the key `ca.crt`.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::reference::named"
+    )]
+    #[schemars(schema_with = "crate::reference::schema")]
     pub ca_secret_ref: Option<LocalRef>,
     /// Checksum that Velero sends with uploads. Set it to "" if the store rejects Velero's default, CRC32.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,7 +81,7 @@ pub struct StorageRepositoryStatus {
     /// Whether the bucket can be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<StoragePhase>,
-    /// Available or ValidationFailed.
+    /// Available, ValidationFailed or RestorePointsMissing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// What is wrong, and how to fix it.

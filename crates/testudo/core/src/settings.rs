@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_testudo_api::runtime_config::{OperatorRuntimeConfig, OperatorRuntimeConfigStatus};
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::readiness::Report;
 use super::schedule;
@@ -61,10 +61,16 @@ impl Settings {
     /// The settings of a spec, with the names of those that have no effect. An error names the first invalid one.
     fn read(spec: &Value) -> Result<(Self, Vec<String>), String> {
         let (mut settings, mut ignored) = (Self::default(), Vec::new());
-        for (group, values) in spec.as_object().into_iter().flatten() {
+        for (section, values) in spec.as_object().into_iter().flatten() {
+            let short = section.strip_suffix("Runtime").unwrap_or(section);
             for (key, value) in values.as_object().into_iter().flatten() {
-                let name = format!("{group}.{key}");
-                if !settings.set(&name, value)? {
+                let name = format!("{section}.{key}");
+                if spec[short].get(key).is_some_and(|other| other != value) {
+                    return Err(format!(
+                        "{name} differs from {short}.{key}; remove one of them"
+                    ));
+                }
+                if !settings.set(&format!("{short}.{key}"), &name, value)? {
                     ignored.push(name);
                 }
             }
@@ -72,8 +78,8 @@ impl Settings {
         Ok((settings, ignored))
     }
 
-    /// Returns whether there is such a setting.
-    fn set(&mut self, name: &str, value: &Value) -> Result<bool, String> {
+    /// Returns whether there is such a setting. `name` is the user's spelling of it.
+    fn set(&mut self, setting: &str, name: &str, value: &Value) -> Result<bool, String> {
         let time = || {
             let time = value.as_str().and_then(schedule::duration);
             time.filter(|time| (1..=86_400).contains(&time.as_secs()))
@@ -83,7 +89,7 @@ impl Settings {
             let number = value.as_u64().filter(|n| (1..=most).contains(n));
             number.ok_or_else(|| format!("{name} is {value}; set it to a number from 1 to {most}"))
         };
-        match name {
+        match setting {
             "backup.inProgressMaxWait" => self.backup_max_wait = time()?,
             "backup.unknownMaxWait" => self.backup_unknown_max_wait = time()?,
             "restore.inProgressMaxWait" => self.restore_max_wait = time()?,
@@ -107,15 +113,16 @@ impl Settings {
 }
 
 /// The settings in force, and the status that says so. An invalid spec leaves the last valid one in force.
+/// `spec` is the config's, with the sections under either name.
 pub fn decide(
     config: &OperatorRuntimeConfig,
+    spec: &Value,
     now: Timestamp,
 ) -> (Settings, OperatorRuntimeConfigStatus) {
     let mut status = config.status.clone().unwrap_or_default();
-    let spec = json!(config.spec);
-    let invalid = Settings::read(&spec).err();
+    let invalid = Settings::read(spec).err();
     if invalid.is_none() {
-        status.active = Some(spec);
+        status.active = Some(spec.clone());
     }
     let active = status
         .active
@@ -144,20 +151,36 @@ pub fn decide(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn an_invalid_spec_leaves_the_last_valid_one_in_force() {
         let mut config = OperatorRuntimeConfig::new("default", Default::default());
         config.spec.backup = Some(json!({"inProgressMaxWait": "5m", "pollInterval": "1s"}));
-        let (valid, status) = decide(&config, Timestamp::UNIX_EPOCH);
+        let (valid, status) = decide(&config, &json!(config.spec), Timestamp::UNIX_EPOCH);
         assert_eq!(valid.backup_max_wait, Duration::from_mins(5));
         assert!(status.conditions[2].message.contains("backup.pollInterval"));
 
         config.status = Some(status);
         config.spec.backup = Some(json!({"inProgressMaxWait": "25h"}));
-        let (kept, status) = decide(&config, Timestamp::UNIX_EPOCH);
+        let (kept, status) = decide(&config, &json!(config.spec), Timestamp::UNIX_EPOCH);
         assert_eq!(kept, valid);
         assert_eq!(status.conditions[1].status, "True");
+    }
+
+    #[test]
+    fn a_section_is_read_under_either_name() {
+        let spec = json!({"backupRuntime": {"inProgressMaxWait": "3h", "pollInterval": "1s"}, "backup": {"unknownMaxWait": "1m"}});
+        let (settings, ignored) = Settings::read(&spec).unwrap();
+        assert_eq!(settings.backup_max_wait, Duration::from_hours(3));
+        assert_eq!(settings.backup_unknown_max_wait, Duration::from_mins(1));
+        assert_eq!(ignored, ["backupRuntime.pollInterval"]);
+
+        let both = json!({"syncRuntime": {"historyRetention": 5}, "sync": {"historyRetention": 6}});
+        let conflict =
+            "syncRuntime.historyRetention differs from sync.historyRetention; remove one of them";
+        assert_eq!(Settings::read(&both).unwrap_err(), conflict);
     }
 }

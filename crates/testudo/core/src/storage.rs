@@ -1,10 +1,14 @@
 //! Whether a StorageRepository can be read.
 
-use farshore_common::{Cause, Note, Problem, words};
-use farshore_testudo_api::storage::{StoragePhase, StorageRepository, StorageRepositoryStatus};
+use farshore_common::{Cause, Note, Problem, meta, words};
+use farshore_testudo_api::app_backup::{AppBackup, BackupState};
+use farshore_testudo_api::storage::{
+    ADDRESS, StoragePhase, StorageRepository, StorageRepositoryStatus,
+};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::app_backup::repository_of;
 use super::readiness::{Fault, Report, deletion_blocked};
 
 /// What a bucket holds.
@@ -21,6 +25,8 @@ pub struct Usage {
 pub enum Observed {
     /// The bucket cannot be read, for this reason.
     Unreadable(Cause),
+    /// The spec names another bucket than before, which lacks this backup.
+    Lacks(String),
     /// It can be read.
     Readable,
     /// It can be read and holds this; None if that is too much to count.
@@ -33,6 +39,58 @@ pub fn may_create(repository: &StorageRepository) -> bool {
     status.is_none_or(|s| {
         s.ready_timestamp.is_none() || s.observed_generation != repository.metadata.generation
     })
+}
+
+/// The value of the annotation [`ADDRESS`] for the bucket that the spec names.
+pub fn address(repository: &StorageRepository) -> String {
+    let spec = &repository.spec;
+    format!("{}/{}", spec.endpoint.trim_end_matches('/'), spec.bucket)
+}
+
+/// Whether the spec may name another bucket than the one that was last read.
+pub fn has_moved(repository: &StorageRepository) -> bool {
+    match meta::annotation(&repository.metadata, ADDRESS) {
+        // `kubectl replace` drops the annotation.
+        "" => repository.status.as_ref().is_some_and(|s| {
+            s.ready_timestamp.is_some()
+                && (s.observed_generation != repository.metadata.generation
+                    || !repository.is_available())
+        }),
+        last => last != address(repository),
+    }
+}
+
+/// The newest completed backup of each AppBackup in the repository, as its folder in the bucket. Syncs have AppBackups too.
+pub fn restore_points(repository: &str, backups: &[AppBackup], now: Timestamp) -> Vec<String> {
+    let ours = backups.iter().filter(|b| repository_of(b) == repository);
+    ours.filter_map(|backup| {
+        let history = backup.status.as_ref()?.history.iter();
+        let newest = history
+            .filter(|r| r.managed_status == BackupState::Completed)
+            .filter(|r| r.expiration.as_ref().is_none_or(|at| at.0 > now))
+            .max_by_key(|r| &r.completion_timestamp)?;
+        Some(format!("{}/backups/{}", newest.cluster, newest.name))
+    })
+    .collect()
+}
+
+fn left_behind(repository: &StorageRepository, backup: &str) -> Fault {
+    let (new, object) = (address(repository), &repository.metadata);
+    let old = match meta::annotation(object, ADDRESS) {
+        "" => "the former bucket",
+        old => old,
+    };
+    let (namespace, name) = (
+        object.namespace.as_deref().unwrap_or_default(),
+        object.name.as_deref().unwrap_or_default(),
+    );
+    let problem = Problem::new(
+        format!("The bucket was changed to {new}, which lacks the backup {backup}"),
+        format!("the restore points are in {old}"),
+    )
+    .advise("Syncs are stopped. Change the spec back, or copy the bucket. To continue without restore points until the next sync, confirm the change")
+    .run(format!("kubectl -n {namespace} annotate storagerepository {name} --overwrite {ADDRESS}={new}"));
+    Fault::new("RestorePointsMissing", problem.to_string())
 }
 
 /// The status of a repository. `users` keep it from being deleted.
@@ -55,6 +113,7 @@ pub fn decide(
             let problem = Problem::new(fact, why).advise(effect);
             fault = Some(Fault::new("ValidationFailed", problem.to_string()));
         }
+        Observed::Lacks(backup) => fault = Some(left_behind(repository, backup)),
         Observed::Readable => {}
         Observed::Counted(usage) => {
             (status.used_space_bytes, status.total_backup_count) =

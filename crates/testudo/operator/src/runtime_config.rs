@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use farshore_testudo_api::meta::finalizers;
+use farshore_testudo_api::runtime_config::OperatorRuntimeConfigStatus;
+use farshore_testudo_api::upstream_fields::RuntimeSections;
 use farshore_testudo_api::{OperatorRuntimeConfig, names};
 use farshore_testudo_core::settings::{Settings, decide};
 
@@ -14,9 +16,14 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// Reads the settings before anything is judged by them: with the defaults, a restart would time out a long backup.
 pub(crate) async fn load(cx: &Context) {
     while !cx.process().shutdown.is_cancelled() {
-        match cx.hub().get(names::RUNTIME_CONFIG).await {
-            Ok(Some(config)) => return cx.set_settings(decide(&config, cx.now()).0),
-            Ok(None) => return,
+        let read = async {
+            if let Some(config) = cx.hub().get(names::RUNTIME_CONFIG).await? {
+                apply(cx, &config).await?;
+            }
+            Result::<()>::Ok(())
+        };
+        match read.await {
+            Ok(()) => return,
             Err(error) => {
                 tracing::warn!(%error, "cannot read the OperatorRuntimeConfig, so reconciliation has not started; check that the CRDs are installed")
             }
@@ -32,8 +39,20 @@ pub(crate) async fn reconcile(cx: &Context, mut config: OperatorRuntimeConfig) -
         return Ok(Requeue::Change);
     }
     cx.add_finalizer(&mut config, finalizers::COMMON).await?;
-    let (settings, status) = decide(&config, cx.now());
-    cx.set_settings(settings);
+    let status = apply(cx, &config).await?;
     cx.write_status(&mut config, &status).await?;
     Ok(Requeue::Change)
+}
+
+async fn apply(
+    cx: &Context,
+    config: &OperatorRuntimeConfig,
+) -> Result<OperatorRuntimeConfigStatus> {
+    let sections = cx
+        .hub::<RuntimeSections>()
+        .require(names::RUNTIME_CONFIG)
+        .await?;
+    let (settings, status) = decide(config, &sections.spec, cx.now());
+    cx.set_settings(settings);
+    Ok(status)
 }

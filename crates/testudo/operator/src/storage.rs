@@ -5,9 +5,12 @@ use std::time::Duration;
 use farshore_common::{Cause, Note};
 use farshore_runtime::metrics::{Figures, labels};
 use farshore_testudo_api::meta::{self, finalizers};
+use farshore_testudo_api::storage::ADDRESS;
 use farshore_testudo_api::{Cluster, StorageRepository, names};
 use farshore_testudo_core::kinds;
-use farshore_testudo_core::storage::{Observed, decide, may_create};
+use farshore_testudo_core::storage::{
+    Observed, address, decide, has_moved, may_create, restore_points,
+};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
@@ -27,20 +30,33 @@ pub(crate) async fn reconcile(cx: &Context, mut repository: StorageRepository) -
         return Ok(Requeue::Change);
     };
     let seen = probe::confirmed(repository.is_available(), || observe(cx, &repository)).await;
-    let (status, notes) = decide(
-        &repository,
-        &seen.unwrap_or_else(Observed::Unreadable),
-        &users,
-        cx.now(),
-    );
+    let seen = seen.unwrap_or_else(Observed::Unreadable);
+    let (status, notes) = decide(&repository, &seen, &users, cx.now());
     cx.write_status(&mut repository, &status).await?;
     cx.publish(&repository, &notes).await;
+    let address = address(&repository);
+    if repository.is_available() && repository.annotations().get(ADDRESS) != Some(&address) {
+        let patch = json!({"metadata": {"annotations": {ADDRESS: address}}});
+        cx.hub::<StorageRepository>()
+            .merge(&repository.name_any(), &patch)
+            .await?;
+    }
     Ok(Requeue::After(cx.settings().storage_interval))
 }
 
 async fn observe(cx: &Context, repository: &StorageRepository) -> Result<Observed, Cause> {
     let store = cx.store(repository).await?;
-    if !store.bucket.exists().await? {
+    let exists = store.bucket.exists().await?;
+    if has_moved(repository) {
+        let backups = cx.unwatched().hub().list("").await?;
+        for backup in restore_points(&repository.name_any(), &backups, cx.now()) {
+            let key = format!("{backup}/velero-backup.json");
+            if !exists || store.bucket.get(&key).await?.is_none() {
+                return Ok(Observed::Lacks(backup));
+            }
+        }
+    }
+    if !exists {
         cx.confirm().await;
         if !may_create(repository) {
             return Err("it no longer exists, and its backups are lost. Recreate it".into());
@@ -110,7 +126,7 @@ pub(crate) fn left_behind(why: &ReconcileError) -> Note {
     Note::warning(
         "CleanupIncomplete",
         format!(
-            "BackupStorageLocations and keys in Secret velero/{secret} may remain: {why}. Remove them manually."
+            "BackupStorageLocations and keys in Velero's Secret {secret} may remain: {why}. Remove them manually."
         ),
     )
 }

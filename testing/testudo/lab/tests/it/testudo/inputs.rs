@@ -1,1 +1,102 @@
-//! Stores, schedules and manifests as users have them.
+//! Stores and manifests as users have them.
+
+use farshore_lab::objects::{condition, text};
+use farshore_testudo_api::storage::ADDRESS;
+use farshore_testudo_lab::BUCKET;
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn an_edit_of_the_repository_does_not_lose_its_restore_points() -> Result<()> {
+    let user = protected_shop().await?;
+    let move_to = async |bucket: &str| {
+        user.change("StorageRepository", "lab", json!({"bucket": bucket}))
+            .await
+    };
+    let backups = user.objects("west", "Backup", "velero");
+    let before = backups.list("").await?.len();
+
+    move_to("second-home").await?;
+    let status = user
+        .in_state("StorageRepository", "lab", "Unavailable")
+        .await?;
+    assert_eq!(status["reason"], "RestorePointsMissing");
+    let old = format!(
+        "the restore points are in {}/{BUCKET}",
+        user.testudo.endpoint
+    );
+    assert!(text(&status["message"]).contains(&old), "{status}");
+    let instance = user
+        .in_state("DisasterInstance", "shop", "ConfigError")
+        .await?;
+    assert!(text(&instance["message"]).contains(&old), "{instance}");
+    pass(130).await;
+    assert!(backups.list("").await?.len() >= before);
+
+    move_to(BUCKET).await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+
+    move_to("second-home").await?;
+    let status = user
+        .in_state("StorageRepository", "lab", "Unavailable")
+        .await?;
+    let new = format!("{}/second-home", user.testudo.endpoint);
+    assert!(
+        text(&status["message"]).ends_with(&format!("{ADDRESS}={new}")),
+        "{status}"
+    );
+    let confirmation = json!({"metadata": {"annotations": {ADDRESS: new}}});
+    user.hub("StorageRepository")
+        .patch("lab", confirmation)
+        .await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repository_without_backups_can_be_edited() -> Result<()> {
+    let user = lab().await?;
+    let edit = json!({"bucket": "second-home", "caSecretRef": {}});
+    let edited = user.change("StorageRepository", "lab", edit).await?;
+    let generation = &edited["metadata"]["generation"];
+    let status = user
+        .until("StorageRepository", "lab", |s| {
+            s["observedGeneration"] == *generation
+        })
+        .await?;
+    assert_eq!(status["status"], "Available");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn softcdatas_spellings_are_accepted_beside_the_released_ones() -> Result<()> {
+    let user = lab().await?;
+    let sections = json!({
+        "backupRuntime": {"inProgressMaxWait": "3h", "pollInterval": "10s"}, "sync": {"historyRetention": 5},
+    });
+    user.create("OperatorRuntimeConfig", "default", sections.clone())
+        .await?;
+    let status = user
+        .until("OperatorRuntimeConfig", "default", |s| {
+            s["active"] == sections
+        })
+        .await?;
+    let config = json!({"status": status});
+    assert_eq!(condition(&config, "Ready")["status"], "True");
+    let ignored = text(&condition(&config, "SettingsIgnored")["message"]);
+    assert!(
+        ignored.starts_with("Ignored settings: backupRuntime.pollInterval."),
+        "{ignored}"
+    );
+
+    let rule = json!({"id": "reserved", "mode": "veleroNative", "enabled": false, "conditions": {"groupResource": "services"},
+        "veleroRule": {"mergePatches": ["{}", {"patchData": "{}"}], "strategicPatches": ["{}"]}});
+    user.protect(
+        &App::shop(),
+        json!({"restorePolicy": {"modifierRules": [rule]}}),
+    )
+    .await?;
+    Ok(())
+}
