@@ -1,4 +1,4 @@
-# What each site has before Farshore is installed.
+# What each site has of KubeVirt before Site Recovery is installed.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -14,15 +14,6 @@ spec:
     virtualMachineOptions:
       # The launcher image has no program for that sidecar.
       disableSerialConsoleLog: {}
----
-apiVersion: storage.k8s.io/v1
-kind: StorageClass
-metadata:
-  name: local
-  annotations:
-    storageclass.kubernetes.io/is-default-class: "true"
-provisioner: bed.example/lvm
-volumeBindingMode: WaitForFirstConsumer
 ---
 # The golden image that the RHEL 9 template clones. Its disk is empty.
 apiVersion: v1

@@ -3,20 +3,35 @@
 use anyhow::ensure;
 
 use crate::api::{Api, CORE, is_ready};
-use crate::layout::{Cluster, Node};
-use crate::shell::{progress, until};
+use crate::layout::{Cluster, Engine, Node, STORE, STORE_KEYS};
+use crate::shell::{progress, until, user};
 use crate::{daemons, kubevirt, network, nodes};
 
 /// Starts all clusters for the first time.
 pub async fn create() -> anyhow::Result<()> {
-    progress("Starting three control planes and four nodes");
+    let engine = Engine::current();
+    progress(&format!(
+        "Starting {} control planes and {} nodes",
+        engine.clusters().len(),
+        Node::all().count()
+    ));
+    if engine == Engine::Testudo {
+        start_store()?;
+    }
     for node in Node::all() {
         nodes::create_disks(node).await?;
     }
-    let all = Cluster::ALL.map(async |cluster| {
+    let all = engine.clusters().iter().map(async |&cluster| {
         start_control_plane(cluster).await?;
         if cluster != Cluster::Hub {
-            kubevirt::install(cluster).await?;
+            let name = cluster.name();
+            user(&format!(
+                "kubectl --context {name} create --validate=false -f testing/bed/files/storage.yaml"
+            ))
+            .await?;
+            if engine == Engine::SiteRecovery {
+                kubevirt::install(cluster).await?;
+            }
         }
         start_the_rest(cluster).await?;
         progress(&format!("Cluster {} is ready", cluster.name()));
@@ -35,6 +50,16 @@ pub async fn power_on(cluster: Cluster) -> anyhow::Result<()> {
 pub async fn power_off(cluster: Cluster) -> anyhow::Result<()> {
     network::set_reachable(cluster, false).await?;
     daemons::kill(cluster, "*").await
+}
+
+/// Starts MinIO in the hub's folder, which belongs to neither site.
+fn start_store() -> anyhow::Result<()> {
+    let [access, secret] = STORE_KEYS;
+    let minio = format!(
+        "MINIO_ROOT_USER={access} MINIO_ROOT_PASSWORD={secret} MINIO_UPDATE=off MINIO_BROWSER=off
+         minio server --address {STORE} --certs-dir store-certs store"
+    );
+    daemons::start(Cluster::Hub, "minio", &minio)
 }
 
 async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
@@ -86,7 +111,9 @@ async fn start_the_rest(cluster: Cluster) -> anyhow::Result<()> {
     if cluster == Cluster::Hub {
         daemons::start(cluster, "ledger", "farshore-bed ledger")?;
     } else {
-        kubevirt::start(cluster)?;
+        if Engine::current() == Engine::SiteRecovery {
+            kubevirt::start(cluster)?;
+        }
         daemons::start(
             cluster,
             "stand-ins",

@@ -3,12 +3,12 @@
 use std::fmt::Write;
 use std::fs;
 
-use base64::Engine;
+use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
 
-use crate::layout::{self, Cluster};
+use crate::layout::{self, Cluster, Engine};
 
 /// Users whose tokens are `<cluster>-<user>`, with the names and groups that the API server gives them.
 const USERS: [(&str, &str, &str); 3] = [
@@ -52,17 +52,19 @@ pub fn create() -> anyhow::Result<()> {
         fs::write(folder.join("tls/tokens.pub"), signer.public_key_pem())?;
         fs::write(folder.join("tokens.csv"), tokens(cluster)?)?;
         for (user, ..) in USERS {
-            let config = kubeconfig(&[(cluster, cluster.loopback())], user)?;
+            let config = kubeconfig(&[(cluster.name(), cluster, cluster.loopback())], user)?;
             fs::write(
                 folder.join(format!("{user}.kubeconfig")),
                 config.to_string(),
             )?;
         }
     }
-    let all = kubeconfig(
-        &Cluster::ALL.map(|cluster| (cluster, cluster.address())),
-        "admin",
-    )?;
+    let contexts = Cluster::ALL.map(|named| {
+        let exists = Engine::current().clusters().contains(&named);
+        let cluster = if exists { named } else { Cluster::East };
+        (named.name(), cluster, cluster.address())
+    });
+    let all = kubeconfig(&contexts, "admin")?;
     Ok(fs::write(
         layout::state().join("kubeconfig"),
         all.to_string(),
@@ -87,13 +89,13 @@ fn tokens(cluster: Cluster) -> anyhow::Result<String> {
     Ok(csv)
 }
 
-fn kubeconfig(servers: &[(Cluster, String)], user: &str) -> anyhow::Result<Value> {
+/// `servers` has the name of each context, its cluster and the address.
+fn kubeconfig(servers: &[(&str, Cluster, String)], user: &str) -> anyhow::Result<Value> {
     let ca = ca_bundle()?;
     let (mut clusters, mut users, mut contexts) = (Vec::new(), Vec::new(), Vec::new());
-    for (cluster, address) in servers {
-        let name = cluster.name();
+    for (name, cluster, address) in servers {
         clusters.push(json!({"name": name, "cluster": {"server": format!("https://{address}:6443"), "certificate-authority-data": ca}}));
-        users.push(json!({"name": name, "user": {"token": format!("{name}-{user}")}}));
+        users.push(json!({"name": name, "user": {"token": format!("{}-{user}", cluster.name())}}));
         contexts.push(json!({"name": name, "context": {"cluster": name, "user": name}}));
     }
     Ok(json!({

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::api::{Api, CORE, is_ready, items, name, text};
-use crate::layout::{self, Cluster, Node};
+use crate::layout::{self, Cluster, Engine, Node};
 use crate::nodes;
 use crate::shell::{progress, quote, user};
 
@@ -15,7 +15,7 @@ pub async fn on_failure(result: anyhow::Result<()>) -> anyhow::Result<()> {
     if result.is_ok() {
         return result;
     }
-    for cluster in Cluster::ALL {
+    for &cluster in Engine::current().clusters() {
         let listed = tokio::time::timeout(Duration::from_secs(20), print_problems(cluster)).await;
         if let Err(error) = listed.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             println!("{}: {error}", cluster.name());
@@ -35,15 +35,15 @@ pub async fn on_failure(result: anyhow::Result<()>) -> anyhow::Result<()> {
         fs::read_to_string(layout::state().join("ledger")).map_err(Into::into),
     )?;
     for cluster in Cluster::ALL {
+        let logs = user(&format!("tail -n 2000 {}/*.log", quote(&cluster.folder()))).await;
+        save(format!("{}.log", cluster.name()), logs)?;
+    }
+    for cluster in Engine::current().clusters() {
         let name = cluster.name();
-        save(
-            format!("{name}.log"),
-            user(&format!("tail -n 2000 {}/*.log", quote(&cluster.folder()))).await,
-        )?;
         let objects = format!(
             "k() {{ kubectl --context {name} --request-timeout 20s \"$@\"; }}
             k get events -A --sort-by .metadata.creationTimestamp
-            kinds=$(k api-resources -o name | grep -E 'siterecovery|^virtualmachine(instance)?s[.]' | paste -sd, || true)
+            kinds=$(k api-resources -o name | grep -E 'siterecovery|testudo|velero|^virtualmachine(instance)?s[.]' | paste -sd, || true)
             k get -A -o yaml nodes,pods,pv,pvc,leases${{kinds:+,$kinds}}"
         );
         save(format!("{name}.objects"), user(&objects).await)?;
@@ -88,15 +88,20 @@ async fn print_problems(cluster: Cluster) -> anyhow::Result<()> {
             );
         }
     }
-    let kinds: &[&str] = match cluster {
-        Cluster::Hub => &["protectionzones", "protectionrequests"],
-        _ => &["drbdresources"],
+    let site_recovery = "siterecovery.trilio.io/v1alpha1";
+    let (group, kinds): (_, &[&str]) = match (Engine::current(), cluster) {
+        (Engine::SiteRecovery, Cluster::Hub) => {
+            (site_recovery, &["protectionzones", "protectionrequests"])
+        }
+        (Engine::SiteRecovery, _) => (site_recovery, &["drbdresources"]),
+        (Engine::Testudo, Cluster::East) => (
+            "testudo.softcdata.com/v1",
+            &["clusters", "disasterinstances"],
+        ),
+        (Engine::Testudo, _) => return Ok(()),
     };
     for kind in kinds {
-        for object in api
-            .list(&format!("/apis/siterecovery.trilio.io/v1alpha1/{kind}"))
-            .await?
-        {
+        for object in api.list(&format!("/apis/{group}/{kind}")).await? {
             for condition in items(&object, "/status/conditions") {
                 let [of, status] = ["/type", "/status"].map(|field| text(condition, field));
                 if status != "True" {

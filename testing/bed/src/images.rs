@@ -8,12 +8,12 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::layout;
-use crate::packages::Packages;
-use crate::peers::Peers;
+use crate::layout::{self, Engine};
+use crate::packages::{self, Packages};
+use crate::peers::{self, Peers, VELERO};
 use crate::shell::{progress, quote, run};
 
-/// The registry that `docs/install/site-recovery.md` uses as its example. Nodes have the images already and never contact it.
+/// The registry that `docs/install/` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
 pub const LAUNCHER: &str = "localhost/launcher:latest";
 /// Not `latest`, which a kubelet would try to pull.
@@ -79,6 +79,37 @@ pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> any
     Ok(())
 }
 
+/// The lines of the image script that build the guests and the module loader.
+fn site_recovery_images() -> String {
+    let repository = quote(layout::repository());
+    format!(
+        r#"(cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest.rs)
+        own Containerfile launcher {LAUNCHER}
+        own Containerfile loader {LOADER}"#
+    )
+}
+
+/// The lines of the image script that build Velero and the application, and link MinIO and Velero's command.
+async fn testudo_images() -> anyhow::Result<String> {
+    let packages = packages::fetch_for_testudo().await?;
+    let [minio, postgresql, busybox, peers] = [
+        packages.minio,
+        packages.postgresql,
+        packages.busybox,
+        peers::velero()?,
+    ]
+    .map(|path| quote(&path));
+    Ok(format!(
+        "ln -s {minio}/minio {peers}/velero ../bin
+        cp {postgresql} {busybox} {peers}/{{{}}} own
+        own testudo.Containerfile busybox docker.io/library/busybox:1.36
+        own testudo.Containerfile postgresql docker.io/library/postgres:15-bookworm
+        own testudo.Containerfile velero {REGISTRY}/velero:v1.18.1
+        own testudo.Containerfile velero-plugin {REGISTRY}/velero-plugin-for-aws:v1.13.2",
+        VELERO.join(",")
+    ))
+}
+
 /// Leaves `node.img` and `vmlinuz` in the bed's folder.
 pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Result<()> {
     let work = layout::state().join("build");
@@ -90,25 +121,30 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         quote(&packages.kubernetes),
     );
     let version = env!("CARGO_PKG_VERSION");
+    let engine = Engine::current();
+    let (product, others) = match engine {
+        Engine::SiteRecovery => (PRODUCT, site_recovery_images()),
+        Engine::Testudo => ("testudo-operator", testudo_images().await?),
+    };
 
     progress("Building the images from the Containerfile");
     let images = format!(
         r#"export TMPDIR=$PWD/tmp BUILDAH_ISOLATION=chroot
         buildah() {{ command buildah --root "$PWD/storage" --runroot "$PWD/run" --storage-driver overlay "$@"; }}
         build() {{ buildah build --quiet --layers --pull-never "$@"; }}
+        own() {{
+            build --file own/$1 --target $2 --tag $3 own
+            buildah push --quiet $3 docker-archive:archives/$2:$3
+        }}
         cp -r {repository}/testing/bed/files own && cp {base} own/base.tar
-        (cd {repository} && rustc --edition 2024 -O -C strip=symbols -o "$OLDPWD/own/guest" testing/bed/src/guest.rs)
         mkdir programs archives && cp ../bin/{{farshore-operator,gather}} programs
         build --target base --tag localhost/base own
-        for image in {PRODUCT}; do
+        for image in {product}; do
             build --target $image --tag $image --build-arg BASE=localhost/base --build-context programs=programs {repository}
             buildah push --quiet $image docker-archive:archives/$image:{REGISTRY}/$image:{version}
         done
-        for name in localhost/pause:latest {LAUNCHER} {LOADER}; do
-            image=${{name#*/}} && image=${{image%:*}}
-            build --target $image --tag $name own
-            buildah push --quiet $name docker-archive:archives/$image:$name
-        done"#
+        own Containerfile pause localhost/pause:latest
+        {others}"#
     );
     fs::write(work.join("images.sh"), images)?;
     // In a mount namespace, so that no mount outlives an interrupted build.
@@ -117,7 +153,8 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
     progress("Building the nodes' disk");
     let system = format!(
         "cp -a {node} root && mkdir -p root/etc/bed
-        cp {kubernetes}/{{kubelet,kube-proxy}} own/guest root/usr/bin
+        cp {kubernetes}/{{kubelet,kube-proxy}} root/usr/bin
+        [ ! -e own/guest ] || cp own/guest root/usr/bin
         cp own/init.sh root/sbin/init && cp own/kubelet.yaml ../pki/ca.crt root/etc/bed
         cp own/containerd.toml root/etc/containerd/config.toml && cp own/lvm.conf root/etc/lvm
         cat /proc/sys/kernel/random/uuid | tr -d - >root/etc/machine-id
@@ -125,7 +162,9 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
     );
     run(&work, &system).await?;
     let kernel = run(&work, "ls root/lib/modules").await?;
-    if let Some(drbd) = &peers.drbd {
+    if let Some(drbd) = &peers.drbd
+        && engine == Engine::SiteRecovery
+    {
         let folder = quote(drbd);
         let built_for = run(&work, &format!("modinfo --field vermagic {folder}/drbd.ko")).await?;
         ensure!(

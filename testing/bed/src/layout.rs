@@ -8,6 +8,47 @@ pub const NAMESPACE: &str = "farshore-bed";
 pub const GATEWAY: &str = "10.77.0.1";
 /// Where guests report their writes.
 pub const LEDGER: &str = "10.77.0.1:9100";
+/// The object store of Testudo's bed, with the keys that are valid only there.
+pub const STORE: &str = "10.77.0.1:9000";
+pub const STORE_KEYS: [&str; 2] = ["bed-access", "bed-secret"];
+
+/// The engine that a bed is built for. It decides which clusters, nodes and images there are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Engine {
+    SiteRecovery,
+    Testudo,
+}
+
+impl Engine {
+    /// That of the running bed.
+    pub fn current() -> Self {
+        if Self::marker().exists() {
+            Self::Testudo
+        } else {
+            Self::SiteRecovery
+        }
+    }
+
+    /// Records it for all processes of a new bed.
+    pub fn select(self) -> std::io::Result<()> {
+        match self {
+            Self::SiteRecovery => Ok(()),
+            Self::Testudo => std::fs::write(Self::marker(), ""),
+        }
+    }
+
+    fn marker() -> PathBuf {
+        state().join("testudo")
+    }
+
+    /// Testudo's hub is east, which saves a control plane and a node.
+    pub fn clusters(self) -> &'static [Cluster] {
+        match self {
+            Self::SiteRecovery => &Cluster::ALL,
+            Self::Testudo => &Cluster::SITES,
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Cluster {
@@ -29,7 +70,11 @@ impl Cluster {
     }
 
     pub fn nodes(self) -> impl Iterator<Item = Node> {
-        let count = if self == Self::East { 2 } else { 1 };
+        let count = match (Engine::current(), self) {
+            (Engine::SiteRecovery, Self::East) => 2,
+            (Engine::Testudo, Self::Hub) => 0,
+            _ => 1,
+        };
         (1..=count).map(move |number| Node {
             cluster: self,
             number,

@@ -1,4 +1,4 @@
-//! The test bed: a hub and two sites with real control planes, and real nodes under QEMU. See `docs/development/test-bed.md`.
+//! The test bed: clusters with real control planes, and real nodes under QEMU. See `docs/development/test-bed.md`.
 
 mod api;
 mod clusters;
@@ -16,7 +16,7 @@ mod peers;
 mod relay;
 mod shell;
 mod stand_ins;
-mod story;
+mod stories;
 
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
@@ -24,17 +24,17 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, ensure};
-use clap::{Args, Parser, ValueEnum};
+use clap::{Args, Parser};
 use tokio::signal::unix::{SignalKind, signal};
 
-use layout::{Cluster, Node};
+use layout::{Cluster, Engine, Node};
 use peers::Peers;
 use shell::progress;
-use story::Step;
 
-/// A hub and two sites with real control planes, and real nodes under QEMU.
+/// Clusters with real control planes, and real nodes under QEMU.
 ///
-/// FARSHORE_PEERS names a folder with virt-api, virt-controller and drbd/*.ko; FARSHORE_UPSTREAM_CRDS one with the peers' CRDs.
+/// FARSHORE_PEERS names a folder with virt-api, virt-controller and drbd/*.ko, or with Velero's programs;
+/// FARSHORE_UPSTREAM_CRDS one with the peers' CRDs.
 #[derive(Parser)]
 #[command(name = "cargo xtask bed", bin_name = "cargo xtask bed")]
 enum Command {
@@ -44,19 +44,17 @@ enum Command {
     Down,
     /// Start a bed, run an engine's story on it, and remove it
     Test {
-        #[arg(default_value = "site-recovery")]
-        engine: Engine,
         #[command(flatten)]
         build: Build,
-        /// Run the story with late API answers and little CPU in place of the main one
+        /// Run Site Recovery's story with late API answers and little CPU in place of the main one
         #[arg(long)]
         slow: bool,
         /// Leave the bed running afterwards
         #[arg(long)]
         keep: bool,
         /// Continue on the running bed from this step, and leave it running
-        #[arg(long)]
-        from: Option<Step>,
+        #[arg(long, value_name = "STEP")]
+        from: Option<String>,
     },
     /// Run a command with the bed's network, kubeconfig and tools, such as: exec kubectl get nodes
     Exec {
@@ -68,25 +66,25 @@ enum Command {
     #[command(hide = true)]
     Create,
     #[command(hide = true)]
-    Story { steps: Vec<Step> },
+    Story { steps: Vec<String> },
     #[command(hide = true)]
     Relay { cluster: Cluster },
     #[command(hide = true)]
     StandIns { site: Cluster },
     #[command(hide = true)]
     Ledger,
+    #[command(hide = true)]
+    Client,
 }
 
 #[derive(Args)]
 struct Build {
+    /// The engine that the bed is for
+    #[arg(default_value = "site-recovery")]
+    engine: Engine,
     /// Take farshore-operator, pgctl, tsrctl and gather from this folder in place of building them
     #[arg(long, value_name = "FOLDER")]
     programs: Option<PathBuf>,
-}
-
-#[derive(Clone, ValueEnum)]
-enum Engine {
-    SiteRecovery,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -111,7 +109,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
     }
     match command {
         Command::Up(build) => {
-            claim().await?;
+            claim(build.engine).await?;
             let started = interruptible(up(build)).await;
             if started.is_err() {
                 down().await?;
@@ -124,7 +122,6 @@ async fn run(command: Command) -> anyhow::Result<()> {
         }
         Command::Down => down().await,
         Command::Test {
-            engine: Engine::SiteRecovery,
             build,
             slow,
             keep,
@@ -145,30 +142,29 @@ async fn run(command: Command) -> anyhow::Result<()> {
             Ok(())
         }
         Command::Create => evidence::on_failure(clusters::create().await).await,
-        Command::Story { steps } => evidence::on_failure(story::run(&steps).await).await,
+        Command::Story { steps } => evidence::on_failure(stories::run(&steps).await).await,
         Command::Relay { cluster } => relay::serve(cluster).await,
         Command::StandIns { site } => stand_ins::serve(site).await,
         Command::Ledger => ledger::serve().await,
+        Command::Client => stories::testudo::client::serve().await,
     }
 }
 
-async fn test(build: Build, slow: bool, keep: bool, from: Option<Step>) -> anyhow::Result<()> {
-    let steps = Step::story(slow, from)?;
+async fn test(build: Build, slow: bool, keep: bool, from: Option<String>) -> anyhow::Result<()> {
+    let steps = stories::steps(build.engine, slow, from.as_deref())?;
     if from.is_none() {
-        claim().await?;
+        claim(build.engine).await?;
+    } else if network::path().exists() {
+        ensure!(
+            build.engine == Engine::current(),
+            "--from: the running bed is for the other engine"
+        );
     }
     let result = interruptible(async {
         if from.is_none() {
             up(build).await?;
         }
-        let names = steps.iter().map(|step| step.name());
-        run_inside(
-            &["story".to_owned()]
-                .into_iter()
-                .chain(names)
-                .collect::<Vec<_>>(),
-        )
-        .await
+        run_inside(&[&["story".to_owned()], &steps[..]].concat()).await
     })
     .await;
     let summary = fs::read_to_string(layout::state().join("summary")).unwrap_or_default();
@@ -179,27 +175,29 @@ async fn test(build: Build, slow: bool, keep: bool, from: Option<Step>) -> anyho
 }
 
 /// Checks that a bed can start, and creates its folder, so that no second one does.
-async fn claim() -> anyhow::Result<()> {
-    packages::check().await?;
-    Peers::from_environment()?;
+async fn claim(engine: Engine) -> anyhow::Result<()> {
+    packages::check(engine).await?;
+    Peers::from_environment()?.summary(engine).await?;
     fs::create_dir_all(layout::packages())?;
     let exists = "a bed exists already. Run: cargo xtask bed down";
     ensure!(!network::path().exists(), exists);
     fs::DirBuilder::new()
         .mode(0o700)
         .create(layout::state())
-        .context(exists)
+        .context(exists)?;
+    Ok(engine.select()?)
 }
 
 async fn up(build: Build) -> anyhow::Result<()> {
     let peers = Peers::from_environment()?;
-    progress(&format!("Starting a bed with {}", peers.summary()));
+    let summary = peers.summary(build.engine).await?;
+    progress(&format!("Starting a bed with {summary}"));
     let packages = packages::fetch().await?;
     let programs = match build.programs {
         Some(folder) => folder,
         None => images::build_programs().await?,
     };
-    fs::write(layout::state().join("summary"), peers.summary())?;
+    fs::write(layout::state().join("summary"), summary)?;
     credentials::create()?;
     images::link_programs(&programs, &packages, &peers)?;
     images::build_node_disk(&packages, &peers).await?;

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use crate::layout::{self, Cluster, GATEWAY, NAMESPACE, Node};
+use crate::layout::{self, Cluster, Engine, GATEWAY, NAMESPACE, Node};
 use crate::shell::run;
 
 pub fn path() -> PathBuf {
@@ -26,6 +26,11 @@ pub async fn create() -> anyhow::Result<()> {
             "inside tuntap add {tap} mode tap && inside link set {tap} master bed up"
         )?;
         writeln!(script, "inside route add {pods} via {address}")?;
+        // The database's client is outside the nodes, and uses its Service.
+        if Engine::current() == Engine::Testudo {
+            let services = node.cluster.service_prefix();
+            writeln!(script, "inside route add {services}.0/24 via {address}")?;
+        }
     }
     run(layout::repository(), &script).await.map(drop)
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 
-use crate::layout;
+use crate::layout::{self, Engine};
 use crate::shell::{progress, quote, run};
 
 const KUBERNETES: &str = "1.34";
@@ -20,9 +20,13 @@ const TOOLS: [(&str, &str); 8] = [
     ("nsenter", "util-linux"),
     ("pkill", "procps"),
 ];
+/// Where Debian has the clients of PostgreSQL.
+pub const POSTGRESQL: &str = "/usr/lib/postgresql/15/bin";
+const DEBIAN: &str = "mmdebstrap --quiet --variant=apt --dpkgopt='path-exclude=/usr/share/doc/*' \
+                      --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*'";
 
 /// Names everything that this machine lacks, with the command that installs it.
-pub async fn check() -> anyhow::Result<()> {
+pub async fn check(engine: Engine) -> anyhow::Result<()> {
     let here = layout::repository();
     let found = async |program: &str| run(here, &format!("command -v {program}")).await.is_ok();
     let mut problems = Vec::new();
@@ -38,14 +42,26 @@ pub async fn check() -> anyhow::Result<()> {
             missing.push(package);
         }
     }
+    if engine == Engine::Testudo {
+        let amcheck = format!("{POSTGRESQL}/pg_amcheck");
+        for (program, package) in [(&*amcheck, "postgresql-client-15"), ("openssl", "openssl")] {
+            if !found(program).await {
+                missing.push(package);
+            }
+        }
+    }
     if !missing.is_empty() {
         problems.push(format!(
             "Packages are missing. Run: apt-get install --no-install-recommends {}",
             missing.join(" ")
         ));
     }
-    if !layout::packages().join("kubernetes").exists() && !found("micromamba").await {
-        problems.push("micromamba is missing. It fetches Kubernetes from conda-forge.".into());
+    let fetched = |name| layout::packages().join(name).exists();
+    let complete = fetched("kubernetes") && (engine != Engine::Testudo || fetched("minio"));
+    if !complete && !found("micromamba").await {
+        problems.push(
+            "micromamba is missing. It fetches Kubernetes and MinIO from conda-forge.".into(),
+        );
     }
     ensure!(
         problems.is_empty(),
@@ -76,12 +92,10 @@ pub async fn fetch() -> anyhow::Result<Packages> {
              kubernetes-server={KUBERNETES} kubernetes-node={KUBERNETES} kubernetes-client={KUBERNETES}
          mkdir out && cp conda/bin/{{kube-scheduler,kubelet,kube-proxy,kubectl}} out"
     );
-    let debian = "mmdebstrap --quiet --variant=apt --dpkgopt='path-exclude=/usr/share/doc/*' \
-                  --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*'";
-    let base = format!("{debian} --format=tar bookworm out");
+    let base = format!("{DEBIAN} --format=tar bookworm out");
     // Installing the kernel's package would build an initramfs, which the nodes do not need.
     let node = format!(
-        "{debian} --format=directory --include=containerd,crun,containernetworking-plugins,lvm2,nftables,iproute2,kmod,busybox,mount,e2fsprogs bookworm out
+        "{DEBIAN} --format=directory --include=containerd,crun,containernetworking-plugins,lvm2,nftables,iproute2,kmod,busybox,mount,e2fsprogs bookworm out
          apt-get download -qq $(apt-cache depends linux-image-cloud-amd64 | awk '/Depends/ && !seen++ {{ print $2 }}')
          dpkg-deb --fsys-tarfile linux-image-*.deb | tar -x --keep-directory-symlink -C out"
     );
@@ -90,6 +104,34 @@ pub async fn fetch() -> anyhow::Result<Packages> {
         kubernetes: once("kubernetes", "Kubernetes", &kubernetes).await?,
         base: once("base.tar", "the base image", &base).await?,
         node: once("node", "the nodes' system", &node).await?,
+    })
+}
+
+/// What only Testudo's bed needs.
+pub struct TestudoPackages {
+    /// The folder with minio.
+    pub minio: PathBuf,
+    /// An archive of Debian with its PostgreSQL.
+    pub postgresql: PathBuf,
+    /// Debian's static BusyBox.
+    pub busybox: PathBuf,
+}
+
+pub async fn fetch_for_testudo() -> anyhow::Result<TestudoPackages> {
+    let minio =
+        "micromamba create --yes --quiet --prefix \"$PWD/conda\" --channel conda-forge minio-server
+                 mkdir out && cp conda/bin/minio out";
+    // Without a first database, and without the JIT compiler, which is a third of the size.
+    let postgresql = format!(
+        r#"{DEBIAN} --format=tar --include=postgresql-15 --dpkgopt=force-confold \
+            --essential-hook='mkdir "$1/etc/postgresql-common" && echo create_main_cluster=false >"$1/etc/postgresql-common/createcluster.conf"' \
+            --customize-hook='cd "$1/usr/lib" && rm -r */libLLVM* */libz3* postgresql/15/lib/bitcode postgresql/15/lib/llvmjit*' bookworm out"#
+    );
+    let busybox = "apt-get download -qq busybox-static && dpkg-deb -x busybox-static*.deb . && mv bin/busybox out";
+    Ok(TestudoPackages {
+        minio: once("minio", "MinIO", minio).await?,
+        postgresql: once("postgresql.tar", "PostgreSQL", &postgresql).await?,
+        busybox: once("busybox", "BusyBox", busybox).await?,
     })
 }
 

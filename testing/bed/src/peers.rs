@@ -2,9 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
+
+use crate::layout::Engine;
+use crate::shell::run;
 
 const KUBEVIRT: [&str; 2] = ["virt-api", "virt-controller"];
+pub const VELERO: [&str; 3] = ["velero", "velero-restore-helper", "velero-plugin-for-aws"];
 
 pub struct Peers {
     /// The folder with virt-api and virt-controller.
@@ -49,7 +53,18 @@ impl Peers {
         })
     }
 
-    pub fn summary(&self) -> String {
+    pub async fn summary(&self, engine: Engine) -> anyhow::Result<String> {
+        if engine == Engine::SiteRecovery {
+            return Ok(self.of_site_recovery());
+        }
+        let version = "./velero version --client-only | awk '/Version:/ { print $2 }'";
+        let version = run(&velero()?, version).await?;
+        Ok(format!(
+            "real Velero {version}, its node agent and its AWS plugin; MinIO; PostgreSQL"
+        ))
+    }
+
+    fn of_site_recovery(&self) -> String {
         let pick =
             |found: &Option<PathBuf>, real, other| if found.is_some() { real } else { other };
         [
@@ -63,6 +78,17 @@ impl Peers {
         ]
         .join("; ")
     }
+}
+
+/// The folder with Velero's programs. Nothing stands in for them: the lab does that.
+pub fn velero() -> anyhow::Result<PathBuf> {
+    let complete = |folder: &PathBuf| VELERO.iter().all(|name| folder.join(name).is_file());
+    folder("FARSHORE_PEERS")?.filter(complete).with_context(|| {
+        format!(
+            "Testudo's bed needs these programs in the folder that FARSHORE_PEERS names: {}",
+            VELERO.join(", ")
+        )
+    })
 }
 
 fn folder(variable: &str) -> anyhow::Result<Option<PathBuf>> {

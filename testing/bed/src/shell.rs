@@ -40,6 +40,7 @@ pub fn in_bed(program: &str) -> Command {
         )
         .env("KUBECONFIG", state.join("kubeconfig"))
         .env("KUBECACHEDIR", state.join("kube-cache"))
+        .env("AWS_EC2_METADATA_DISABLED", "true")
         .env("PGCTL_CONFIG", state.join("pgctl.yaml"));
     for proxy in ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"] {
         command.env_remove(proxy);

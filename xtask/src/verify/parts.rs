@@ -107,6 +107,13 @@ pub(super) const PARTS: &[Part] = &[
         peer: None,
         run: bed,
     },
+    Part {
+        name: "velero",
+        about: "Testudo's story on the test bed, with real Velero from FARSHORE_PEERS",
+        tools: &[],
+        peer: Some("FARSHORE_PEERS"),
+        run: |shell| run(&mut shell.cargo("run --quiet -p farshore-bed -- test testudo")),
+    },
 ];
 
 /// The lab's scenarios of Site Recovery, Testudo and Ramen.

@@ -10,10 +10,14 @@ use std::time::Duration;
 
 use crate::api::Api;
 use crate::kubevirt;
-use crate::layout::Cluster;
+use crate::layout::{Cluster, Engine};
 
 pub async fn serve(site: Cluster) -> anyhow::Result<()> {
     let admin = Api::new(site, "admin").await?;
+    let provisioner = repeat("provisioner", async || provisioner::reconcile(&admin).await);
+    if Engine::current() == Engine::Testudo {
+        return provisioner.await;
+    }
     let handler = Api::new(site, "virt-handler").await?;
     let controller = async {
         if !kubevirt::is_real() {
@@ -27,7 +31,7 @@ pub async fn serve(site: Cluster) -> anyhow::Result<()> {
     };
     tokio::try_join!(
         controller,
-        repeat("provisioner", async || provisioner::reconcile(&admin).await),
+        provisioner,
         repeat("cdi", async || cdi::reconcile(&admin).await),
         repeat("virt-handler", async || virt_handler::reconcile(&handler)
             .await),

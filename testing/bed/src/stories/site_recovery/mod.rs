@@ -12,7 +12,6 @@ mod user;
 
 use std::time::Duration;
 
-use anyhow::Context;
 use clap::ValueEnum;
 
 use self::user::{ZONE, command, output, reported};
@@ -45,51 +44,31 @@ pub enum Step {
     SlowFailover,
 }
 
-impl Step {
-    pub fn story(slow: bool, from: Option<Self>) -> anyhow::Result<&'static [Self]> {
-        use Step::*;
-        let steps: &[Self] = if slow {
-            &[Install, StartVms, ProtectOne, LimitCpu, SlowFailover]
-        } else {
-            &[
-                Install,
-                StartVms,
-                NoModule,
-                LoadModule,
-                Protect,
-                Failover,
-                Failback,
-                LoseSite,
-                SiteReturns,
-                RoundTrip,
-                Strict,
-                RebootStandby,
-                Unprotect,
-                Uninstall,
-            ]
-        };
-        let first = from.map_or(Some(0), |from| steps.iter().position(|step| *step == from));
-        Ok(&steps[first.context("--from: that step belongs to the other story; see --slow")?..])
-    }
-
-    pub fn name(self) -> String {
-        self.to_possible_value()
-            .map(|value| value.get_name().into())
-            .unwrap_or_default()
+pub fn steps(slow: bool) -> &'static [Step] {
+    use Step::*;
+    if slow {
+        &[Install, StartVms, ProtectOne, LimitCpu, SlowFailover]
+    } else {
+        &[
+            Install,
+            StartVms,
+            NoModule,
+            LoadModule,
+            Protect,
+            Failover,
+            Failback,
+            LoseSite,
+            SiteReturns,
+            RoundTrip,
+            Strict,
+            RebootStandby,
+            Unprotect,
+            Uninstall,
+        ]
     }
 }
 
-pub async fn run(steps: &[Step]) -> anyhow::Result<()> {
-    for &step in steps {
-        progress(&format!("Step {}", step.name()));
-        take(step)
-            .await
-            .with_context(|| format!("step {}", step.name()))?;
-    }
-    Ok(())
-}
-
-async fn take(step: Step) -> anyhow::Result<()> {
+pub async fn take(step: Step) -> anyhow::Result<()> {
     match step {
         Step::Install => {
             manual::follow(manual::CONTROLLER).await?;

@@ -5,8 +5,8 @@ use anyhow::{Context, ensure};
 use super::user::command;
 
 const PAGES: &str = concat!(
-    include_str!("../../../../docs/install/site-recovery.md"),
-    include_str!("../../../../docs/install/upgrade.md"),
+    include_str!("../../../../../docs/install/site-recovery.md"),
+    include_str!("../../../../../docs/install/upgrade.md"),
 );
 
 /// Runs the first code block below a heading, line by line.

@@ -1,0 +1,57 @@
+//! One story for each engine. A story is a list of steps, and can be continued from any of them.
+
+mod site_recovery;
+pub mod testudo;
+
+use anyhow::{Context, anyhow, bail};
+use clap::ValueEnum;
+
+use crate::layout::Engine;
+use crate::shell::progress;
+
+/// The names of the steps to take.
+pub fn steps(engine: Engine, slow: bool, from: Option<&str>) -> anyhow::Result<Vec<String>> {
+    let mut names = match engine {
+        Engine::SiteRecovery => names(site_recovery::steps(slow)),
+        Engine::Testudo if slow => bail!("--slow: only Site Recovery has that story"),
+        Engine::Testudo => names(testudo::Step::value_variants()),
+    };
+    let first = from.map_or(Some(0), |from| names.iter().position(|name| name == from));
+    let first =
+        first.with_context(|| format!("--from: this story has the steps {}", names.join(", ")))?;
+    Ok(names.split_off(first))
+}
+
+fn names(steps: &[impl ValueEnum]) -> Vec<String> {
+    let values = steps.iter().filter_map(ValueEnum::to_possible_value);
+    values.map(|value| value.get_name().into()).collect()
+}
+
+pub async fn run(steps: &[String]) -> anyhow::Result<()> {
+    for name in steps {
+        progress(&format!("Step {name}"));
+        let taken = match Engine::current() {
+            Engine::SiteRecovery => site_recovery::take(step(name)?).await,
+            Engine::Testudo => testudo::take(step(name)?).await,
+        };
+        taken.with_context(|| format!("step {name}"))?;
+    }
+    Ok(())
+}
+
+fn step<Step: ValueEnum>(name: &str) -> anyhow::Result<Step> {
+    Step::from_str(name, false).map_err(|error| anyhow!(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_story_continues_only_from_a_step_of_its_own() {
+        let rest = steps(Engine::SiteRecovery, true, Some("limit-cpu")).unwrap();
+        assert_eq!(rest, ["limit-cpu", "slow-failover"]);
+        let error = steps(Engine::Testudo, false, Some("limit-cpu")).unwrap_err();
+        assert!(error.to_string().contains("start-app, install"), "{error}");
+    }
+}

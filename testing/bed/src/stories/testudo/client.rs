@@ -1,0 +1,98 @@
+//! A client outside the nodes. It tries both sites' Services all the time, and writes to whichever answers.
+
+use std::collections::BTreeSet;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::Command;
+use tokio::time::{sleep, timeout};
+
+use super::application::{Application, SHOP};
+use super::ledger;
+use crate::api::{Api, items, text};
+use crate::layout::Cluster;
+use crate::packages::POSTGRESQL;
+
+pub async fn serve() -> anyhow::Result<()> {
+    let sites = Cluster::SITES.map(async |site| {
+        let api = Api::new(site, "admin").await?;
+        let mut seen = BTreeSet::new();
+        tokio::join!(
+            repeat(site, async || write(&api, site).await),
+            repeat(site, async || note_endpoints(&api, site, &mut seen).await),
+        );
+        anyhow::Ok(())
+    });
+    futures::future::try_join_all(sites).await.map(drop)
+}
+
+/// Errors are normal: at most times one site has no database.
+async fn repeat(site: Cluster, mut attempt: impl AsyncFnMut() -> anyhow::Result<()>) {
+    let mut last = String::new();
+    loop {
+        let outcome = attempt()
+            .await
+            .err()
+            .map(|error| format!("{error:#}"))
+            .unwrap_or_default();
+        if outcome != last {
+            eprintln!("{} {}: {outcome}", ledger::now(), site.name());
+            last = outcome;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// Commits two orders a second until the connection fails. Each changes two tables and their indexes.
+async fn write(api: &Api, site: Cluster) -> anyhow::Result<()> {
+    let database = Application::find(api, site, SHOP).await?.database;
+    let mut psql = Command::new(format!("{POSTGRESQL}/psql"))
+        .args(["-XqAt", "-v", "ON_ERROR_STOP=1", &database])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()?;
+    let mut requests = psql.stdin.take().context("psql has no input")?;
+    let mut answers = BufReader::new(psql.stdout.take().context("psql has no output")?).lines();
+    loop {
+        let id = ledger::now().as_microsecond();
+        let item = id % 10_000;
+        let order = format!(
+            "WITH sale AS (UPDATE stock SET sold = sold + 1 WHERE item = {item})
+             INSERT INTO orders VALUES ({id}, {item}, md5('{id}')) RETURNING id;\n"
+        );
+        requests.write_all(order.as_bytes()).await?;
+        // A site without power closes no connection.
+        let answer = timeout(Duration::from_secs(60), answers.next_line()).await??;
+        ensure!(
+            answer == Some(id.to_string()),
+            "the database does not answer"
+        );
+        ledger::append("commit", site, &id.to_string())?;
+        sleep(Duration::from_millis(500)).await;
+    }
+}
+
+/// Records each pod that a Service of the application selects, ready or not. A trafficless pod would refuse the client, unnoticed.
+async fn note_endpoints(
+    api: &Api,
+    site: Cluster,
+    seen: &mut BTreeSet<String>,
+) -> anyhow::Result<()> {
+    let path = format!("/apis/discovery.k8s.io/v1/namespaces/{SHOP}/endpointslices");
+    for slice in api.list(&path).await? {
+        for endpoint in items(&slice, "/endpoints") {
+            let [name, uid] =
+                ["/targetRef/name", "/targetRef/uid"].map(|field| text(endpoint, field));
+            let pod = format!("{name}/{uid}");
+            if !seen.contains(&pod) {
+                ledger::append("endpoint", site, &pod)?;
+                seen.insert(pod);
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,229 @@
+//! The client's record of acknowledged commits, and of the pods behind the Services. It is kept outside the nodes.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::Write;
+
+use anyhow::{Context, bail, ensure};
+use clap::ValueEnum;
+use k8s_openapi::jiff::Timestamp;
+
+use crate::layout::{self, Cluster};
+use crate::shell::{progress, until};
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the bed runs in real time, and judges the times that the product reports"
+)]
+pub fn now() -> Timestamp {
+    Timestamp::now()
+}
+
+pub fn append(event: &str, site: Cluster, subject: &str) -> anyhow::Result<()> {
+    let mut file = File::options()
+        .create(true)
+        .append(true)
+        .open(layout::state().join("ledger"))?;
+    Ok(file.write_all(format!("{} {event} {} {subject}\n", now(), site.name()).as_bytes())?)
+}
+
+/// Waits until the site has acknowledged ten more commits.
+pub async fn writes(site: Cluster) -> anyhow::Result<()> {
+    let since = now();
+    until(&format!("commits on {}", site.name()), async || {
+        let count = Ledger::read()?
+            .commits_of(site)
+            .filter(|commit| commit.time > since)
+            .count();
+        ensure!(count >= 10, "there are {count}");
+        Ok(())
+    })
+    .await
+}
+
+struct Entry<T> {
+    time: Timestamp,
+    site: Cluster,
+    subject: T,
+}
+
+#[derive(Default)]
+pub struct Ledger {
+    commits: Vec<Entry<i64>>,
+    endpoints: Vec<Entry<String>>,
+}
+
+impl Ledger {
+    pub fn read() -> anyhow::Result<Self> {
+        Self::parse(&fs::read_to_string(layout::state().join("ledger"))?)
+    }
+
+    fn parse(text: &str) -> anyhow::Result<Self> {
+        let mut ledger = Self::default();
+        for line in text
+            .split_inclusive('\n')
+            .filter_map(|line| line.strip_suffix('\n'))
+        {
+            let [time, event, site, subject] = line.split(' ').collect::<Vec<_>>()[..] else {
+                bail!("the ledger has an unreadable line: {line}");
+            };
+            let (time, site) = (
+                time.parse()?,
+                Cluster::from_str(site, false).map_err(anyhow::Error::msg)?,
+            );
+            if event == "commit" {
+                ledger.commits.push(Entry {
+                    time,
+                    site,
+                    subject: subject.parse()?,
+                });
+            } else {
+                ledger.endpoints.push(Entry {
+                    time,
+                    site,
+                    subject: subject.into(),
+                });
+            }
+        }
+        Ok(ledger)
+    }
+
+    fn commits_of(&self, site: Cluster) -> impl Iterator<Item = &Entry<i64>> {
+        self.commits
+            .iter()
+            .filter(move |commit| commit.site == site)
+    }
+
+    pub fn committed_before(&self, point: Timestamp) -> BTreeSet<i64> {
+        let earlier = self.commits.iter().filter(|commit| commit.time < point);
+        earlier.map(|commit| commit.subject).collect()
+    }
+
+    /// The commits of a site, and all from before its first one.
+    pub fn history_of(&self, site: Cluster) -> BTreeSet<i64> {
+        let inherited = self.commits.iter().take_while(|commit| commit.site != site);
+        inherited
+            .chain(self.commits_of(site))
+            .map(|commit| commit.subject)
+            .collect()
+    }
+
+    /// Checks that only one site at a time has acknowledged commits, in this order.
+    pub fn served_in_turn(&self, expected: &[Cluster]) -> anyhow::Result<()> {
+        let mut turns: Vec<_> = self.commits.iter().map(|commit| commit.site).collect();
+        turns.dedup();
+        ensure!(
+            turns == expected,
+            "the sites have served as {turns:?}, and not as {expected:?}"
+        );
+        progress("  ok  the sites have never served at the same time");
+        Ok(())
+    }
+
+    /// Checks how many pods have ever been behind the site's Services before its application was started.
+    pub fn endpoints_before(
+        &self,
+        site: Cluster,
+        start: Timestamp,
+        expected: usize,
+    ) -> anyhow::Result<()> {
+        let early = self
+            .endpoints
+            .iter()
+            .filter(|endpoint| endpoint.site == site && endpoint.time < start);
+        let pods: BTreeSet<_> = early.map(|endpoint| &endpoint.subject).collect();
+        let name = site.name();
+        ensure!(
+            pods.len() == expected,
+            "before {start}, the Services on {name} had the pods {pods:?}"
+        );
+        progress(&format!(
+            "  ok  no Service on {name} had a pod while it was the standby"
+        ));
+        Ok(())
+    }
+
+    /// The seconds between the site's first commit and the one before it.
+    pub fn outage(&self, site: Cluster) -> anyhow::Result<i64> {
+        let pair = self
+            .commits
+            .windows(2)
+            .find(|pair| pair[1].site == site)
+            .context("the site has never taken over")?;
+        Ok(pair[1].time.duration_since(pair[0].time).as_secs())
+    }
+
+    /// Shows what the lost site's successor lacks.
+    ///
+    /// # Errors
+    /// Unless those are the site's last commits.
+    pub fn print_loss(
+        &self,
+        lost: Cluster,
+        rows: &BTreeSet<i64>,
+        reported: Timestamp,
+    ) -> anyhow::Result<()> {
+        let tail: Vec<_> = self
+            .commits_of(lost)
+            .skip_while(|commit| rows.contains(&commit.subject))
+            .collect();
+        ensure!(
+            tail.iter().all(|commit| !rows.contains(&commit.subject)),
+            "the database has a commit that follows a lost one"
+        );
+        let (first, last) = tail
+            .first()
+            .zip(tail.last())
+            .context("nothing was lost, so the story has not tested the recovery point")?;
+        progress(&format!(
+            "  ok  {} commits are lost, those of the last {} s; the reported recovery point allows {} s",
+            tail.len(),
+            last.time.duration_since(first.time).as_secs(),
+            last.time.duration_since(reported).as_secs(),
+        ));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::layout::Cluster::{East, West};
+
+    fn second(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    fn ledger(entries: &[&str]) -> Ledger {
+        let lines = (0..)
+            .zip(entries)
+            .map(|(at, entry)| format!("{} {entry}\n", second(at)));
+        Ledger::parse(&lines.collect::<String>()).unwrap()
+    }
+
+    #[test]
+    fn a_commit_of_the_source_after_the_target_has_served_is_a_violation() {
+        let both = ledger(&[
+            "commit east 1",
+            "commit west 2",
+            "commit east 3",
+            "commit west 4",
+        ]);
+        assert!(both.served_in_turn(&[East, West]).is_err());
+        assert_eq!(both.history_of(West), [1, 2, 4].into());
+    }
+
+    #[test]
+    fn a_pod_behind_a_service_of_the_standby_is_a_violation() {
+        let ledger = ledger(&["endpoint east db-0/a", "endpoint west db-0/b"]);
+        assert!(ledger.endpoints_before(West, second(1), 0).is_ok());
+        assert!(ledger.endpoints_before(West, second(2), 0).is_err());
+    }
+
+    #[test]
+    fn only_the_last_commits_may_be_lost() {
+        let ledger = ledger(&["commit west 1", "commit west 2", "commit west 3"]);
+        assert!(ledger.print_loss(West, &[1].into(), second(0)).is_ok());
+        assert!(ledger.print_loss(West, &[1, 3].into(), second(0)).is_err());
+    }
+}

@@ -1,0 +1,192 @@
+//! Testudo's story: a PostgreSQL under writes is synced by real Velero, drilled, failed over, and recovered from a lost site.
+//!
+//! The hub is east, which is the standby when west is lost.
+
+mod application;
+pub mod client;
+mod ledger;
+mod manual;
+mod timing;
+mod user;
+
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
+use serde_json::json;
+
+use self::application::{Application, SHOP};
+use self::ledger::Ledger;
+use self::user::{INSTANCE, VELERO, command, object, operate, protected_on, time};
+use crate::api::{Api, CORE, holds, is_ready, items, text};
+use crate::layout::Cluster::{self, East, West};
+use crate::shell::{progress, until};
+use crate::{clusters, daemons};
+
+#[derive(Clone, Copy, ValueEnum)]
+pub enum Step {
+    StartApp,
+    Install,
+    Sync,
+    ByHand,
+    Drill,
+    Failover,
+    Reprotect,
+    LoseSite,
+    ForcedFailover,
+    SiteReturns,
+    Undo,
+    Schedule,
+}
+
+pub(super) async fn take(step: Step) -> anyhow::Result<()> {
+    match step {
+        Step::StartApp => {
+            command("kubectl --context east apply -f examples/testudo/postgresql.yaml").await?;
+            Application::serving(East, SHOP)
+                .await?
+                .create_tables()
+                .await?;
+            daemons::start(Cluster::Hub, "client", "farshore-bed client")?;
+            ledger::writes(East).await
+        }
+        Step::Install => {
+            manual::install().await?;
+            // From here on the story starts each sync, so that none runs beside a measurement.
+            user::set_schedules("@yearly").await?;
+            protected_on(East).await?;
+            timing::print_last_runs().await
+        }
+        Step::Sync => {
+            timing::sync(&operate("synconce").await?).await?;
+            protected_on(East).await
+        }
+        Step::ByHand => timing::by_hand().await,
+        Step::Drill => drill().await,
+        Step::Failover => planned_failover().await,
+        Step::Reprotect => {
+            user::apply_operation("5-reprotect.yaml", "shop-reprotect").await?;
+            protected_on(West).await?;
+            ledger::writes(West).await
+        }
+        Step::LoseSite => lose_west_during_a_backup().await,
+        Step::ForcedFailover => forced_failover().await,
+        Step::SiteReturns => {
+            clusters::power_on(West).await?;
+            ledger::writes(West).await?;
+            let shop = Application::serving(West, SHOP).await?;
+            shop.started_from_base_backup(true).await?;
+            shop.holds(
+                &Ledger::read()?.history_of(West),
+                "every row from before the power cut",
+            )
+            .await
+        }
+        Step::Undo => undo().await,
+        Step::Schedule => timing::shortest_interval().await,
+    }
+}
+
+async fn drill() -> anyhow::Result<()> {
+    let point = time(&object(INSTANCE).await?, "/status/rpo/recoveryPoint")?;
+    command("kubectl apply -f examples/testudo/6-drill.yaml").await?;
+    user::completed("disasterdrills/friday").await?;
+    let copy = Application::serving(West, "shop-drill").await?;
+    copy.started_from_base_backup(true).await?;
+    copy.holds(
+        &Ledger::read()?.committed_before(point),
+        "every row from before the recovery point",
+    )
+    .await?;
+    command("kubectl delete -f examples/testudo/6-drill.yaml --timeout 15m").await?;
+    let west = Api::new(West, "admin").await?;
+    until("the drill's namespace to go", async || {
+        let left = west
+            .list(&format!(
+                "{CORE}/namespaces?fieldSelector=metadata.name%3Dshop-drill"
+            ))
+            .await?;
+        left.is_empty().then_some(()).context("it is still there")
+    })
+    .await?;
+    protected_on(East).await
+}
+
+async fn planned_failover() -> anyhow::Result<()> {
+    let failover = user::apply_operation("4-failover.yaml", "shop-failover").await?;
+    for condition in ["Lossless", "SourceFenced"] {
+        ensure!(
+            holds(&failover, condition),
+            "the failover does not report {condition}=True"
+        );
+    }
+    ledger::writes(West).await?;
+    let shop = Application::serving(West, SHOP).await?;
+    let ledger = Ledger::read()?;
+    ledger.served_in_turn(&[East, West])?;
+    ledger.endpoints_before(West, user::step(&failover, "ScaleUpTarget")?.start, 0)?;
+    shop.started_from_base_backup(false).await?;
+    shop.holds(&ledger.history_of(West), "every committed row")
+        .await?;
+    application::stopped(East).await?;
+    timing::failover(&failover, ledger.outage(West)?)
+}
+
+/// The worst moment: a sync is in progress, and the database is between its hooks.
+async fn lose_west_during_a_backup() -> anyhow::Result<()> {
+    user::create_operation("syncdata").await?;
+    let west = Api::new(West, "admin").await?;
+    until("Velero to copy the volume", async || {
+        let copies = west.list(&format!("{VELERO}/podvolumebackups")).await?;
+        let mut phases = copies.iter().map(|copy| text(copy, "/status/phase"));
+        let copying = phases.any(|phase| matches!(phase, "Accepted" | "Prepared" | "InProgress"));
+        copying
+            .then_some(())
+            .context("no PodVolumeBackup is in progress")
+    })
+    .await?;
+    progress("  West loses power: its node and its control plane");
+    clusters::power_off(West).await
+}
+
+async fn forced_failover() -> anyhow::Result<()> {
+    let failover = user::apply_operation("7-source-lost.yaml", "shop-source-lost").await?;
+    ensure!(
+        !holds(&failover, "SourceFenced"),
+        "the failover reports a lost site as fenced"
+    );
+    ledger::writes(East).await?;
+    let shop = Application::serving(East, SHOP).await?;
+    let ledger = Ledger::read()?;
+    ledger.served_in_turn(&[East, West, East])?;
+    // Those of the first start: none of a pod that held the volumes for a sync.
+    ledger.endpoints_before(East, user::step(&failover, "ScaleUpTarget")?.start, 2)?;
+    shop.started_from_base_backup(true).await?;
+    let point = time(&failover, "/status/recoveryPoint")?;
+    shop.holds(
+        &ledger.committed_before(point),
+        "every row from before the reported recovery point",
+    )
+    .await?;
+    ledger.print_loss(West, &shop.rows().await?, point)
+}
+
+async fn undo() -> anyhow::Result<()> {
+    let hub = Api::new(East, "admin").await?;
+    until("the hub to offer an undo", async || {
+        let west = hub.get(&format!("{}/clusters/west", user::TESTUDO)).await?;
+        ensure!(is_ready(&west), "{}", text(&west, "/status/message"));
+        let instance = object(INSTANCE).await?;
+        let offered = items(&instance, "/status/availableOperations").contains(&json!("undo"));
+        ensure!(offered, "{}", text(&instance, "/status/message"));
+        Ok(())
+    })
+    .await?;
+    operate("undo").await?;
+    protected_on(West).await?;
+    ledger::writes(West).await?;
+    let shop = Application::serving(West, SHOP).await?;
+    shop.holds(
+        &Ledger::read()?.history_of(West),
+        "every row but those that east took meanwhile",
+    )
+    .await
+}
