@@ -55,10 +55,6 @@ spec:
         !has(object.spec.imageSources)
       message: imageSources has no effect; rewrite images in the instance's restorePolicy
     - expression: >-
-        !has(object.spec.veleroInstall)
-        || !(has(object.spec.veleroInstall.imageRegistry) || has(object.spec.veleroInstall.registryCredentialSecretRef))
-      message: the registry in veleroInstall has no effect; install Velero yourself, and set trafficlessConfig.image in the DataSync
-    - expression: >-
         !has(object.spec.dataSyncInterval) && !has(object.spec.resourcesSyncInterval) && !has(object.spec.resourcesSyncPolicy)
       message: the interval fields have no effect; set DisasterPolicies in dataSyncPolicy and resourceSyncPolicy
     - expression: >-

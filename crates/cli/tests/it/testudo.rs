@@ -24,16 +24,12 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
         &terminal,
         &[
             "docs/quickstart.md#Testudo",
-            "docs/install/testudo.md",
             "docs/testudo/protect.md",
             "docs/testudo/failover.md",
             "docs/testudo/test.md",
             "docs/testudo/troubleshooting.md",
         ],
     );
-    // The lab has the operator already. `tools::install` installs the chart.
-    pages.take("podman build");
-    pages.take("helm install");
     let function = pages.take("operate()");
     // Waits for the operations that the commands create, then for the state that follows, and returns the primary cluster.
     let operate = |commands: &str, state: &str| {
@@ -50,10 +46,6 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     };
 
     pages.follow("1-config.yaml", &[]);
-    // From here on the operator reaches east with the kubeconfig that the page makes.
-    terminal.does("kubectl delete secret east-kubeconfig");
-    pages.follow("testudo-access.yaml", &[]);
-    pages.follow("kind: Cluster", &[]);
     pages.follow("3-instance.yaml", &["Protected", "0/0", "Bound"]);
     pages.follow("kind: DisasterConfig", &["east-west unchanged"]);
     pages.follow("kind: DisasterInstance", &["shop unchanged"]);
@@ -82,24 +74,14 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     assert_eq!(operate(&pages.take("force: true"), "Active"), "east");
     pages.follow("get disasteroperations", &["Completed"]);
 
-    let address = terminal.does("kubectl get storagerepository lab -o jsonpath='{.spec.endpoint}'");
+    // The pages name the repository that the installation page creates. `tools::install` follows that page.
     terminal.does(
-        &pages
-            .take("kind: StorageRepository")
-            .replace("https://s3.example.com", &address)
-            .replace("s3-keys", "lab-s3"),
+        "kubectl get storagerepository lab -o yaml | sed 's/^  name: lab$/  name: default/; s/^  bucket: .*/  bucket: second/; /^  resourceVersion:/d; /^  uid:/d' | kubectl create -f -",
     );
     pages.follow("kind: AppBackup", &[]);
     terminal.does(
         "kubectl wait appbackup/nightly --for=jsonpath='{.status.status}'=Ready --timeout=2m",
     );
-    // The hub is the one cluster without Velero. The program `velero` is not here to be run.
-    let install = pages
-        .take("create namespace velero")
-        .replace("--context east", "--context hub");
-    terminal.does(&format!(
-        "echo secret > password.txt\nvelero() {{ :; }}\n{install}"
-    ));
 
     pages.finish();
     assert!(terminal.close());

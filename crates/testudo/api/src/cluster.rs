@@ -6,7 +6,12 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Registers a workload cluster on which Velero is installed.
+/// Annotation, "true" on a Cluster that release 0.1.0 stored: its `veleroInstall` installs Velero too.
+pub const INSTALL_VELERO: &str = "testudo.softcdata.com/install-velero";
+/// Condition of a Cluster with `veleroInstall`: whether the operator installs and upgrades its Velero.
+pub const VELERO_MANAGED: &str = "VeleroManaged";
+
+/// Registers a workload cluster.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -44,7 +49,7 @@ pub struct ClusterSpec {
     /// Has no effect. To rewrite images, use the instance's restorePolicy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_sources: Vec<ImageSource>,
-    /// How this cluster reaches images and the object store. The operator does not install Velero.
+    /// Has the operator install and upgrade Velero, unless the cluster has one of its own. May be empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_install: Option<VeleroInstall>,
 }
@@ -71,19 +76,32 @@ pub struct ImageSource {
     pub registry: String,
 }
 
-/// How a cluster reaches images and the object store.
+/// How a cluster reaches Velero's images and the object store.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VeleroInstall {
-    /// Has no effect. Set the image of trafficless pods in the DataSync.
+    /// Replaces `docker.io/velero` in the images of Velero and its AWS plugin. Trafficless pods do not use it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_registry: Option<String>,
-    /// Has no effect. Trafficless pods use the application's pull secrets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Secret of the type kubernetes.io/dockerconfigjson in the operator's namespace, with which Velero's pods pull those images.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::reference::named"
+    )]
+    #[schemars(schema_with = "crate::reference::schema")]
     pub registry_credential_secret_ref: Option<LocalRef>,
     /// URL of the object store as seen from this cluster. Overrides the StorageRepository's endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bsl_endpoint: Option<String>,
+}
+
+impl VeleroInstall {
+    /// Name of the Secret with the registry's credential, if there is one.
+    pub fn pull_secret(&self) -> Option<&str> {
+        let name = self.registry_credential_secret_ref.as_ref()?.name.trim();
+        (!name.is_empty()).then_some(name)
+    }
 }
 
 /// Result of the last probe. Fields that it could not read keep their previous values.
@@ -139,7 +157,7 @@ pub struct ClusterStatus {
     /// The generation that was probed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Ready, and warnings while they apply: VeleroVersionUntested, TokenExpiring, NodeAgentDegraded.
+    /// Ready, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

@@ -4,7 +4,7 @@ use kube::core::ObjectMeta;
 use kube::{KubeSchema, Resource};
 use serde::{Deserialize, Serialize};
 
-use crate::Cluster;
+use crate::{Cluster, velero};
 
 /// A Cluster, read for these fields alone.
 #[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -18,4 +18,21 @@ pub struct ClusterSettings {
 /// The added fields.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ClusterSettingsSpec {}
+pub struct ClusterSettingsSpec {
+    /// The namespace in which Velero runs, such as `openshift-adp` with OADP. Default `velero`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 63),
+        regex(pattern = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$")
+    )]
+    pub velero_namespace: Option<String>,
+}
+
+impl ClusterSettingsSpec {
+    /// Velero's namespace, with its default.
+    pub fn velero_namespace(&self) -> &str {
+        let set = self.velero_namespace.as_deref();
+        set.filter(|name| !name.is_empty())
+            .unwrap_or(velero::NAMESPACE)
+    }
+}

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// `apiVersion` of Velero's kinds.
 pub const API_VERSION: &str = "velero.io/v1";
-/// Where Velero and its objects are on every cluster.
+/// Where Velero and its objects are, unless a Cluster has `spec.veleroNamespace`.
 pub const NAMESPACE: &str = "velero";
 /// Label on PodVolumeBackups and on restored objects.
 pub const BACKUP_NAME: &str = "velero.io/backup-name";

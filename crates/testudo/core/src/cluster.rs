@@ -1,19 +1,44 @@
 //! Whether a registered cluster and its Velero can take backups and restore them.
 
-use farshore_common::conditions::CERTIFICATE_INVALID;
+use farshore_common::conditions::{self, CERTIFICATE_INVALID};
 use farshore_common::meta;
 use farshore_common::text::shell;
-use farshore_common::{Cause, CauseKind, Note, Problem, words};
-use farshore_testudo_api::cluster::{Cluster, ClusterPhase, ClusterStatus};
+use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen, words};
+use farshore_testudo_api::cluster::{Cluster, ClusterPhase, ClusterStatus, VELERO_MANAGED};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::readiness::{Fault, Report, deletion_blocked};
+use super::velero_install::manifests::SERVER;
+use super::velero_install::{self, Decision, State, grant};
 use super::{kinds, location};
 
-/// The Velero releases whose behavior the operator is written for. Older ones pin restored PVCs to the source's nodes.
-const KNOWN: std::ops::Range<[u32; 3]> = [1, 17, 0]..[1, 19, 0];
+/// The Velero releases whose behavior the operator is written for.
+const KNOWN: std::ops::Range<[u32; 3]> = [1, 14, 0]..[1, 19, 0];
+/// What Velero lacks before a release, the worst first.
+const LIMITS: [([u32; 3], &str); 5] = [
+    (
+        [1, 15, 1],
+        "Before 1.15.1, post hooks run before the volumes are copied, so hooks cannot make a backup consistent.",
+    ),
+    (
+        [1, 16, 0],
+        "Before 1.16, restored pods need the image velero/velero-restore-helper, and a restored PVC keeps the source's node if this cluster has one of that name.",
+    ),
+    (
+        [1, 17, 0],
+        "Before 1.17, a volume copy cannot be canceled and fails when its node agent restarts.",
+    ),
+    (
+        [1, 18, 0],
+        "Before 1.18, a repository whose name has more than 63 characters is not maintained.",
+    ),
+    (
+        location::READ_ONLY_SINCE,
+        "Before 1.18.1, the standby needs write access to the primary's backups.",
+    ),
+];
 /// How long before a token expires that is said.
 const EXPIRY_NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);
 /// Reason while Velero has not said its version.
@@ -45,6 +70,14 @@ pub struct Probe {
     pub namespaces: i64,
     /// Discovery of `velero.io/v1`; null if it is not served.
     pub discovery: Value,
+    /// Whether OADP's kinds are served.
+    pub has_oadp: bool,
+    /// Where the Cluster expects Velero.
+    pub namespace: String,
+    /// Why the credential may not read there.
+    pub denied: Option<Cause>,
+    /// The Deployments that run Velero, if the expected one was not found.
+    pub others: Vec<ObjectRef>,
     /// Deployment `velero`, or null.
     pub server: Value,
     /// DaemonSet `node-agent`, or null.
@@ -70,8 +103,23 @@ impl Probe {
             .and_then(|s| s.velero_image.as_deref());
         let rolled_out = self.server["metadata"]["generation"]
             == self.server["status"]["observedGeneration"]
-            && count(&self.server, "updatedReplicas") == count(&self.server, "replicas");
-        self.missing_kinds().is_empty() && self.image() != known && (known.is_none() || rolled_out)
+            && count(&self.server, "updatedReplicas") == count(&self.server, "replicas")
+            && count(&self.server, "readyReplicas") > 0;
+        let is_new = self.image().is_some_and(|image| Some(image) != known);
+        self.missing_kinds().is_empty() && is_new && (known.is_none() || rolled_out)
+    }
+
+    /// What the probe shows of an installation.
+    pub fn installation(&self) -> velero_install::Observed {
+        velero_install::Observed {
+            namespace: self.namespace.clone(),
+            server: self.server.clone(),
+            agents: self.agents.clone(),
+            has_crds: self.missing_kinds().is_empty(),
+            has_oadp: self.has_oadp,
+            others: self.others.clone(),
+            parts: self.denied.clone().map_or(Seen::Absent, Seen::Unknown),
+        }
     }
 
     fn missing_kinds(&self) -> Vec<&'static str> {
@@ -91,39 +139,145 @@ impl Probe {
             .collect()
     }
 
-    fn fault(&self, name: &str, version: Option<&str>) -> Option<Fault> {
-        let unusable = |why: &str| Problem::new(format!("Velero is not usable on {name}"), why);
-        let pods = format!("kubectl --context {} -n velero get pods", shell(name));
-        let down = |why: &str| unusable(why).run(&pods).to_string();
-        let install = "Install Velero 1.17 or 1.18 with its node agent (docs/install/testudo.md)";
-        let install = |why: &str| unusable(why).advise(install).to_string();
-        let missing = self.missing_kinds();
-        let (reason, message) = if !missing.is_empty() {
-            let why = format!("velero.io/v1 lacks {}", words::list(&missing));
-            ("VeleroCRDVersionIncompatible", install(&why))
-        } else if count(&self.server, "readyReplicas") == 0 {
-            (
-                NOT_RUNNING,
-                down("Deployment velero/velero has no ready pod"),
-            )
-        } else if self.agents.is_null() {
-            (
-                NOT_RUNNING,
-                install("DaemonSet velero/node-agent does not exist"),
-            )
-        } else if count(&self.agents, "numberReady") == 0 {
-            (
-                NOT_RUNNING,
-                down("DaemonSet velero/node-agent has no ready pod"),
-            )
-        } else if let Some(version) = version {
-            location::version(version).filter(|v| *v < KNOWN.start)?;
-            let why = format!("version {version} is too old");
-            ("VeleroVersionIncompatible", install(&why))
-        } else {
-            (VERSION_PENDING, down("it has not reported its version yet"))
+    /// Why the server is not where the Cluster expects it, if that can be told.
+    fn misplaced(&self, name: &str) -> Option<Fault> {
+        let namespace = &self.namespace;
+        let access = |namespace| grant("testudo-access.yaml", name, namespace);
+        let named = self.others.iter().find(|other| other.name == SERVER);
+        let (reason, problem) = match (named, &self.denied) {
+            (Some(other), _) => {
+                let there = &other.namespace;
+                let why = format!("it runs in the namespace {there}, not in {namespace}");
+                let advice = format!(
+                    "Set spec.veleroNamespace of the Cluster to {there}, and create Testudo's Role there"
+                );
+                (
+                    NOT_RUNNING,
+                    unusable(name, why).advise(advice).run(access(there)),
+                )
+            }
+            (None, Some(cause)) => {
+                let advice = format!(
+                    "Testudo needs its Role in the namespace {namespace}, which must exist. If Velero is in another, set spec.veleroNamespace"
+                );
+                let problem = Problem::new(format!("Cluster {name} denies a request"), cause);
+                (CLIENT_ERROR, problem.advise(advice).run(access(namespace)))
+            }
+            (None, None) => {
+                let why = format!("it runs as {}", self.others.first()?);
+                let advice = format!(
+                    "Name the Deployment {SERVER}, and set spec.veleroNamespace to its namespace"
+                );
+                (NOT_RUNNING, unusable(name, why).advise(advice))
+            }
         };
+        Some(Fault::new(reason, problem.to_string()))
+    }
+
+    fn fault(
+        &self,
+        name: &str,
+        version: Option<&str>,
+        install: Option<&Decision>,
+    ) -> Option<Fault> {
+        if let Some(fault) = self.misplaced(name) {
+            return Some(fault);
+        }
+        let namespace = &self.namespace;
+        let pods = format!("kubectl --context {} -n {namespace} get pods", shell(name));
+        let down = |why: String| unusable(name, why).run(&pods).to_string();
+        let lacks = |why: String| {
+            let advice = match install {
+                None if self.server.is_null() && !self.has_oadp => {
+                    "Set spec.veleroInstall to have it installed, or spec.veleroNamespace if it is in another namespace (docs/install/testudo.md)"
+                }
+                Some(install) if install.state == State::NotEnabled && self.server.is_null() => {
+                    "The condition VeleroManaged tells how to have it installed. If it is in another namespace, set spec.veleroNamespace"
+                }
+                _ if self.server.is_null() => {
+                    "Install Velero, or set spec.veleroNamespace if it is in another namespace (docs/install/testudo.md)"
+                }
+                _ => "Install Velero 1.14 or later with its node agent (docs/install/testudo.md)",
+            };
+            unusable(name, why).advise(advice).to_string()
+        };
+        let missing = self.missing_kinds();
+        let is_incomplete = !missing.is_empty() || self.server.is_null() || self.agents.is_null();
+        let (reason, message) =
+            if let Some(install) = install.filter(|i| is_incomplete && i.state.is_unsettled()) {
+                (install.state.condition().1, install.message.clone())
+            } else if !missing.is_empty() {
+                let why = format!("velero.io/v1 lacks {}", words::list(&missing));
+                ("VeleroCRDVersionIncompatible", lacks(why))
+            } else if self.server.is_null() {
+                (
+                    NOT_RUNNING,
+                    lacks(format!("Deployment {namespace}/velero does not exist")),
+                )
+            } else if count(&self.server, "readyReplicas") == 0 {
+                (
+                    NOT_RUNNING,
+                    down(format!("Deployment {namespace}/velero has no ready pod")),
+                )
+            } else if self.agents.is_null() {
+                (
+                    NOT_RUNNING,
+                    lacks(format!("DaemonSet {namespace}/node-agent does not exist")),
+                )
+            } else if count(&self.agents, "numberReady") == 0 {
+                // Only its events show that Pod Security refuses its pods.
+                let agents = ObjectRef::new("DaemonSet", namespace, "node-agent").on(name);
+                let why = Cause::from(format!("DaemonSet {namespace}/node-agent has no ready pod"));
+                (NOT_RUNNING, unusable(name, why.about(agents)).to_string())
+            } else if let Some(version) = version {
+                location::version(version).filter(|v| *v < KNOWN.start)?;
+                (
+                    "VeleroVersionIncompatible",
+                    lacks(format!("version {version} is too old")),
+                )
+            } else {
+                (
+                    VERSION_PENDING,
+                    down("it has not reported its version yet".into()),
+                )
+            };
         Some(Fault::new(reason, message))
+    }
+}
+
+fn unusable(name: &str, why: impl Into<Cause>) -> Problem {
+    Problem::new(format!("Velero is not usable on {name}"), why)
+}
+
+/// What a supported Velero lacks.
+fn limits(reported: &str) -> Option<String> {
+    let version = location::version(reported).filter(|version| KNOWN.contains(version))?;
+    let lacking = LIMITS.iter().filter(|(since, _)| version < *since);
+    let lacking: Vec<_> = lacking.map(|(_, limit)| *limit).collect();
+    (!lacking.is_empty()).then(|| format!("Velero is {reported}. {}", lacking.join(" ")))
+}
+
+/// Sets the condition VeleroManaged, and returns the event for a new reason.
+fn report_installation(
+    status: &mut ClusterStatus,
+    cluster: &Cluster,
+    install: Option<&Decision>,
+    now: Timestamp,
+) -> Option<Note> {
+    let all = &mut status.conditions;
+    let Some(Decision { state, message, .. }) = install else {
+        conditions::remove(all, VELERO_MANAGED);
+        return None;
+    };
+    let (truth, reason) = state.condition();
+    let is_new = conditions::get(all, VELERO_MANAGED).is_none_or(|c| c.reason != reason);
+    let generation = cluster.metadata.generation;
+    conditions::set(all, VELERO_MANAGED, truth, reason, message, generation, now);
+    match state {
+        _ if !is_new => None,
+        State::Installing => Some(Note::normal(reason, message)),
+        State::PermissionDenied | State::Failed => Some(Note::warning(reason, message)),
+        _ => None,
     }
 }
 
@@ -159,6 +313,7 @@ pub fn probe_failed(name: &str, cause: Cause) -> Fault {
 pub fn decide(
     cluster: &Cluster,
     seen: &Observed,
+    install: Option<&Decision>,
     users: &[String],
     now: Timestamp,
 ) -> (ClusterStatus, Vec<Note>) {
@@ -199,12 +354,16 @@ pub fn decide(
                 "NodeAgentDegraded",
                 (1..all).contains(&ready).then_some(degraded),
             );
-            probed.fault(name, status.velero_version.as_deref())
+            probed.fault(name, status.velero_version.as_deref(), install)
         }
     };
     let phase = match &fault {
         None => ClusterPhase::Ready,
-        Some(fault) if fault.reason == VERSION_PENDING => ClusterPhase::Pending,
+        Some(fault)
+            if [VERSION_PENDING, State::Installing.condition().1].contains(&fault.reason) =>
+        {
+            ClusterPhase::Pending
+        }
         Some(_) => ClusterPhase::NotReady,
     };
     report.ready(
@@ -219,9 +378,13 @@ pub fn decide(
         "VeleroVersionUntested",
         untested.map(|v| {
             format!(
-                "Velero {v} is untested (1.17 and 1.18 are). Run a drill before you rely on it."
+                "Velero {v} is untested (1.14 to 1.18 are supported). Run a drill before you rely on it."
             )
         }),
+    );
+    report.warn(
+        "VeleroVersionLimited",
+        status.velero_version.as_deref().and_then(limits),
     );
     report.warn(
         "TokenExpiring",
@@ -231,7 +394,9 @@ pub fn decide(
     );
     report.warn("DeletionBlocked", deletion_blocked(users));
     let mut notes = report.notes;
-    notes.retain(|note| note.reason != VERSION_PENDING);
+    let installation = install.map(|install| install.state.condition().1);
+    notes.retain(|note| note.reason != VERSION_PENDING && Some(&*note.reason) != installation);
+    notes.extend(report_installation(&mut status, cluster, install, now));
 
     status.status = Some(phase);
     status.endpoint = seen.endpoint.clone().or(status.endpoint);
@@ -263,7 +428,8 @@ mod tests {
             discovery: json!({"resources": served}),
             server: json!({"status": {"readyReplicas": 1}}),
             agents: json!({"status": {"numberReady": 3, "desiredNumberScheduled": 3}}),
-            velero_version: Some("v1.17.0".into()),
+            velero_version: Some("v1.18.1".into()),
+            namespace: "velero".into(),
             ..Probe::default()
         };
         change(&mut probed);
@@ -275,6 +441,7 @@ mod tests {
         decide(
             &Cluster::new("east", Default::default()),
             &seen,
+            None,
             &[],
             Timestamp::UNIX_EPOCH,
         )
@@ -291,9 +458,48 @@ mod tests {
         );
         assert_eq!(reason(|a| a.agents = Value::Null), "VeleroRuntimeNotReady");
         assert_eq!(
-            reason(|a| a.velero_version = Some("v1.16.2".into())),
+            reason(|a| a.velero_version = Some("v1.13.2".into())),
             "VeleroVersionIncompatible"
         );
+    }
+
+    #[test]
+    fn an_older_velero_is_ready_and_its_limits_are_named() {
+        let versions = [
+            ("v1.14.1-OADP", 5),
+            ("v1.15.0", 5),
+            ("v1.15.1", 4),
+            ("v1.16.2", 3),
+            ("v1.17.0", 2),
+            ("v1.18.0", 1),
+            ("v1.18.1", 0),
+        ];
+        for (version, limits) in versions {
+            let status = status_with(|a| a.velero_version = Some(version.into()));
+            assert_eq!(status.reason, None, "{version}");
+            let condition = conditions::get(&status.conditions, "VeleroVersionLimited");
+            let named = condition.map_or(0, |c| c.message.matches("Before").count());
+            assert_eq!(named, limits, "{version}");
+        }
+    }
+
+    #[test]
+    fn a_velero_that_is_not_found_names_the_field_for_its_namespace() {
+        let changes: [fn(&mut Probe); 5] = [
+            |_| {},
+            |a| a.discovery = Value::Null,
+            |a| a.denied = Some("forbidden".into()),
+            |a| a.others = vec![ObjectRef::new("Deployment", "openshift-adp", "velero")],
+            |a| a.others = vec![ObjectRef::new("Deployment", "backup", "my-velero")],
+        ];
+        for change in changes {
+            let status = status_with(|a| {
+                a.server = Value::Null;
+                change(a);
+            });
+            let message = status.message.unwrap();
+            assert!(message.contains("spec.veleroNamespace"), "{message}");
+        }
     }
 
     #[test]

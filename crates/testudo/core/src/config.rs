@@ -75,9 +75,9 @@ pub fn check(
 }
 
 /// A cluster's Velero cannot use the repository, for this reason.
-pub fn without_location(cluster: &str, why: Cause) -> Unready {
+pub fn without_location(cluster: &str, namespace: &str, why: Cause) -> Unready {
     let command = format!(
-        "kubectl --context {} -n velero describe backupstoragelocations",
+        "kubectl --context {} -n {namespace} describe backupstoragelocations",
         shell(cluster)
     );
     let fact = format!("Velero on {cluster} cannot use the bucket");

@@ -7,13 +7,44 @@ use farshore_testudo_api::{Cluster, StorageRepository, names, velero};
 use serde_json::{Value, json};
 
 /// The first Velero that restores files through a read-only location on a cluster that has never seen the repository.
-const READ_ONLY_SINCE: [u32; 3] = [1, 18, 1];
+pub(crate) const READ_ONLY_SINCE: [u32; 3] = [1, 18, 1];
 
 /// Major, minor and patch of a version such as `v1.18.2-rc.1`.
 pub fn version(text: &str) -> Option<[u32; 3]> {
     let mut parts = text.trim_start_matches('v').split(['.', '-', '+', '_']);
     let mut number = || parts.next()?.parse().ok();
     Some([number()?, number()?, number()?])
+}
+
+fn own_endpoint(cluster: &Cluster) -> Option<&str> {
+    let endpoint = cluster
+        .spec
+        .velero_install
+        .as_ref()?
+        .bsl_endpoint
+        .as_ref()?;
+    Some(endpoint.trim()).filter(|endpoint| !endpoint.is_empty())
+}
+
+/// Why Velero's AWS plugin would refuse a location. Velero itself only reports it Unavailable.
+pub fn invalid(repository: &StorageRepository, on: &Cluster) -> Option<String> {
+    let is_url = |url: &str| {
+        let scheme = url
+            .split_once("://")
+            .map(|(scheme, _)| scheme.to_lowercase());
+        matches!(scheme.as_deref(), Some("http" | "https"))
+    };
+    if own_endpoint(on).is_some_and(|url| !is_url(url)) {
+        let name = meta::name(&on.metadata);
+        return Some(format!(
+            "spec.veleroInstall.bslEndpoint of Cluster {name} must begin with http:// or https://"
+        ));
+    }
+    let algorithm = repository.spec.checksum_algorithm.as_ref()?.to_uppercase();
+    (!algorithm.is_empty() && !algorithm.starts_with("CRC") && !algorithm.starts_with("SHA")).then(|| {
+        let name = meta::name(&repository.metadata);
+        format!(r#"spec.checksumAlgorithm of StorageRepository {name} must be CRC32, CRC32C, SHA1, SHA256, or "" for none"#)
+    })
 }
 
 /// The location on cluster `on` for the backups of `source`. `ca` is the store's certificate authority in base64.
@@ -24,11 +55,6 @@ pub fn manifest(
     source: &str,
 ) -> Value {
     let (name, spec) = (meta::name(&repository.metadata), &repository.spec);
-    let own_endpoint = on
-        .spec
-        .velero_install
-        .as_ref()
-        .and_then(|i| i.bsl_endpoint.as_ref());
     let installed = on
         .status
         .as_ref()
@@ -42,21 +68,24 @@ pub fn manifest(
         "kind": "BackupStorageLocation",
         "metadata": {
             "name": names::location(name, source),
-            "namespace": velero::NAMESPACE,
             "labels": {labels::STORAGE_REPOSITORY: names::label(name)},
         },
         "spec": {
             "provider": "aws",
             "config": {
                 "region": spec.region,
-                "checksumAlgorithm": spec.checksum_algorithm,
-                "s3Url": own_endpoint.filter(|e| !e.is_empty()).unwrap_or(&spec.endpoint),
+                // Without the key the plugin sends CRC32; an empty value sends none. It knows the names in capitals only.
+                "checksumAlgorithm": spec.checksum_algorithm.as_deref().map(str::to_uppercase),
+                "s3Url": own_endpoint(on).unwrap_or(&spec.endpoint),
                 "s3ForcePathStyle": path_style.to_string(),
             },
+            // Velero 1.18 deprecates caCert for caCertRef, but still reads it. Older CRDs lack caCertRef, and only a
+            // changed caCert makes Velero reconnect its repositories.
             "objectStorage": {"bucket": spec.bucket, "prefix": source, "caCert": ca},
             "credential": {"name": names::CREDENTIALS_SECRET, "key": name},
             "accessMode": if read_only { "ReadOnly" } else { "ReadWrite" },
-            // Every restore waits for the next pass, so Velero's default would add a minute to the RPO.
+            // Velero reads the bucket once a minute at most, whatever this is. Its default of a minute can skip every second
+            // pass; anything shorter skips none. No restore waits for a pass.
             "backupSyncPeriod": "15s",
             "validationFrequency": "15s",
         },
@@ -98,6 +127,39 @@ mod tests {
         assert_eq!(mode("v1.18.1", "west"), "ReadWrite");
         assert_eq!(mode("v1.18.0", "east"), "ReadWrite");
         assert_eq!(mode("main", "east"), "ReadWrite");
+    }
+
+    #[test]
+    fn the_plugin_gets_only_keys_and_values_that_it_knows() {
+        let mut west = Cluster::new("west", Default::default());
+        let with = |algorithm: Option<&str>| {
+            let mut repository = StorageRepository::new("s3", Default::default());
+            repository.spec.endpoint = "http://minio:9000".into();
+            repository.spec.region = "r".into();
+            repository.spec.checksum_algorithm = algorithm.map(Into::into);
+            repository
+        };
+        for (set, sent) in [
+            (None, None),
+            (Some(""), Some("")),
+            (Some("sha256"), Some("SHA256")),
+        ] {
+            assert_eq!(invalid(&with(set), &west), None);
+            assert_eq!(
+                manifest(&with(set), None, &west, "east")["spec"]["config"],
+                json!({"region": "r", "s3Url": "http://minio:9000", "s3ForcePathStyle": "true", "checksumAlgorithm": sent})
+            );
+        }
+        assert!(
+            invalid(&with(Some("none")), &west)
+                .unwrap()
+                .contains("checksumAlgorithm")
+        );
+        west.spec
+            .velero_install
+            .get_or_insert_default()
+            .bsl_endpoint = Some("minio:9000".into());
+        assert!(invalid(&with(None), &west).unwrap().contains("bslEndpoint"));
     }
 
     #[test]

@@ -4,15 +4,19 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 
-use farshore_common::Cause;
+use farshore_common::object::items;
+use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
+use farshore_testudo_api::cluster_settings::ClusterSettings;
 use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{Cluster, StorageRepository, velero};
 use farshore_testudo_core::cluster::{Observed, Probe, decide, probe_failed};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::Fault;
+use farshore_testudo_core::velero_install::decide as decide_installation;
+use farshore_testudo_core::velero_install::manifests::{NODE_AGENT, SERVER};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::de::IgnoredAny;
@@ -20,6 +24,7 @@ use serde_json::{Value, json};
 
 use crate::{
     ClusterClient, Context, ReconcileError, Requeue, Result, Velero, in_use, probe, storage,
+    velero_install,
 };
 
 /// Longest time between probes while somebody waits for a change.
@@ -35,16 +40,35 @@ pub(crate) async fn reconcile(cx: &Context, mut cluster: Cluster) -> Result<Requ
         cx.disconnect(&cluster.name_any());
         return Ok(Requeue::Change);
     };
-    let seen = observe(cx, &cluster).await;
-    let (status, notes) = decide(&cluster, &seen, &users, cx.now());
+    let settings = cx
+        .hub::<ClusterSettings>()
+        .require(&cluster.name_any())
+        .await?;
+    let seen = observe(cx, &cluster, settings.spec.velero_namespace()).await;
+    let installed = match &seen.probed {
+        Ok(probe) => Some(velero_install::observe(cx, &cluster, probe).await),
+        Err(_) => None,
+    };
+    let failed = cx.failed_steps();
+    let install = decide_installation(&cluster, installed.as_ref(), failed.as_ref(), cx.now());
+    let (status, notes) = decide(&cluster, &seen, install.as_ref(), &users, cx.now());
     cx.write_status(&mut cluster, &status).await?;
     cx.publish(&cluster, &notes).await;
+    if let Some(install) = &install {
+        // The next status reports a failure. The probes go on at their own pace.
+        cx.record_steps(&velero_install::act(cx, &cluster, &install.steps).await);
+    }
     let interval = cx.settings().cluster_interval;
+    let is_installing = install.is_some_and(|install| install.state.is_unsettled());
     if !cluster.is_ready() || !users.is_empty() {
         return Ok(Requeue::After(interval.min(SOON)));
     }
     ensure_storage(cx, &cluster).await?;
-    Ok(Requeue::After(interval))
+    Ok(Requeue::After(if is_installing {
+        interval.min(SOON)
+    } else {
+        interval
+    }))
 }
 
 /// A cluster that leaves keeps no key of an object store, provided that it answers.
@@ -71,7 +95,7 @@ async fn withdraw(cx: &Context, cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-async fn observe(cx: &Context, cluster: &Cluster) -> Observed {
+async fn observe(cx: &Context, cluster: &Cluster, namespace: &str) -> Observed {
     let name = cluster.name_any();
     let kubeconfig = probe::confirmed(cluster.is_ready(), || {
         crate::context::kubeconfig_of(cx, cluster)
@@ -84,10 +108,11 @@ async fn observe(cx: &Context, cluster: &Cluster) -> Observed {
         .unwrap_or_default();
     let probed = async {
         let unusable = |why: Cause| Fault::new("ConfigError", why);
-        let remote = cx
+        let mut remote = cx
             .cluster_with(&name, kubeconfig.map_err(unusable)?)
             .await
             .map_err(|why| Fault::new("ConfigError", why))?;
+        remote.namespace = namespace.into();
         let probed = probe::confirmed(cluster.is_ready(), || ask(&remote, cluster)).await;
         probed.map_err(|why| probe_failed(&name, why.into()))
     };
@@ -133,37 +158,33 @@ async fn ask(remote: &ClusterClient, cluster: &Cluster) -> Result<Probe> {
             .list("")
             .await?
             .len() as i64,
-        discovery: discovery(remote).await?,
-        server: remote
-            .velero(kinds::DEPLOYMENT)
-            .get("velero")
-            .await?
-            .unwrap_or_default(),
-        agents: remote
-            .velero(kinds::DAEMON_SET)
-            .get("node-agent")
-            .await?
-            .unwrap_or_default(),
-        velero_version: None,
+        namespace: remote.namespace.clone(),
+        ..Probe::default()
     };
+    // The groups are asked first: one that is not served answers like a broken proxy.
+    let groups = remote.at("/apis").await?.unwrap_or_default();
+    let serves = |name: &str| items(&groups["groups"]).any(|group| group["name"] == name);
+    probed.has_oadp = serves("oadp.openshift.io");
+    if serves("velero.io") {
+        probed.discovery = remote.at("/apis/velero.io/v1").await?.unwrap_or_default();
+    }
+    match remote.velero(kinds::DEPLOYMENT).get(SERVER).await {
+        Ok(server) => {
+            probed.server = server.unwrap_or_default();
+            let agents = remote.velero(kinds::DAEMON_SET).get(NODE_AGENT).await?;
+            probed.agents = agents.unwrap_or_default();
+        }
+        // The Role is where Velero is, which may be another namespace.
+        Err(why) if why.0.kind == CauseKind::Forbidden => probed.denied = Some(why.into()),
+        Err(why) => return Err(why),
+    }
+    if probed.server.is_null() {
+        probed.others = velero_install::other_servers(remote).await?;
+    }
     if probed.version_wanted(cluster) {
         probed.velero_version = velero_version(remote).await?;
     }
     Ok(probed)
-}
-
-/// The resources of Velero's API. The groups are asked first: one that is not served answers like a broken proxy.
-async fn discovery(remote: &ClusterClient) -> Result<Value> {
-    let groups = remote.at("/apis").await?.unwrap_or_default();
-    if !groups["groups"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|group| group["name"] == "velero.io")
-    {
-        return Ok(Value::Null);
-    }
-    Ok(remote.at("/apis/velero.io/v1").await?.unwrap_or_default())
 }
 
 /// Asks Velero for its version, or collects the answer.

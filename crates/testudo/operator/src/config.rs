@@ -50,14 +50,11 @@ async fn locations(cx: &Context, config: &DisasterConfig) -> Result<(), Unready>
     let spec = &config.spec;
     let mut both = Ok(());
     for name in [&spec.source_cluster, &spec.target_cluster] {
+        let remote = cx.cluster(name).await;
         let usable = cx
-            .ensure_location(
-                &cx.cluster(name).await,
-                spec.repository(),
-                &spec.source_cluster,
-            )
+            .ensure_location(&remote, spec.repository(), &spec.source_cluster)
             .await;
-        both = both.and(usable.map_err(|why| without_location(name, why)));
+        both = both.and(usable.map_err(|why| without_location(name, &remote.namespace, why)));
     }
     both
 }

@@ -11,6 +11,7 @@ use farshore_runtime::Process;
 use farshore_runtime::frame::{
     ClusterClient, Engine, Frame, Objects, Own, Watch, kubeconfig, lock,
 };
+use farshore_testudo_api::cluster_settings::ClusterSettings;
 use farshore_testudo_api::meta::MANAGER;
 use farshore_testudo_api::{API_VERSION, Cluster, GROUP, StorageRepository, velero};
 use farshore_testudo_core::settings::Settings;
@@ -75,6 +76,25 @@ impl Context {
             frame: self.frame.unwatched(),
             ..self.clone()
         }
+    }
+
+    /// As [`Frame::cluster`], with the namespace of the cluster's Velero.
+    pub fn cluster<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ClusterClient> {
+        Box::pin(async move {
+            let mut client = self.frame.cluster(name).await;
+            // A stale name only delays: Velero's objects are not found there, or not processed.
+            let clusters = self.frame.unwatched().cached().own::<ClusterSettings>("");
+            let settings = clusters.require(name).await;
+            let spec = settings
+                .as_ref()
+                .map(|s| s.spec.clone())
+                .unwrap_or_default();
+            client.namespace = spec.velero_namespace().into();
+            match settings {
+                Ok(_) => client,
+                Err(why) => client.refusing(why.into()),
+            }
+        })
     }
 
     pub fn settings(&self) -> Settings {
@@ -156,6 +176,6 @@ pub(crate) trait Velero {
 
 impl Velero for ClusterClient {
     fn velero<T>(&self, kind: Kind) -> Objects<T> {
-        self.view(kind, velero::NAMESPACE)
+        self.view(kind, &self.namespace)
     }
 }

@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_common::{Cause, ObjectRef};
 use farshore_testudo_api::{Cluster, StorageRepository, names};
-use farshore_testudo_core::{kinds, location};
+use farshore_testudo_core::{kinds, location, storage};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
@@ -21,7 +21,8 @@ impl Context {
     ) -> BoxFuture<'a, Result<(), Cause>> {
         Box::pin(async move {
             let name = names::location(repository, source);
-            let location = ObjectRef::new("BackupStorageLocation", "velero", &name).on(&on.name);
+            let location =
+                ObjectRef::new("BackupStorageLocation", &on.namespace, &name).on(&on.name);
             match ensure(self, on, repository, source).await {
                 Ok(None) => Ok(()),
                 Ok(Some(why)) => Err(Cause::of(location, format!("is not usable: {why}"))),
@@ -39,7 +40,15 @@ async fn ensure(
     source: &str,
 ) -> Result<Option<String>> {
     let repository = cx.hub::<StorageRepository>().require(name).await?;
+    if storage::has_moved(&repository) {
+        return Ok(Some(format!(
+            "the bucket of StorageRepository {name} has changed and is not verified yet"
+        )));
+    }
     let cluster = cx.hub::<Cluster>().require(&on.name).await?;
+    if let Some(why) = location::invalid(&repository, &cluster) {
+        return Ok(Some(why));
+    }
     let access = Access::read(cx, &repository).await?;
     let wanted = location::manifest(&repository, access.ca.as_deref(), &cluster, source);
     // Velero writes to a location every few seconds: only who waits for it is woken by that.

@@ -107,11 +107,42 @@ fn testudos_chart_is_installed_and_upgraded_as_documented() {
             "docs/install/upgrade.md#Upgrade Testudo",
         ],
     );
-    let install = pages.take("helm install");
-    terminal.does(&format!("REGISTRY=registry.example:5000/dr\n{install}"));
+    pages.take("podman build");
+    let of_the_lab = |key: &str| {
+        let value = terminal.does(&format!("sed -n 's/^ *{key}: //p' .farshore/testudo.yaml"));
+        value.trim().to_owned()
+    };
+    let variables = format!(
+        "{}export HUB=hub S3_ENDPOINT={} S3_ACCESS_KEY={} S3_SECRET_KEY={}\n",
+        pages.take("export HUB"),
+        of_the_lab("endpoint"),
+        of_the_lab("accessKey"),
+        of_the_lab("secretKey"),
+    );
+    // The page begins without Velero. Its CRDs stay, as after any uninstallation.
+    for cluster in ["east", "west"] {
+        terminal.does(&format!(
+            "kubectl --context {cluster} delete namespace velero"
+        ));
+    }
+    terminal.does("kubectl --context east apply -f examples/testudo/2-shop.yaml");
+    for words in [
+        "install testudo",
+        "testudo-velero-installer.yaml",
+        "create token",
+        "kind: Cluster",
+        "kind: StorageRepository",
+        "kind: DisasterInstance",
+    ] {
+        terminal.does(&format!("{variables}{}", pages.take(words)));
+    }
     pages.follow("helm upgrade", &["REVISION: 2"]);
-    terminal.does("kubectl apply -f .farshore/testudo.yaml -f examples/testudo/1-config.yaml");
-    terminal.does("kubectl wait dc/east-west --for=jsonpath='{.status.status}'=Ready --timeout=2m");
+    terminal.does("kubectl --context west create namespace openshift-adp");
+    pages.follow(
+        "openshift-adp",
+        &["role.rbac.authorization.k8s.io/testudo created"],
+    );
+    pages.finish();
     assert!(terminal.close());
 }
 

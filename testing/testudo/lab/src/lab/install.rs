@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, documents, secret};
-use farshore_lab::objects::{Objects, name_of, namespace_of, text};
+use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, documents, namespace, secret};
+use farshore_lab::objects::{Objects, condition, items, name_of, namespace_of, text};
 use farshore_lab::processes::account_token;
-use farshore_lab::simulators::apps::Apps;
+use farshore_lab::simulators::apps::{Apps, POD_SECURITY};
+use farshore_lab::simulators::{Sim, quotas};
 use farshore_velero_sim::{self as velero, Now, Velero};
 use futures::StreamExt;
 use serde_json::{Value, json};
@@ -22,7 +23,7 @@ impl Testudo {
     /// Starts a lab with Testudo in it.
     pub(crate) async fn start(
         lab: LabOptions,
-        options: Options,
+        mut options: Options,
         shutdown: CancellationToken,
     ) -> Result<(Arc<Lab>, Arc<Self>)> {
         let mut lab = Lab::start(lab, &|_| Some(Apps::default()), shutdown).await?;
@@ -33,14 +34,25 @@ impl Testudo {
         let (store, endpoint) = lab.add_store("s3", BUCKET, &secret_key).await?;
         let mut registration = repository(&endpoint, &secret_key);
         let mut sites = BTreeMap::new();
+        options.velero.follows_deployment |= options.without_velero;
+        let home = options
+            .velero
+            .namespace
+            .as_deref()
+            .unwrap_or(velero::NAMESPACE);
         for name in SITES {
             let sim = &lab.cluster(name).sim;
             let apps = sim.apps.clone().context("the lab runs no applications")?;
-            // Velero's installation leaves these as they are.
-            for own in velero::crds() {
-                sim.install_crd(own).await?;
+            quotas::start(sim);
+            lab.apply_all(name, POD_SECURITY).await?;
+            if options.without_velero {
+                lab.apply(name, &namespace(home)).await?;
+                run_crd_jobs(sim.clone(), home);
+            } else {
+                // Velero's installation leaves these as they are.
+                install_crds(sim).await?;
+                velero::install_in(&sim.client, home, options.velero.version).await?;
             }
-            velero::install(&sim.client, options.velero.version).await?;
             let (own, client) = (endpoint.clone(), store.client());
             let velero = Velero::new(velero::Options {
                 client: sim.client.clone(),
@@ -61,7 +73,7 @@ impl Testudo {
                     powered: true.into(),
                 },
             );
-            registration.extend(cluster(&lab, name).await?);
+            registration.extend(cluster(&lab, name, home).await?);
         }
         let nodes = sites
             .iter()
@@ -76,6 +88,7 @@ impl Testudo {
                 .collect(),
             processes: lab.processes.clone(),
             kills: Default::default(),
+            allows_forbidden: false.into(),
             store,
             endpoint,
             registration,
@@ -114,6 +127,30 @@ impl Testudo {
     }
 }
 
+async fn install_crds(sim: &Sim) -> Result<()> {
+    for own in velero::crds() {
+        sim.install_crd(own).await?;
+    }
+    Ok(())
+}
+
+/// Gives a Job that runs `velero install --crds-only` its effect, when it completes.
+fn run_crd_jobs(sim: Arc<Sim>, namespace: &str) {
+    let mut jobs = Objects::new(&sim.client, "Job", namespace).changes();
+    tokio::spawn(sim.shutdown.clone().run_until_cancelled_owned(async move {
+        while let Some((job, gone)) = jobs.next().await {
+            let args = &job["spec"]["template"]["spec"]["containers"][0]["args"];
+            if !gone
+                && condition(&job, "Complete")["status"] == "True"
+                && items(args).any(|arg| arg == "--crds-only")
+            {
+                install_crds(&sim).await?;
+            }
+        }
+        anyhow::Ok(())
+    }));
+}
+
 fn repository(endpoint: &str, secret_key: &str) -> Vec<Value> {
     let repository = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "StorageRepository",
@@ -134,9 +171,12 @@ fn repository(endpoint: &str, secret_key: &str) -> Vec<Value> {
 }
 
 /// Gives the operator its permissions on a site, and returns the Cluster and the Secret by which it gets there.
-async fn cluster(lab: &Lab, name: &str) -> Result<[Value; 2]> {
+async fn cluster(lab: &Lab, name: &str, velero_namespace: &str) -> Result<[Value; 2]> {
     let admin = &lab.cluster(name).admin;
-    let access = documents(ACCESS)?;
+    let access = documents(&ACCESS.replace(
+        "namespace: velero\n",
+        &format!("namespace: {velero_namespace}\n"),
+    ))?;
     lab.apply_each(name, &access).await?;
     let account = access.iter().find(|m| m["kind"] == "ServiceAccount");
     let account = account.context("charts/testudo-access.yaml has no ServiceAccount")?;
@@ -145,10 +185,13 @@ async fn cluster(lab: &Lab, name: &str) -> Result<[Value; 2]> {
         lab.wire.kubeconfig(&[(name, &token)])?,
         format!("{name}-kubeconfig"),
     );
-    let cluster = json!({
+    let mut cluster = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "Cluster", "metadata": { "name": name },
         "spec": { "kubeConfigSecretRef": { "name": reference } },
     });
+    if velero_namespace != velero::NAMESPACE {
+        cluster["spec"]["veleroNamespace"] = json!(velero_namespace);
+    }
     Ok([
         secret(NAMESPACE, &reference, json!({ "kubeconfig": kubeconfig })),
         cluster,

@@ -29,6 +29,8 @@ pub fn programs() -> [Program; 1] {
 pub struct Options {
     /// How Velero begins on both clusters.
     pub velero: Switches,
+    /// Whether both clusters begin with Velero's namespace alone. Velero runs once somebody installs it.
+    pub without_velero: bool,
     /// Whether the operator's chart is installed.
     pub operator: bool,
 }
@@ -37,6 +39,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             velero: Switches::default(),
+            without_velero: false,
             operator: true,
         }
     }
@@ -56,6 +59,7 @@ pub struct Testudo {
     servers: BTreeMap<String, Server>,
     processes: Processes,
     kills: Mutex<Kills>,
+    allows_forbidden: AtomicBool,
 }
 
 /// One workload cluster.
@@ -96,6 +100,11 @@ impl Testudo {
         std::mem::replace(&mut *self.kills(), Kills { marks, deaths: 0 }).deaths
     }
 
+    /// While `on`, a request that the operator may not make is no violation: for credentials that lack permissions.
+    pub fn allow_forbidden(&self, on: bool) {
+        self.allows_forbidden.store(on, Ordering::Relaxed);
+    }
+
     fn kills(&self) -> MutexGuard<'_, Kills> {
         self.kills.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -106,7 +115,11 @@ impl Testudo {
         let Some(server) = self.servers.get(cluster) else {
             return;
         };
-        if traffic.outcome == "403" {
+        // Admission refuses a dry run with the same code.
+        if traffic.outcome == "403"
+            && !traffic.target.contains("dryRun=All")
+            && !self.allows_forbidden.load(Ordering::Relaxed)
+        {
             let path = traffic.target.split('?').next().unwrap_or_default();
             self.oracle.violated(format!(
                 "the operator was forbidden to {} {path} on {cluster}",
