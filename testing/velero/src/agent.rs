@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::api::{self, Result};
 use crate::discovery::{CLAIMS, PODS};
 use crate::files::size;
+use crate::ignore::is_ignored;
 use crate::object::{Object, named, sha256};
 use crate::process::{
     AGENT_PODS, Controller, LOCATIONS, Process, RESTORED_PODS, SECRETS, VOLUME_BACKUPS,
@@ -22,7 +23,7 @@ use crate::{DONE_DIRECTORY, File, PodVolume, Tree, Version, Volume};
 
 pub const RESTORE_WAIT: &str = "restore-wait";
 
-pub const FINALIZER: &str = "velero.io/pod-volume-finalizer";
+const FINALIZER: &str = "velero.io/pod-volume-finalizer";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 pub fn start(process: &Arc<Process>) {
@@ -87,7 +88,9 @@ async fn work(agent: &Process, copy: Value) -> Result {
     if !has_ended(&copy) {
         let canceled = || {
             let now = current(agent, &copy);
-            now["spec"]["cancel"] == true || now.is_deleted() || has_ended(&now)
+            now["spec"]["cancel"] == true && agent.version() > Version::V1_14
+                || now.is_deleted()
+                || has_ended(&now)
         };
         let outcome = tokio::select! {
             biased;
@@ -98,7 +101,12 @@ async fn work(agent: &Process, copy: Value) -> Result {
         patch["status"] = match outcome {
             Some(Ok(status)) => status,
             Some(Err(error)) => {
-                json!({"phase": "Failed", "message": format!("data path failed: {error}")})
+                let noun = if is_backup(&copy) {
+                    "backup"
+                } else {
+                    "restore"
+                };
+                json!({"phase": "Failed", "message": format!("data path {noun} failed: {error}")})
             }
             None if has_ended(&now) => json!({}),
             None => {
@@ -147,11 +155,29 @@ fn taker(agent: &Process, copy: &Value) -> Option<String> {
 
 /// Takes a copy through its phases, from whichever it is in. Returns its final status.
 async fn carry_out(agent: &Process, copy: &Value) -> Result<Value> {
-    let mut copy = copy.clone();
+    let (mut copy, has_mover_pods) = (copy.clone(), agent.version() > Version::V1_14);
+    if !has_mover_pods && copy.phase() == "InProgress" {
+        let found = format!(
+            "found a {} with status \"InProgress\" during the node-agent starting",
+            copy.text("kind").to_lowercase()
+        );
+        return Ok(
+            json!({"phase": "Failed", "message": format!("{found}, mark it as \"Failed\"")}),
+        );
+    }
+    if has_mover_pods && copy.is_new() {
+        let finalizers = [&copy.finalizers_without(FINALIZER)[..], &[FINALIZER]].concat();
+        agent
+            .api
+            .change(&copy, json!({"metadata": {"finalizers": finalizers}}))
+            .await?;
+    }
     while copy.phase() != "InProgress" {
+        if copy.is_new() {
+            agent.until(&|| taker(agent, &copy).is_some()).await;
+        }
         let status = match copy.phase() {
-            "" | "New" => {
-                agent.until(&|| taker(agent, &copy).is_some()).await;
+            "" | "New" if has_mover_pods => {
                 let node = taker(agent, &copy).filter(|_| !is_backup(&copy));
                 json!({"phase": "Accepted", "acceptedTimestamp": agent.stamp(), "node": node})
             }
@@ -260,7 +286,9 @@ impl Transfer<'_> {
                 .to_owned()
                 .into());
         }
-        let listed = self.volume()?.tree();
+        let present = self.volume()?.tree();
+        let mut listed = present.clone();
+        listed.retain(|path, _| !is_ignored(&present, path));
         let (mut snapshot, mut done, total) = (Tree::new(), 0, size(&listed));
         let directory = self
             .place
@@ -268,7 +296,7 @@ impl Transfer<'_> {
             .as_ref()
             .unwrap_or(&self.place.volume);
         let mut status = json!({"phase": "Completed", "progress": {}, "path": format!("/host_pods/{}/volumes/{directory}", self.place.pod_uid)});
-        if listed.is_empty() && !self.agent.switches().snapshot_empty_volumes {
+        if present.is_empty() && self.agent.switches().skip_empty_volumes {
             status["message"] = "volume was empty so no snapshot was taken".into();
             return Ok(status);
         }
@@ -294,7 +322,7 @@ impl Transfer<'_> {
         Ok(status)
     }
 
-    /// Overwrites the snapshot's files in place, and leaves all others.
+    /// Overwrites the snapshot's files in place, also through hard links, and leaves all others.
     async fn download(&mut self) -> Result<Value> {
         let (agent, id) = (self.agent, self.copy.text("spec.snapshotID"));
         let stored = self
@@ -325,15 +353,13 @@ impl Transfer<'_> {
             }
             self.advance(done, total).await?;
             done += file.content.len() as u64;
-            self.volume()?.with(|tree| {
-                tree.insert(
-                    path,
-                    File {
-                        ctime: (agent.now)(),
-                        ..file
-                    },
-                )
-            });
+            self.volume()?.overwrite(
+                path,
+                File {
+                    ctime: (agent.now)(),
+                    ..file
+                },
+            );
         }
         let volume = self.volume()?;
         volume.with(|tree| tree.retain(|path, _| !path.starts_with(DONE_DIRECTORY)));

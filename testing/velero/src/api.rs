@@ -7,7 +7,6 @@ use http_body_util::BodyExt;
 use kube::client::Body;
 use serde_json::{Value, json};
 
-use crate::NAMESPACE;
 use crate::object::{Object, from_json};
 
 /// From a failure to the next attempt.
@@ -48,11 +47,6 @@ pub fn collection(api_version: &str, namespace: &str, plural: &str) -> String {
     }
 }
 
-/// The collection of one of Velero's kinds.
-pub fn velero(plural: &str) -> String {
-    collection("velero.io/v1", NAMESPACE, plural)
-}
-
 /// The collection of a kind of the core group.
 pub fn core(namespace: &str, plural: &str) -> String {
     collection("v1", namespace, plural)
@@ -73,12 +67,6 @@ pub fn home(object: &Value) -> String {
         object.namespace(),
         &plural(object.text("kind")),
     )
-}
-
-/// A new object of one of Velero's kinds.
-pub fn new(kind: &str, mut metadata: Value, spec: Value) -> Value {
-    metadata["namespace"] = NAMESPACE.into();
-    json!({"apiVersion": "velero.io/v1", "kind": kind, "metadata": metadata, "spec": spec})
 }
 
 /// A client that waits for a server that is away, so its errors are refusals.
@@ -107,6 +95,11 @@ impl Api {
                 let answer = from_json(&bytes).unwrap_or_default();
                 return match code {
                     ..300 => Ok(answer),
+                    // The answer for a path that no API serves is plain text.
+                    404 if !answer.has("message") => Err(Error {
+                        code,
+                        message: "the server could not find the requested resource".into(),
+                    }),
                     _ => Err(Error {
                         code,
                         message: answer.text("message").into(),

@@ -28,6 +28,14 @@ impl Id {
         }
     }
 
+    /// Its path in the archive, below the folder of its resource.
+    pub fn file(&self) -> String {
+        match self.namespace.as_str() {
+            "" => format!("cluster/{}.json", self.name),
+            namespace => format!("namespaces/{namespace}/{}.json", self.name),
+        }
+    }
+
     /// The items that come along with this one, whatever their labels.
     pub fn additional(&self, object: &Value) -> Vec<Id> {
         let mut ids = Vec::new();
@@ -82,7 +90,7 @@ pub fn gunzip(bytes: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 /// The tarball, not yet compressed.
-pub fn pack(items: &Items) -> io::Result<Vec<u8>> {
+pub fn pack<'a>(items: impl Iterator<Item = (&'a Id, &'a Value)>) -> io::Result<Vec<u8>> {
     let mut tar = tar::Builder::new(Vec::new());
     let mut append = |path: &str, text: &str| {
         let mut header = tar::Header::new_gnu();
@@ -91,29 +99,17 @@ pub fn pack(items: &Items) -> io::Result<Vec<u8>> {
         tar.append_data(&mut header, path, text.as_bytes())
     };
     append("metadata/version", &format!("{FORMAT_VERSION}\n"))?;
-    for (
-        Id {
-            resource,
-            namespace,
-            name,
-        },
-        object,
-    ) in items
-    {
-        let scope = if namespace.is_empty() {
-            "cluster".into()
-        } else {
-            format!("namespaces/{namespace}")
-        };
+    for (id, object) in items {
+        let (resource, file) = (&id.resource, id.file());
         let version = object
             .text("apiVersion")
             .rsplit('/')
             .next()
             .unwrap_or_default();
         let text = object.to_string();
-        append(&format!("resources/{resource}/{scope}/{name}.json"), &text)?;
+        append(&format!("resources/{resource}/{file}"), &text)?;
         append(
-            &format!("resources/{resource}/{version}-preferredversion/{scope}/{name}.json"),
+            &format!("resources/{resource}/{version}-preferredversion/{file}"),
             &text,
         )?;
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::api::{self, Result};
+use crate::api::Result;
 use crate::object::{BACKUP_NAME, BACKUP_UID, Object, label_value};
 use crate::process::{
     BACKUPS, Controller, DELETE_REQUESTS, LOCATIONS, Process, RESTORES, VOLUME_BACKUPS,
@@ -44,7 +44,7 @@ async fn delete_backup(server: &Process, request: &Value) -> Result {
     }
     let backup = server
         .api
-        .get(&api::velero(BACKUPS), name)
+        .get(&server.own(BACKUPS), name)
         .await
         .map_err(|_| "backup not found".to_owned())?;
     if ["InProgress", "Finalizing", "WaitingForPluginOperations"]
@@ -133,12 +133,11 @@ pub async fn collect_garbage(server: &Process) -> Result {
         if obstacle.is_none() && pending.is_empty() {
             let metadata = json!({"generateName": format!("{}-", backup.name()), "labels": {BACKUP_NAME: label_value(backup.name()), BACKUP_UID: backup.uid()}});
             server
-                .api
-                .add(&api::new(
+                .create(
                     "DeleteBackupRequest",
                     metadata,
                     json!({"backupName": backup.name()}),
-                ))
+                )
                 .await?;
         }
     }

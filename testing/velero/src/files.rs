@@ -25,6 +25,8 @@ pub struct File {
     pub gid: u32,
     /// Its permission bits.
     pub mode: u32,
+    /// Names that share it are hard links to one file.
+    pub inode: Option<u32>,
 }
 
 impl File {
@@ -37,6 +39,7 @@ impl File {
             uid: 0,
             gid: 0,
             mode: 0o644,
+            inode: None,
         }
     }
 }
@@ -47,6 +50,15 @@ pub type Tree = BTreeMap<String, File>;
 /// The size of all files, in bytes.
 pub fn size(tree: &Tree) -> u64 {
     tree.values().map(|file| file.content.len() as u64).sum()
+}
+
+/// How many names the file at a path has.
+pub fn links(tree: &Tree, path: &str) -> usize {
+    match tree.get(path).map(|file| file.inode) {
+        None => 0,
+        Some(None) => 1,
+        Some(inode) => tree.values().filter(|file| file.inode == inode).count(),
+    }
 }
 
 /// SHA-256 over paths and contents, in hexadecimal. Velero's done files do not count.
@@ -77,9 +89,37 @@ impl Volume {
         self.with(|tree| tree.clone())
     }
 
-    /// Creates or replaces a file.
+    /// Creates or replaces a file. Other names of the old file keep its content.
     pub fn write(&self, path: &str, content: impl Into<Bytes>, now: Timestamp) {
         self.with(|tree| tree.insert(path.to_owned(), File::new(content, now)));
+    }
+
+    /// Gives a file a second name. Does nothing if there is no such file.
+    pub fn link(&self, existing: &str, new: &str) {
+        self.with(|tree| {
+            let unused = tree
+                .values()
+                .filter_map(|file| file.inode)
+                .max()
+                .map_or(0, |last| last + 1);
+            if let Some(file) = tree.get_mut(existing) {
+                file.inode.get_or_insert(unused);
+                let file = file.clone();
+                tree.insert(new.into(), file);
+            }
+        });
+    }
+
+    /// Writes into the file that is there, so that all of its names change.
+    pub(crate) fn overwrite(&self, path: String, mut file: File) {
+        self.with(|tree| {
+            file.inode = tree.get(&path).and_then(|old| old.inode);
+            if file.inode.is_some() {
+                let names = tree.values_mut().filter(|old| old.inode == file.inode);
+                names.for_each(|old| old.clone_from(&file));
+            }
+            tree.insert(path, file);
+        });
     }
 
     /// Whether the Restore with this uid has left its done file: what `restore-wait` waits for.

@@ -78,7 +78,7 @@ pub fn any_matches(patterns: &[String], name: &str) -> bool {
 }
 
 /// The validation errors that Backups and Restores have in common.
-pub fn validate(spec: &Value) -> Vec<String> {
+pub fn validate(spec: &Value, kind: &str) -> Vec<String> {
     let mut errors = Vec::new();
     for (what, noun) in [
         ("Resources", "resource"),
@@ -103,7 +103,7 @@ pub fn validate(spec: &Value) -> Vec<String> {
         }
     }
     if spec.has("labelSelector") && spec.has("orLabelSelectors") {
-        errors.push("encountered labelSelector as well as orLabelSelectors in spec, only one can be specified".into());
+        errors.push(format!("encountered labelSelector as well as orLabelSelectors in {kind} spec, only one can be specified"));
     }
     errors
 }

@@ -9,6 +9,16 @@ use crate::results::Results;
 
 /// The exec hooks of a pod. One in its annotations under `prefix` replaces those of the spec.
 pub fn of(spec: &Value, pod: &Value, stage: &str, prefix: &str) -> Vec<Value> {
+    let has = |prefix: &str| {
+        !pod.annotation(&format!("{prefix}.velero.io/command"))
+            .is_empty()
+    };
+    // The oldest form of a pre hook names no stage.
+    let prefix = if has(prefix) {
+        prefix
+    } else {
+        prefix.trim_start_matches("pre.")
+    };
     let annotation = |key| pod.annotation(&format!("{prefix}.velero.io/{key}"));
     if annotation("command").is_empty() {
         return hooks_for(spec, pod, stage)
@@ -36,32 +46,34 @@ pub fn container<'a>(hook: &'a Value, pod: &'a Value) -> &'a str {
     }
 }
 
-/// Runs hooks in order. Returns false if one failed that may not.
-pub fn run(server: &Process, hooks: &[Value], pod: &Value, results: &mut Results) -> bool {
-    hooks.iter().all(|hook| {
-        let container = container(hook, pod);
-        let outcome = if named(pod.list("spec.containers"), container).is_null() {
-            Err(format!("no such container: {container:?}"))
-        } else {
-            match pod.phase() {
-                "Succeeded" | "Failed" => Ok(()),
-                "Running" => server.nodes.exec(
-                    pod.namespace(),
-                    pod.name(),
-                    container,
-                    &hook.texts("command"),
-                ),
-                _ => Err(format!("container {container:?} is not running")),
-            }
-        };
-        results.hooks_attempted += 1;
-        if let Err(error) = &outcome {
-            results.hooks_failed += 1;
-            results.error(
+/// Runs a hook and counts it.
+pub fn run(
+    server: &Process,
+    hook: &Value,
+    pod: &Value,
+    results: &mut Results,
+) -> Result<(), String> {
+    let container = container(hook, pod);
+    let outcome = if named(pod.list("spec.containers"), container).is_null() {
+        Err(format!("no such container: {container:?}"))
+    } else {
+        match pod.phase() {
+            "Succeeded" | "Failed" => Ok(()),
+            "Running" => server.nodes.exec(
                 pod.namespace(),
-                format!("Error executing hook in pod {}: {error}", pod.name()),
-            );
+                pod.name(),
+                container,
+                &hook.texts("command"),
+            ),
+            _ => Err(format!("container {container:?} is not running")),
         }
-        outcome.is_ok() || hook["onError"] == "Continue"
-    })
+    };
+    results.hooks_attempted += 1;
+    results.hooks_failed += usize::from(outcome.is_err());
+    outcome
+}
+
+/// Velero documents `Fail` as the default, but stops only if the hook says so.
+pub fn is_fatal(hook: &Value) -> bool {
+    hook["onError"] == "Fail"
 }

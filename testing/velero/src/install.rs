@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::api::{self, Api, Error, unless};
 use crate::object::{Object, from_yaml, push};
-use crate::repository::{PASSWORD_KEY, PASSWORD_SECRET};
+use crate::repository::default_password;
 use crate::{NAMESPACE, Version};
 
 /// Velero's CustomResourceDefinitions. None has a status subresource.
@@ -76,17 +76,26 @@ fn schema(shape: &Value, types: &Value) -> Value {
 /// `node-agent`; what exists is left alone. Their pods do nothing, but a node has an agent only while a pod of the
 /// DaemonSet runs on it. Fails if the API server refuses an object.
 pub async fn install(client: &kube::Client, version: Version) -> Result<(), Error> {
+    install_in(client, NAMESPACE, version).await
+}
+
+/// As [`install`], into the namespace that [`Switches::namespace`](crate::Switches::namespace) names.
+pub async fn install_in(
+    client: &kube::Client,
+    namespace: &str,
+    version: Version,
+) -> Result<(), Error> {
     let api = Api(client.clone());
     let workload = |kind, name, labels: Value| {
         json!({
-            "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name, "namespace": NAMESPACE, "labels": {"component": "velero"}},
+            "apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name, "namespace": namespace, "labels": {"component": "velero"}},
             "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": {"containers": [{"name": name, "image": version.image()}]}}},
         })
     };
     let definitions = crds();
     let others = [
-        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}),
-        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": PASSWORD_SECRET, "namespace": NAMESPACE}, "stringData": {PASSWORD_KEY: "the same in every installation"}}),
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}),
+        default_password(namespace),
         workload("Deployment", "velero", json!({"deploy": "velero"})),
         workload(
             "DaemonSet",
@@ -103,7 +112,7 @@ pub async fn install(client: &kube::Client, version: Version) -> Result<(), Erro
                 "velero.io/{}",
                 definition["spec"]["versions"][0].text("name")
             ),
-            NAMESPACE,
+            namespace,
             definition.text("spec.names.plural"),
         );
         let since = tokio::time::Instant::now();

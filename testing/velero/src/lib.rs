@@ -1,4 +1,4 @@
-//! A simulated Velero 1.17 and 1.18 with file-system backup, and the S3 server that it writes to.
+//! A simulated Velero 1.14 to 1.18 with file-system backup, and the S3 server that it writes to.
 //!
 //! It works through the Kubernetes API and the S3 protocol as the real one does, silent successes included, and shares no
 //! code with the operator that it tests. The time, the files of volumes and the route to the object store come from
@@ -13,6 +13,7 @@ mod discovery;
 pub mod files;
 mod filter;
 mod hooks;
+mod ignore;
 mod install;
 mod location;
 mod modifiers;
@@ -27,6 +28,7 @@ mod schedule;
 mod server;
 mod store;
 mod switches;
+mod sync;
 
 use std::sync::{Arc, Mutex};
 
@@ -35,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use api::Error;
 pub use files::{DONE_DIRECTORY, File, Nodes, PodVolume, Tree, Volume};
-pub use install::{crds, install};
+pub use install::{crds, install, install_in};
 pub use modifiers::Modifiers;
 pub use restore::actions::prepare_pod;
 pub use s3::{S3, S3Body};
@@ -43,7 +45,7 @@ pub use switches::{Switches, Timings, Version};
 
 use process::{Process, Shared};
 
-/// The namespace in which Velero runs.
+/// The namespace in which Velero runs, unless [`Switches::namespace`] names another.
 pub const NAMESPACE: &str = "velero";
 
 /// The wall clock.
@@ -125,8 +127,7 @@ impl Velero {
 
     /// Changes settings and faults, with immediate effect.
     pub fn switch(&self, change: impl FnOnce(&mut Switches)) {
-        change(Arc::make_mut(&mut lock(&self.shared.switches)));
-        self.shared.changed.notify_waiters();
+        self.shared.switch(change);
     }
 
     fn run(&self, slot: &Slot, start: fn(&Arc<Process>)) {

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::api::{self, Api, RETRY, Result, unless};
 use crate::discovery::Resources;
 use crate::object::{Object, duration, stamp};
-use crate::{NAMESPACE, Nodes, Now, ObjectStore, Switches, lock};
+use crate::{NAMESPACE, Nodes, Now, ObjectStore, Switches, Version, lock};
 
 pub const BACKUPS: &str = "backups";
 pub const RESTORES: &str = "restores";
@@ -24,6 +24,7 @@ pub const VOLUME_RESTORES: &str = "podvolumerestores";
 pub const DELETE_REQUESTS: &str = "deletebackuprequests";
 pub const SCHEDULES: &str = "schedules";
 pub const SECRETS: &str = "secrets";
+pub const DEPLOYMENTS: &str = "deployments";
 pub const AGENT_PODS: &str = "agent pods";
 pub const RESTORED_PODS: &str = "restored pods";
 
@@ -41,6 +42,13 @@ pub struct Shared {
     pub changed: Notify,
 }
 
+impl Shared {
+    pub fn switch(&self, change: impl FnOnce(&mut Switches)) {
+        change(Arc::make_mut(&mut lock(&self.switches)));
+        self.changed.notify_waiters();
+    }
+}
+
 /// Gives each object that needs work a task, which calls `work` until the object needs none.
 #[derive(Clone, Copy)]
 pub struct Controller {
@@ -53,6 +61,8 @@ type Cache = BTreeMap<String, Arc<Value>>;
 pub struct Process {
     shared: Arc<Shared>,
     killed: CancellationToken,
+    /// Where its own objects are.
+    pub namespace: String,
     /// A cache is there once its collection has been listed.
     caches: Mutex<BTreeMap<&'static str, Cache>>,
     /// The uids of the objects that have a task.
@@ -62,6 +72,7 @@ pub struct Process {
     pub backup_queue: Mutex<Vec<String>>,
     pub backup_turn: tokio::sync::Mutex<()>,
     pub restore_turn: tokio::sync::Mutex<()>,
+    pub finalizer_turn: tokio::sync::Mutex<()>,
 }
 
 impl std::ops::Deref for Process {
@@ -84,16 +95,47 @@ fn key(cache: &str, object: &Value) -> String {
 
 impl Process {
     pub fn new(shared: Arc<Shared>, killed: CancellationToken) -> Arc<Self> {
+        let namespace = lock(&shared.switches).namespace.clone();
         Arc::new(Self {
             shared,
             killed,
+            namespace: namespace.unwrap_or_else(|| NAMESPACE.into()),
             caches: Mutex::default(),
             busy: Mutex::default(),
             discovered: Mutex::default(),
             backup_queue: Mutex::default(),
             backup_turn: tokio::sync::Mutex::default(),
             restore_turn: tokio::sync::Mutex::default(),
+            finalizer_turn: tokio::sync::Mutex::default(),
         })
+    }
+
+    /// Another process, which ends with this one at the latest.
+    pub fn child(&self) -> Arc<Self> {
+        Self::new(self.shared.clone(), self.killed.child_token())
+    }
+
+    pub fn kill(&self) {
+        self.killed.cancel();
+    }
+
+    /// The collection of one of Velero's kinds.
+    pub fn own(&self, plural: &str) -> String {
+        api::collection("velero.io/v1", &self.namespace, plural)
+    }
+
+    /// Creates an object of one of Velero's kinds.
+    pub async fn create(&self, kind: &str, mut metadata: Value, spec: Value) -> Result<Value> {
+        metadata["namespace"] = self.namespace.as_str().into();
+        let object =
+            json!({"apiVersion": "velero.io/v1", "kind": kind, "metadata": metadata, "spec": spec});
+        self.api.add(&object).await
+    }
+
+    pub async fn config_map(&self, name: &str) -> Result<Value> {
+        self.api
+            .get(&api::core(&self.namespace, "configmaps"), name)
+            .await
     }
 
     pub fn spawn(&self, task: BoxFuture<'static, ()>) {
@@ -110,10 +152,11 @@ impl Process {
     /// Keeps a cache up to date from now on. Returns when it is filled.
     pub async fn follow(self: &Arc<Self>, cache: &'static str, controller: Option<Controller>) {
         let collection = match cache {
-            SECRETS => api::core(NAMESPACE, SECRETS),
-            AGENT_PODS => api::core(NAMESPACE, "pods?labelSelector=name%3Dnode-agent"),
+            SECRETS => api::core(&self.namespace, SECRETS),
+            AGENT_PODS => api::core(&self.namespace, "pods?labelSelector=name%3Dnode-agent"),
             RESTORED_PODS => api::core("", "pods?labelSelector=velero.io%2Frestore-name"),
-            plural => api::velero(plural),
+            DEPLOYMENTS => api::collection("apps/v1", &self.namespace, DEPLOYMENTS),
+            plural => self.own(plural),
         };
         let this = self.clone();
         self.spawn(Box::pin(async move {
@@ -249,6 +292,10 @@ impl Process {
 
     pub fn switches(&self) -> Arc<Switches> {
         lock(&self.switches).clone()
+    }
+
+    pub fn version(&self) -> Version {
+        self.switches().version
     }
 
     pub fn stamp(&self) -> String {

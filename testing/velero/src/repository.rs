@@ -3,14 +3,22 @@
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::api::{self, Result, unless};
+use crate::api::{Result, unless};
 use crate::object::{Object, STORAGE_LOCATION, from_json, label_value, sha256};
 use crate::process::Process;
 use crate::store::Store;
 use crate::{File, Tree, Version};
 
 pub const PASSWORD_SECRET: &str = "velero-repo-credentials";
-pub const PASSWORD_KEY: &str = "repository-password";
+const PASSWORD_KEY: &str = "repository-password";
+
+/// The Secret that a server creates if it finds none.
+pub fn default_password(namespace: &str) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": PASSWORD_SECRET, "namespace": namespace},
+        "stringData": {PASSWORD_KEY: "the same in every installation"},
+    })
+}
 
 pub fn snapshot_key(namespace: &str, id: &str) -> String {
     format!("kopia/{namespace}/{id}")
@@ -28,19 +36,15 @@ pub async fn ensure(server: &Process, location: &str, namespace: &str) -> Result
         404,
         server
             .api
-            .get(&api::velero("backuprepositories"), &name)
+            .get(&server.own("backuprepositories"), &name)
             .await,
     )? {
         Some(repository) => repository,
         None => {
             let labels = json!({"velero.io/volume-namespace": namespace, STORAGE_LOCATION: label_value(location), "velero.io/repository-type": "kopia"});
             let spec = json!({"volumeNamespace": namespace, "backupStorageLocation": location, "repositoryType": "kopia", "maintenanceFrequency": "1h0m0s"});
-            let new = api::new(
-                "BackupRepository",
-                json!({"name": name, "labels": labels}),
-                spec,
-            );
-            unless(409, server.api.add(&new).await)?.unwrap_or(new)
+            let metadata = json!({"name": name, "labels": labels});
+            server.create("BackupRepository", metadata, spec).await?
         }
     };
     if status["phase"] != repository.phase() {
@@ -65,7 +69,8 @@ async fn open(server: &Process, location: &str, namespace: &str) -> Result {
                 .into(),
         ),
         None if store.read_only => Err(format!(
-            "cannot create new backup repo for read-only backup storage location velero/{location}"
+            "cannot create new backup repo for read-only backup storage location {}/{location}",
+            server.namespace
         )
         .into()),
         None => store.put(&key, password.into()).await,

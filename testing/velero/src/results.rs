@@ -31,6 +31,15 @@ impl Results {
         self.warnings.push((namespace.into(), message));
     }
 
+    /// The results of a Backup are the errors in its log. `fields` come before the message, and `cause` after it.
+    pub fn log_error(&mut self, namespace: &str, fields: &str, message: &str, cause: &str) {
+        self.error(namespace, entry(fields, message, cause));
+    }
+
+    pub fn log_warning(&mut self, namespace: &str, fields: &str, message: &str, cause: &str) {
+        self.warn(namespace, entry(fields, message, cause));
+    }
+
     /// The patch of the status with which finalizing begins.
     pub fn status(&self) -> Value {
         json!({
@@ -55,6 +64,13 @@ impl Results {
             }
         }
         log
+    }
+}
+
+fn entry(fields: &str, message: &str, cause: &str) -> String {
+    match cause {
+        "" => format!("{fields} message: /{message}"),
+        _ => format!("{fields} message: /{message} error: /{cause}"),
     }
 }
 

@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::api::{self, Result, unless};
+use crate::api::{Result, unless};
 use crate::object::{Object, SCHEDULE_NAME, duration, owned_by};
 use crate::process::{BACKUPS, Controller, Process, SCHEDULES};
 
@@ -66,7 +66,7 @@ async fn work(server: &Process, schedule: Value) -> Result {
             )
             .await;
     } else if server.select(BACKUPS, &is_running).is_empty() {
-        unless(409, server.api.add(&backup(&schedule, now)).await)?;
+        unless(409, start(server, &schedule, now).await)?;
         server
             .api
             .report(&schedule, json!({"lastBackup": server.stamp()}))
@@ -109,7 +109,7 @@ fn next(expression: &str, after: Timestamp) -> Option<Timestamp> {
     )
 }
 
-fn backup(schedule: &Value, now: Timestamp) -> Value {
+async fn start(server: &Process, schedule: &Value, now: Timestamp) -> Result<Value> {
     let template = schedule.at("spec.template");
     let labeled = if template.has("metadata.labels") {
         template
@@ -124,7 +124,7 @@ fn backup(schedule: &Value, now: Timestamp) -> Value {
     if schedule["spec"]["useOwnerReferencesInBackup"] == true {
         metadata["ownerReferences"] = owned_by(schedule);
     }
-    api::new("Backup", metadata, template.clone())
+    server.create("Backup", metadata, template.clone()).await
 }
 
 #[cfg(test)]

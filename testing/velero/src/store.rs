@@ -41,7 +41,7 @@ pub struct Store<'a> {
 }
 
 /// The name and key of the Secret that a location uses.
-pub fn credential(location: &Value) -> (&str, &str) {
+fn credential(location: &Value) -> (&str, &str) {
     match location.at("spec.credential") {
         Value::Null => ("cloud-credentials", "cloud"),
         own => (own.text("name"), own.text("key")),

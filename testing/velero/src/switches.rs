@@ -6,11 +6,14 @@ use std::time::Duration;
 /// A release of Velero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
+    /// Stands for 1.14 to 1.16. A copy goes from New to InProgress, cannot be canceled, and fails when its agent
+    /// restarts. As up to 1.15.0, post hooks do not wait for it.
+    V1_14,
     /// Has no backup queue: a Backup goes from New to InProgress.
     V1_17,
     /// Adds the phases Queued and ReadyToStart.
     V1_18_0,
-    /// Can always open a repository through a read-only location.
+    /// Stands for 1.18.1 and later, which can always open a repository through a read-only location.
     #[default]
     V1_18_2,
 }
@@ -19,13 +22,36 @@ impl Version {
     /// The version as the server reports it.
     pub fn as_str(self) -> &'static str {
         match self {
+            Self::V1_14 => "v1.14.1",
             Self::V1_17 => "v1.17.0",
             Self::V1_18_0 => "v1.18.0",
             Self::V1_18_2 => "v1.18.2",
         }
     }
 
-    /// The image of the server, the node agent and `restore-wait`.
+    /// The release that behaves most like the one with this tag.
+    pub(crate) fn nearest(tag: &str) -> Self {
+        let numbers = tag.trim_start_matches('v').split(['.', '-']);
+        match numbers
+            .map_while(|number| number.parse().ok())
+            .collect::<Vec<u32>>()[..]
+        {
+            [1, 0..=16, ..] => Self::V1_14,
+            [1, 17, ..] => Self::V1_17,
+            [1, 18, 0, ..] => Self::V1_18_0,
+            _ => Self::V1_18_2,
+        }
+    }
+
+    /// The image of `restore-wait`.
+    pub(crate) fn helper_image(self) -> String {
+        match self {
+            Self::V1_14 => format!("velero/velero-restore-helper:{}", self.as_str()),
+            _ => self.image(),
+        }
+    }
+
+    /// The image of the server and the node agent.
     pub fn image(self) -> String {
         format!("velero/velero:{}", self.as_str())
     }
@@ -42,6 +68,10 @@ pub struct Timings {
     pub validation: Duration,
     /// `--backup-sync-period`, for locations that name none.
     pub backup_sync: Duration,
+    /// How often the server looks for locations whose `backupSyncPeriod` is over. Velero has no flag for it.
+    pub sync_tick: Duration,
+    /// `--terminating-resource-timeout`.
+    pub terminating: Duration,
     /// `--garbage-collection-frequency`.
     pub garbage_collection: Duration,
     /// `--fs-backup-timeout`.
@@ -55,13 +85,15 @@ impl Default for Timings {
             file: Duration::from_millis(2),
             validation: Duration::from_secs(60),
             backup_sync: Duration::from_secs(60),
+            sync_tick: Duration::from_secs(1),
+            terminating: Duration::from_secs(600),
             garbage_collection: Duration::from_secs(3600),
             pod_volume_timeout: Duration::from_secs(4 * 3600),
         }
     }
 }
 
-/// Settings and faults of one Velero; all can be changed while it runs. By default nothing goes wrong.
+/// Settings and faults of one Velero; most can be changed while it runs. By default nothing goes wrong.
 ///
 /// A set of volumes holds names of claims, of pods or of a pod's volumes, or `*` for all.
 #[derive(Clone, Debug, Default)]
@@ -70,6 +102,11 @@ pub struct Switches {
     pub version: Version,
     /// Reported in place of the release's version.
     pub reported_version: Option<String>,
+    /// In place of [`NAMESPACE`](crate::NAMESPACE). A process reads it when it starts.
+    pub namespace: Option<String>,
+    /// The server runs only while the Deployment `velero` has a ready replica, and restarts when its image changes. The
+    /// image's tag then sets `version` and `reported_version`. Read when the server starts.
+    pub follows_deployment: bool,
     /// How long things take.
     pub timings: Timings,
     /// Every location fails its validation.
@@ -84,8 +121,9 @@ pub struct Switches {
     pub sync_volume_delay: Duration,
     /// Backup sync fails to create the PodVolumeBackups of these volumes, and never tries again.
     pub sync_loses_volumes: BTreeSet<String>,
-    /// An empty volume gets a snapshot too, as with recent releases of the Kopia uploader. Otherwise it has no snapshot
-    /// ID, and a restore ignores it.
+    /// An empty volume gets no snapshot, as with the restic uploader, and a restore ignores it.
+    pub skip_empty_volumes: bool,
+    /// No effect: it is the default.
     pub snapshot_empty_volumes: bool,
     /// The backup of these volumes fails.
     pub fail_volume_backups: BTreeSet<String>,
@@ -103,7 +141,7 @@ pub struct Switches {
     pub nodes_without_agent: BTreeSet<String>,
     /// Before 1.18.1, a repository is not recognized through a read-only location.
     pub read_only_repository_fails: bool,
-    /// A restored claim keeps the source's `selected-node` annotation, as before 1.17.
+    /// A restored claim keeps the source's `selected-node` annotation, as up to 1.15 if a node has that name.
     pub keep_selected_node: bool,
     /// A service mesh puts an init container of this name first in restored pods that do not carry the label or
     /// annotation `sidecar.istio.io/inject: "false"`.

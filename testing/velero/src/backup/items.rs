@@ -1,14 +1,16 @@
 //! Which objects get into a backup.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::policy::Policy;
+use super::scope::Scope;
 use crate::api::{self, Result, unless};
 use crate::archive::{Id, Items};
 use crate::discovery::{CLAIMS, DEFINITIONS, NAMESPACES, PODS, Resources, VOLUMES};
-use crate::filter::{Filter, labels_match};
-use crate::hooks;
+use crate::filter::labels_match;
 use crate::object::Object;
 use crate::process::Process;
 use crate::results::{Results, VELERO};
@@ -16,9 +18,9 @@ use crate::results::{Results, VELERO};
 const EXCLUDE: &str = "velero.io/exclude-from-backup";
 const BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
 
-pub fn has_scoped_filters(spec: &Value) -> bool {
-    !Filter::of(spec, "ClusterScopedResources").is_empty()
-        || !Filter::of(spec, "NamespaceScopedResources").is_empty()
+/// The fields with which the log names an item.
+pub fn fields(id: &Id) -> String {
+    format!(" resource: /{} name: /{}", id.resource, id.name)
 }
 
 /// A backup in progress.
@@ -26,17 +28,17 @@ pub struct Run<'a> {
     pub server: &'a Process,
     pub backup: &'a Value,
     pub policy: Policy,
+    pub scope: Scope,
     pub deadline: Instant,
     pub items: Items,
+    /// The items that count, and are in the resource list, but are missing from the archive.
+    pub unwritten: BTreeSet<Id>,
+    /// The pods of its namespaces, whatever their labels.
+    pub pods: Vec<Value>,
     /// Its PodVolumeBackups.
     pub volumes: Vec<Value>,
     pub results: Results,
     resources: &'a Resources,
-    namespaces: Filter,
-    namespaced: Filter,
-    cluster_scoped: Filter,
-    /// Whether cluster-scoped objects are wanted; `None` means only those that others bring along.
-    cluster: Option<bool>,
 }
 
 impl<'a> Run<'a> {
@@ -46,39 +48,23 @@ impl<'a> Run<'a> {
         resources: &'a Resources,
         policy: Policy,
     ) -> Self {
-        let spec = &backup["spec"];
-        let scoped = has_scoped_filters(spec);
-        let filter = |what| resources.filter(spec, if scoped { what } else { "Resources" });
-        let (namespaces, namespaced, cluster_scoped) = (
-            Filter::of(spec, "Namespaces"),
-            filter("NamespaceScopedResources"),
-            filter("ClusterScopedResources"),
-        );
-        let listed = if scoped {
-            !cluster_scoped.included.is_empty()
-                || namespaces.allows_everything() && namespaced.allows_everything()
-        } else {
-            namespaces.allows_everything()
-        };
         Self {
             server,
             backup,
             policy,
             resources,
-            namespaces,
-            namespaced,
-            cluster_scoped,
-            cluster: spec["includeClusterResources"]
-                .as_bool()
-                .or(listed.then_some(true)),
+            scope: Scope::of(&backup["spec"], resources),
             deadline: server.volume_deadline(backup),
             items: Items::new(),
+            unwritten: BTreeSet::new(),
+            pods: Vec::new(),
             volumes: Vec::new(),
             results: Results::default(),
         }
     }
 
-    pub async fn collect(&mut self) -> Result {
+    /// Reads all objects before the first hook runs.
+    pub async fn collect(&mut self) -> Result<Vec<(Id, Value)>> {
         let namespaces = self.collect_namespaces().await?;
         // The core group serves the same events.
         let mut resources: Vec<_> = self
@@ -88,6 +74,7 @@ impl<'a> Run<'a> {
             .filter(|resource| {
                 ![NAMESPACES, "events.events.k8s.io"].contains(&resource.name.as_str())
             })
+            .filter(|resource| self.scope.includes(&resource.name, resource.namespaced))
             .collect();
         resources.sort_by_key(|resource| {
             [PODS, CLAIMS, VOLUMES]
@@ -95,85 +82,80 @@ impl<'a> Run<'a> {
                 .position(|first| *first == resource.name)
                 .unwrap_or(usize::MAX)
         });
-        let cluster = [String::new()];
+        let names: Vec<_> = namespaces.iter().map(Value::name).collect();
+        let mut collected = Vec::new();
         for resource in resources {
-            let places = match resource.namespaced {
-                true if self.namespaced.allows(&resource.name) => &namespaces[..],
-                false
-                    if self.cluster == Some(true) && self.cluster_scoped.allows(&resource.name) =>
-                {
-                    &cluster
+            for namespace in if resource.namespaced {
+                &names[..]
+            } else {
+                &[""]
+            } {
+                let listed = self.server.api.list(&resource.collection(namespace)).await;
+                let mut listed = unless(404, listed)?.unwrap_or_default();
+                if resource.name == PODS {
+                    self.pods.extend_from_slice(&listed);
                 }
-                _ => continue,
-            };
-            let before = self.items.len();
-            for namespace in places {
-                for object in unless(
-                    404,
-                    self.server.api.list(&resource.collection(namespace)).await,
-                )?
-                .unwrap_or_default()
-                {
-                    if labels_match(&self.backup["spec"], &object) {
-                        self.add(Id::new(&resource.name, namespace, object.name()), object)
-                            .await?;
-                    }
-                }
-            }
-            // The group of a custom resource always has a dot.
-            if self.items.len() > before && resource.name.matches('.').count() > 1 {
-                unless(
-                    404,
-                    self.bring_along(Id::new(DEFINITIONS, "", &resource.name))
-                        .await,
-                )?;
+                listed.retain(|object| labels_match(&self.backup["spec"], object));
+                collected.extend(
+                    listed
+                        .into_iter()
+                        .map(|object| (Id::new(&resource.name, namespace, object.name()), object)),
+                );
             }
         }
-        self.collect_bindings().await
+        if self.scope.includes(NAMESPACES, false) {
+            collected.extend(
+                namespaces
+                    .into_iter()
+                    .map(|object| (Id::new(NAMESPACES, "", object.name()), object)),
+            );
+        }
+        Ok(collected)
     }
 
-    /// Namespaces are backed up whatever the filters on resources say.
-    async fn collect_namespaces(&mut self) -> Result<Vec<String>> {
-        let (api, collection) = (&self.server.api, api::core("", NAMESPACES));
-        let mut found = Vec::new();
-        if self
-            .namespaces
-            .included
-            .iter()
-            .any(|name| name.contains(['*', '?', '[']))
-        {
-            found = api.list(&collection).await?;
-        } else {
-            for name in &self.namespaces.included {
-                match unless(404, api.get(&collection, name).await)? {
-                    Some(namespace) => found.push(namespace),
-                    None => self.results.error(VELERO, format!("fail to get the namespace {name} specified in backup.Spec.IncludedNamespaces")),
-                }
+    /// One that does not exist is an error only if Namespaces are backed up.
+    async fn collect_namespaces(&mut self) -> Result<Vec<Value>> {
+        let mut found = self.server.api.list(&api::core("", NAMESPACES)).await?;
+        for name in &self.scope.namespaces.included {
+            let exists = name.contains(['*', '?', '['])
+                || found.iter().any(|namespace| namespace.name() == name);
+            if !exists && self.scope.includes(NAMESPACES, false) {
+                let message = format!(
+                    "fail to get the namespace {name} specified in backup.Spec.IncludedNamespaces"
+                );
+                self.results
+                    .log_error(VELERO, " resource: /namespaces", &message, "");
             }
         }
         found.retain(|namespace| {
-            self.namespaces.allows(namespace.name()) && namespace.label(EXCLUDE) != "true"
+            self.scope.namespaces.allows(namespace.name()) && namespace.label(EXCLUDE) != "true"
         });
-        let names = found
-            .iter()
-            .map(|namespace| namespace.name().to_owned())
-            .collect();
-        self.items.extend(
-            found
-                .into_iter()
-                .map(|namespace| (Id::new(NAMESPACES, "", namespace.name()), namespace)),
-        );
-        Ok(names)
+        Ok(found)
+    }
+
+    pub async fn back_up(&mut self, collected: Vec<(Id, Value)>) -> Result {
+        for (id, object) in collected {
+            if self.wants(&id, &object) {
+                let pods = self.pods_of(&id, &object);
+                self.back_up_pods(pods).await?;
+                self.add(id, object).await?;
+            }
+        }
+        // The group of a custom resource always has a dot.
+        let resources = self.items.keys().map(|id| id.resource.clone());
+        for custom in BTreeSet::from_iter(resources.filter(|name| name.matches('.').count() > 1)) {
+            unless(
+                404,
+                self.bring_along(Id::new(DEFINITIONS, "", &custom)).await,
+            )?;
+        }
+        self.add_bindings().await
     }
 
     /// A ServiceAccount brings along the ClusterRoleBindings that name it, and their roles.
-    async fn collect_bindings(&mut self) -> Result {
+    async fn add_bindings(&mut self) -> Result {
         let has_accounts = self.items.keys().any(|id| id.resource == "serviceaccounts");
-        let Some(bindings) = self
-            .resources
-            .find(BINDINGS)
-            .filter(|_| has_accounts && self.accepts(&Id::new(BINDINGS, "", "")))
-        else {
+        let Some(bindings) = self.resources.find(BINDINGS).filter(|_| has_accounts) else {
             return Ok(());
         };
         for binding in self.server.api.list(&bindings.collection("")).await? {
@@ -185,15 +167,12 @@ impl<'a> Run<'a> {
                 ))
             };
             if binding.list("subjects").iter().any(backed_up) {
-                unless(
-                    404,
-                    self.bring_along(Id::new(
-                        "clusterroles.rbac.authorization.k8s.io",
-                        "",
-                        binding.text("roleRef.name"),
-                    ))
-                    .await,
-                )?;
+                let role = Id::new(
+                    "clusterroles.rbac.authorization.k8s.io",
+                    "",
+                    binding.text("roleRef.name"),
+                );
+                unless(404, self.bring_along(role).await)?;
                 self.add(Id::new(BINDINGS, "", binding.name()), binding)
                     .await?;
             }
@@ -201,18 +180,22 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// An additional item need not be included; it only must not be excluded.
-    fn accepts(&self, id: &Id) -> bool {
-        if id.namespace.is_empty() {
-            self.cluster != Some(false) && !self.cluster_scoped.excludes(&id.resource)
-        } else {
-            !self.namespaced.excludes(&id.resource)
-        }
+    fn lacks(&self, id: &Id) -> bool {
+        let namespaced = !id.namespace.is_empty();
+        (id.resource == NAMESPACES || self.scope.accepts(&id.resource, namespaced))
+            && !self.items.contains_key(id)
+    }
+
+    pub fn wants(&self, id: &Id, object: &Value) -> bool {
+        self.lacks(id) && !object.is_deleted() && object.label(EXCLUDE) != "true"
     }
 
     async fn bring_along(&mut self, id: Id) -> Result {
-        let wanted = self.accepts(&id) && !self.items.contains_key(&id);
-        let Some(resource) = self.resources.find(&id.resource).filter(|_| wanted) else {
+        let Some(resource) = self
+            .resources
+            .find(&id.resource)
+            .filter(|_| self.lacks(&id))
+        else {
             return Ok(());
         };
         let object = self
@@ -223,41 +206,16 @@ impl<'a> Run<'a> {
         Box::pin(self.add(id, object)).await
     }
 
-    async fn add(&mut self, id: Id, object: Value) -> Result {
-        if object.is_deleted() || object.label(EXCLUDE) == "true" || self.items.contains_key(&id) {
+    pub async fn add(&mut self, id: Id, object: Value) -> Result {
+        if !self.wants(&id, &object) {
             return Ok(());
-        }
-        if id.resource == PODS {
-            let spec = &self.backup["spec"];
-            if !hooks::run(
-                self.server,
-                &hooks::of(spec, &object, "pre", "pre.hook.backup"),
-                &object,
-                &mut self.results,
-            ) {
-                return Ok(());
-            }
-            let first = self.volumes.len();
-            if let Err(error) = self.start_volumes(&object).await {
-                self.results.error(
-                    &id.namespace,
-                    format!("Error backing up item {id}: {error}"),
-                );
-            }
-            let post = hooks::of(spec, &object, "post", "post.hook.backup");
-            if !post.is_empty() {
-                self.await_volumes(first).await;
-                hooks::run(self.server, &post, &object, &mut self.results);
-            }
         }
         for other in id.additional(&object) {
             if unless(404, self.bring_along(other.clone()).await)?.is_none() {
-                self.results.warn(
-                    &id.namespace,
-                    format!(
-                        "Additional item {other} was not found in Kubernetes API, can't back it up"
-                    ),
-                );
+                let about = format!(" resource: /{} name: /{}", id.resource, other.name);
+                let message = "Additional item was not found in Kubernetes API, can't back it up";
+                self.results
+                    .log_warning(&other.namespace, &about, message, "");
             }
         }
         self.items.insert(id, object);

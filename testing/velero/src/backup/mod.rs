@@ -1,15 +1,17 @@
 //! The phases of a Backup.
 
 mod items;
+mod pods;
 mod policy;
+mod scope;
 mod volumes;
 
 use serde_json::{Value, json};
 
-use crate::api::{self, Result, unless};
+use crate::api::{Result, unless};
 use crate::archive::{self, FORMAT_VERSION};
 use crate::discovery::Resources;
-use crate::filter::{self, Filter};
+use crate::filter;
 use crate::object::{Object, STORAGE_LOCATION, duration, label_value, stamp};
 use crate::process::{BACKUPS, Controller, LOCATIONS, Process, fail};
 use crate::results::{count, final_phase};
@@ -81,7 +83,7 @@ async fn take_turn(server: &Process, backup: Value) -> Result {
                 server
                     .api
                     .patch(
-                        &api::velero(BACKUPS),
+                        &server.own(BACKUPS),
                         name,
                         &json!({"status": {"queuePosition": place + 1}}),
                     )
@@ -123,15 +125,9 @@ fn admit(
             spec[field] = value.clone();
         }
     }
-    let mut errors = filter::validate(&spec);
-    if let Err(error) = Store::writable(server, spec.text("storageLocation")) {
-        errors.push(format!("backup can't be created because {error}"));
-    }
-    if items::has_scoped_filters(&spec)
-        && (spec.has("includeClusterResources") || !Filter::of(&spec, "Resources").is_empty())
-    {
-        errors.push("include-resources, exclude-resources and include-cluster-resources are old filter parameters. They cannot be used together with the scoped ones".into());
-    }
+    let mut errors = filter::validate(&spec, "backup");
+    errors.extend(refusals(server, backup, spec.text("storageLocation")));
+    errors.extend(scope::complete(&mut spec));
     if spec["snapshotMoveData"] == true {
         errors.push("the simulated Velero has no CSI data movement: use file-system backup".into());
     }
@@ -159,6 +155,30 @@ fn admit(
     json!({"metadata": metadata, "spec": spec, "status": status})
 }
 
+/// Why a location takes no backup.
+fn refusals(server: &Process, backup: &Value, name: &str) -> Vec<String> {
+    let Some(location) = server.cached(LOCATIONS, name) else {
+        let default = match backup.text("spec.storageLocation") {
+            "" => format!("server default {name} does not exist"),
+            _ => format!("default {name} was not found"),
+        };
+        return vec![format!(
+            "an existing backup storage location was not specified at backup creation time and the {default}. Please address this issue \
+             (see `velero backup-location -h` for options) and create a new backup. Error: BackupStorageLocation.velero.io {name:?} not found"
+        )];
+    };
+    let mut reasons = Vec::new();
+    if location.text("spec.accessMode") == "ReadOnly" {
+        reasons.push(format!("backup can't be created because backup storage location {name} is currently in read-only mode"));
+    }
+    if location.phase() != "Available" {
+        reasons.push(format!(
+            "backup can't be created because BackupStorageLocation {name} is in Unavailable status."
+        ));
+    }
+    reasons
+}
+
 /// Takes the backup and uploads it. Returns the status with which finalizing begins.
 async fn run(
     server: &Process,
@@ -180,7 +200,10 @@ async fn run(
         return Err("backup already exists in object storage".to_owned().into());
     }
     let mut run = Run::new(server, backup, resources, policy);
-    run.collect().await?;
+    let collected = run.collect().await?;
+    let progress = json!({"progress": {"totalItems": count(collected.len())}});
+    unless(404, server.api.report(backup, progress).await)?;
+    run.back_up(collected).await?;
     let total = count(run.items.len());
     let progress = json!({"progress": {"totalItems": total, "itemsBackedUp": total}});
     // Deleting a Backup does not stop it: its files are uploaded, and backup sync sees to the rest.
@@ -207,7 +230,12 @@ async fn run(
     let files = [
         (
             ".tar.gz",
-            archive::pack(&run.items).map_err(|error| error.to_string())?,
+            archive::pack(
+                run.items
+                    .iter()
+                    .filter(|(id, _)| !run.unwritten.contains(id)),
+            )
+            .map_err(|error| error.to_string())?,
         ),
         // Go writes a list to which nothing was appended as null.
         (
@@ -219,11 +247,9 @@ async fn run(
         ("-resource-list.json.gz", listed.into()),
         ("-results.gz", run.results.file().into()),
         ("-volumeinfo.json.gz", volume_info.to_string().into()),
-        ("-volumesnapshots.json.gz", "[]".into()),
+        ("-volumesnapshots.json.gz", "null".into()),
         ("-itemoperations.json.gz", "[]".into()),
-        ("-csi-volumesnapshots.json.gz", "[]".into()),
-        ("-csi-volumesnapshotcontents.json.gz", "[]".into()),
-        ("-csi-volumesnapshotclasses.json.gz", "[]".into()),
+        ("-csi-volumesnapshotclasses.json.gz", "null".into()),
     ];
     for (suffix, bytes) in files {
         if let Err(error) = store.put(&backup_file(name, suffix), bytes).await {

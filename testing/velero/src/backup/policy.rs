@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::NAMESPACE;
-use crate::api::{self, Result};
+use crate::api::Result;
 use crate::filter::selects;
 use crate::object::{Object, from_yaml, only_value};
 use crate::process::Process;
@@ -22,11 +21,13 @@ impl Policy {
         }
         let name = backup.text("spec.resourcePolicy.name");
         let invalid = |why: &str| {
-            format!("fail to read ResourcePolicies from ConfigMap {NAMESPACE}/{name}: {why}")
+            format!(
+                "fail to read ResourcePolicies from ConfigMap {}/{name}: {why}",
+                server.namespace
+            )
         };
         let found = server
-            .api
-            .get(&api::core(NAMESPACE, "configmaps"), name)
+            .config_map(name)
             .await
             .map_err(|error| invalid(&error.message))?;
         let policy =

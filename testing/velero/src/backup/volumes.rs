@@ -2,14 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::items::Run;
+use super::items::{Run, fields};
 use crate::api::{self, Result, unless};
 use crate::archive::Id;
-use crate::discovery::{CLAIMS, VOLUMES};
+use crate::discovery::{CLAIMS, PODS, VOLUMES};
 use crate::object::{
     BACKUP_NAME, BACKUP_UID, Object, PVC_NAME, PVC_UID, label_value, named, owned_by, pod_reference,
 };
-use crate::process::VOLUME_BACKUPS;
+use crate::process::{Process, VOLUME_BACKUPS};
 use crate::results::VELERO;
 use crate::{agent, repository};
 
@@ -26,24 +26,38 @@ fn can_hold_data(volume: &Value) -> bool {
         && !volume.text("name").starts_with("default-token")
 }
 
-/// Why a volume is skipped, with no more than a warning.
-fn obstacle(pod: &Value, name: &str, source: &Value) -> Option<&'static str> {
+/// The warning with which a volume of a running pod is skipped.
+fn obstacle(pod: &Value, name: &str, source: &Value) -> Option<String> {
     let used_in = |list| {
         pod.list("spec.containers")
             .iter()
             .any(|container| !named(container.list(list), name).is_null())
     };
-    if pod.phase() != "Running" {
-        Some("pod is not running")
-    } else if source.has("hostPath") {
-        Some("a hostPath volume is not supported for pod volume backup")
+    let pod = format!("pod {}/{}", pod.namespace(), pod.name());
+    if source.has("hostPath") {
+        Some(format!(
+            "Volume {name} in {pod} is a hostPath volume which is not supported for pod volume backup, skipping"
+        ))
     } else if used_in("volumeDevices") {
-        Some("block volumes are not supported for fs backup")
+        Some(format!(
+            "volume {name} declared in {pod} is a block volume. Block volumes are not supported for fs backup, skipping"
+        ))
     } else if !used_in("volumeMounts") {
-        Some("it is not mounted by any container")
+        Some(format!(
+            "volume {name} is declared in {pod} but not mounted by any container, skipping"
+        ))
     } else {
         None
     }
+}
+
+/// A volume of a pod that is to be copied.
+struct Wanted<'a> {
+    name: &'a str,
+    /// Null if it has none.
+    claim: Value,
+    /// The pod's volume, or the spec of its PersistentVolume.
+    source: Value,
 }
 
 impl Run<'_> {
@@ -65,63 +79,102 @@ impl Run<'_> {
     }
 
     pub async fn start_volumes(&mut self, pod: &Value) -> Result {
-        let (server, namespace, node) = (self.server, pod.namespace(), pod.text("spec.nodeName"));
-        for volume in pod.list("spec.volumes") {
-            if !can_hold_data(volume) {
-                continue;
-            }
-            let name = volume.text("name");
-            let claim = match volume.text("persistentVolumeClaim.claimName") {
-                "" => Value::Null,
-                claim => server.api.get(&api::core(namespace, CLAIMS), claim).await?,
+        let wanted = self.wanted_volumes(pod).await?;
+        if wanted.is_empty() {
+            return Ok(());
+        }
+        let (server, namespace) = (self.server, pod.namespace());
+        let about = fields(&Id::new(PODS, namespace, pod.name()));
+        let (is_running, node) = (pod.phase() == "Running", pod.text("spec.nodeName"));
+        let ready = if !is_running {
+            let state = format!(
+                "name={}, namespace={namespace}, phase={}",
+                pod.name(),
+                pod.phase()
+            );
+            let why = if node.is_empty() {
+                "pod is not scheduled"
+            } else {
+                "pod is not in the expected status"
             };
-            let bound = unless(
-                404,
-                server
-                    .api
-                    .get(&api::core("", VOLUMES), claim.text("spec.volumeName"))
-                    .await,
-            )?;
-            let source = bound.as_ref().map_or(volume, |bound| &bound["spec"]);
-            if !self
-                .policy
-                .wants(source, &claim)
-                .unwrap_or_else(|| self.is_opted_in(pod, name))
-                || self.has_copy_of(&claim)
-            {
-                continue;
-            }
-            if let Some(why) = obstacle(pod, name, source) {
-                self.results.warn(
+            let cause = if node.is_empty() {
+                ""
+            } else {
+                ": pod is not running"
+            };
+            Err(format!("{why}, {state}{cause}").into())
+        } else if !server.has_agent(node) {
+            Err(format!("daemonset pod not found in running state in node {node}").into())
+        } else if self
+            .volumes
+            .iter()
+            .any(|copy| copy.text("spec.pod.namespace") == namespace)
+        {
+            Ok(())
+        } else {
+            repository::ensure(server, self.backup.text("spec.storageLocation"), namespace).await
+        };
+        if let Err(error) = ready {
+            for Wanted { name, .. } in wanted {
+                self.results.log_warning(
                     namespace,
-                    format!(
-                        "Skip pod volume {name} of pod {namespace}/{}: {why}",
-                        pod.name()
-                    ),
+                    &about,
+                    &format!("Skip pod volume {name}"),
+                    &error.message,
                 );
+            }
+            return if is_running { Err(error) } else { Ok(()) };
+        }
+        for Wanted {
+            name,
+            claim,
+            source,
+        } in wanted
+        {
+            if let Some(why) = obstacle(pod, name, &source) {
+                self.results.log_warning(namespace, &about, &why, "");
                 continue;
             }
-            if !server.has_agent(node) {
-                return Err(
-                    format!("daemonset pod not found in running state in node {node}").into(),
-                );
-            }
-            if !self
-                .volumes
-                .iter()
-                .any(|copy| copy.text("spec.pod.namespace") == namespace)
-            {
-                repository::ensure(server, self.backup.text("spec.storageLocation"), namespace)
-                    .await?;
-            }
-            let copy = server
-                .api
-                .add(&volume_backup(self.backup, pod, name, &claim))
-                .await?;
+            let copy = start_copy(server, self.backup, pod, name, &claim).await?;
             server.remember(VOLUME_BACKUPS, &copy);
             self.volumes.push(copy);
         }
         Ok(())
+    }
+
+    async fn wanted_volumes<'p>(&self, pod: &'p Value) -> Result<Vec<Wanted<'p>>> {
+        let (api, mut wanted) = (&self.server.api, Vec::new());
+        for volume in pod
+            .list("spec.volumes")
+            .iter()
+            .filter(|volume| can_hold_data(volume))
+        {
+            let name = volume.text("name");
+            let claim = match volume.text("persistentVolumeClaim.claimName") {
+                "" => Value::Null,
+                _ if !self.scope.includes(CLAIMS, true) => continue,
+                claim => api.get(&api::core(pod.namespace(), CLAIMS), claim).await?,
+            };
+            let bound = unless(
+                404,
+                api.get(&api::core("", VOLUMES), claim.text("spec.volumeName"))
+                    .await,
+            )?;
+            let source = bound
+                .as_ref()
+                .map_or(volume, |bound| &bound["spec"])
+                .clone();
+            let by_policy = self.policy.wants(&source, &claim);
+            if by_policy.unwrap_or_else(|| self.is_opted_in(pod, name)) && !self.has_copy_of(&claim)
+            {
+                wanted.push(Wanted {
+                    name,
+                    claim,
+                    source,
+                });
+            }
+        }
+        Ok(wanted)
     }
 
     /// Waits for the PodVolumeBackups from this index on. Returns whether they ended in time.
@@ -134,24 +187,33 @@ impl Run<'_> {
         self.server.before(self.deadline, &ended).await
     }
 
+    /// A canceled copy keeps the Backup waiting. After a timeout the Backup records no copy, not even a completed one.
     pub async fn finish_volumes(&mut self) {
-        if !self.await_volumes(0).await {
-            self.results.error(
+        let server = self.server;
+        let counted = || {
+            let mut copies = self.volumes.iter();
+            copies
+                .all(|copy| matches!(agent::current(server, copy).phase(), "Completed" | "Failed"))
+        };
+        if !server.before(self.deadline, &counted).await {
+            self.results.log_error(
                 VELERO,
-                "timed out waiting for all PodVolumeBackups to complete".into(),
+                "",
+                "timed out waiting for all PodVolumeBackups to complete",
+                "",
             );
+            self.volumes.clear();
         }
         for copy in &mut self.volumes {
-            *copy = Value::clone(&agent::current(self.server, copy));
-            if let Some(failure) = agent::failure(self.server, copy) {
-                self.results.error(VELERO, failure);
+            *copy = Value::clone(&agent::current(server, copy));
+            if let Some(failure) = agent::failure(server, copy) {
+                self.results.log_error(VELERO, "", &failure, "");
             }
         }
-        self.volumes.retain(agent::has_ended);
     }
 
-    /// The file `volumeinfo.json`. Warns of the claims that it lists as skipped.
-    pub fn volume_info(&mut self) -> Value {
+    /// The file `volumeinfo.json`.
+    pub fn volume_info(&self) -> Value {
         let describe = |claim: Option<&Value>, mut entry: Value| {
             if let Some(claim) = claim {
                 let name = claim.text("spec.volumeName");
@@ -190,8 +252,6 @@ impl Run<'_> {
         for (id, claim) in &self.items {
             if id.resource == CLAIMS && claim.phase() == "Bound" && !self.has_copy_of(claim) {
                 let why = "no running pod offers it for file-system backup";
-                self.results
-                    .warn(&id.namespace, format!("The data of {id} is skipped: {why}"));
                 entries.push(describe(
                     Some(claim),
                     json!({"skipped": true, "skippedReason": why}),
@@ -202,9 +262,15 @@ impl Run<'_> {
     }
 }
 
-fn volume_backup(backup: &Value, pod: &Value, volume: &str, claim: &Value) -> Value {
+async fn start_copy(
+    server: &Process,
+    backup: &Value,
+    pod: &Value,
+    volume: &str,
+    claim: &Value,
+) -> Result<Value> {
     let mut metadata = json!({
-        "generateName": format!("{}-", backup.name()), "ownerReferences": owned_by(backup), "finalizers": [agent::FINALIZER],
+        "generateName": format!("{}-", backup.name()), "ownerReferences": owned_by(backup),
         "labels": {BACKUP_NAME: label_value(backup.name()), BACKUP_UID: backup.uid()},
     });
     let mut spec = json!({
@@ -217,5 +283,5 @@ fn volume_backup(backup: &Value, pod: &Value, volume: &str, claim: &Value) -> Va
         metadata["labels"][PVC_UID] = claim.uid().into();
         spec["tags"]["pvc-uid"] = claim.uid().into();
     }
-    api::new("PodVolumeBackup", metadata, spec)
+    server.create("PodVolumeBackup", metadata, spec).await
 }

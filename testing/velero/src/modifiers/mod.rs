@@ -76,7 +76,7 @@ impl Modifiers {
             match matched.map(|matched| matched.then(|| rule.patch(object))) {
                 Ok(None) => {}
                 Ok(Some(Ok(patched))) => *object = patched,
-                Ok(Some(Err(error))) => errors.push(format!("error in applying patch: {error}")),
+                Ok(Some(Err(error))) => errors.push(format!("error in applying patch {error}")),
                 Err(error) => errors.push(error),
             }
         }
@@ -185,7 +185,9 @@ impl Rule {
         let mut patched = match operations::apply(object, operations) {
             Ok(patched) => patched,
             Err(Failure::Test) => object.clone(),
-            Err(Failure::Missing(error) | Failure::Other(error)) => return Err(error),
+            Err(Failure::Missing(error) | Failure::Other(error)) => {
+                return Err(format!("error in applying JSON Patch {error}"));
+            }
         };
         for patch in merges {
             json_patch::merge(&mut patched, &from_yaml(patch.text("patchData"))?);

@@ -32,12 +32,33 @@ pub fn apply(object: &Value, patches: &[Value]) -> Result<Value, Failure> {
         if operation["op"] == "test" {
             test(&object, operation.text("path"), &operation["value"])?;
         } else {
-            let operation = serde_json::from_value(operation.take()).map_err(undecodable)?;
-            json_patch::patch(&mut object, &[operation])
-                .map_err(|error| Failure::Other(error.to_string()))?;
+            let decoded = serde_json::from_value(operation.clone()).map_err(undecodable)?;
+            if json_patch::patch(&mut object, &[decoded]).is_err() {
+                return Err(Failure::Other(refusal(&object, operation)));
+            }
         }
     }
     Ok(object)
+}
+
+/// In the words of Velero's library.
+fn refusal(object: &Value, operation: &Value) -> String {
+    let (verb, path) = (operation.text("op"), operation.text("path"));
+    let (parent, key) = path.rsplit_once('/').unwrap_or_default();
+    match (verb, object.pointer(parent)) {
+        ("remove", Some(_)) => format!(
+            "error in remove for path: '{path}': unable to remove nonexistent key: {key}: missing value"
+        ),
+        ("replace", Some(_)) => {
+            format!("replace operation does not apply: doc is missing key: {path}: missing value")
+        }
+        ("replace", None) => {
+            format!("replace operation does not apply: doc is missing path: {path}: missing value")
+        }
+        _ => {
+            format!("{verb} operation does not apply: doc is missing path: {path:?}: missing value")
+        }
+    }
 }
 
 fn paste(patch: &Value) -> String {

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
+use crate::Version;
 use crate::agent::RESTORE_WAIT;
 use crate::discovery::{CLAIMS, PODS, VOLUMES};
 use crate::filter::hooks_for;
 use crate::object::{Object, push};
-use crate::{Switches, Version};
 
 const ANNOTATIONS: &str = "metadata.annotations";
 const BINDING: [&str; 2] = [
@@ -28,7 +28,21 @@ pub fn is_complete(resource: &str, object: &Value) -> bool {
     }
 }
 
-/// Without status, identity and owners. Finalizers stay.
+pub fn is_token(secret: &Value) -> bool {
+    secret["type"] == "kubernetes.io/service-account-token"
+}
+
+/// Whether an action passes the object through its Go type, which adds empty fields. It then never equals the cluster's.
+pub fn is_retyped(resource: &str, object: &Value, restore: &Value) -> bool {
+    [PODS, CLAIMS, "services", "jobs.batch"].contains(&resource)
+        || is_token(object)
+        || resource.ends_with("rolebindings.rbac.authorization.k8s.io")
+            && restore["spec"]["namespaceMapping"]
+                .as_object()
+                .is_some_and(|mapping| !mapping.is_empty())
+}
+
+/// Without status, identity and owners. Finalizers and field managers stay.
 pub fn reset(mut object: Value) -> Value {
     object.unset("", &["status"]);
     object.unset(
@@ -43,7 +57,6 @@ pub fn reset(mut object: Value) -> Value {
             "deletionTimestamp",
             "deletionGracePeriodSeconds",
             "ownerReferences",
-            "managedFields",
         ],
     );
     object
@@ -106,7 +119,7 @@ fn restore_wait(pod: &Value, restore: &Value, volumes: &[&str], version: Version
         .map(|name| json!({"name": name, "mountPath": format!("/restores/{name}")}))
         .collect();
     json!({
-        "name": RESTORE_WAIT, "image": version.image(), "command": ["/velero-restore-helper"], "args": [restore.uid()],
+        "name": RESTORE_WAIT, "image": version.helper_image(), "command": ["/velero-restore-helper"], "args": [restore.uid()],
         "env": [variable("POD_NAMESPACE", "metadata.namespace"), variable("POD_NAME", "metadata.name")],
         "resources": {"requests": amounts, "limits": amounts}, "securityContext": security, "volumeMounts": mounts,
     })
@@ -125,7 +138,7 @@ pub fn inject(pod: &mut Value, name: &str, ignore_opt_out: bool) {
 }
 
 /// Any object but a pod, as the resource modifiers see it.
-pub fn prepare(resource: &str, saved: &Value, restore: &Value, switches: &Switches) -> Value {
+pub fn prepare(resource: &str, saved: &Value, restore: &Value) -> Value {
     let mut object = reset(saved.clone());
     let remap = |reference: &mut Value| {
         if reference.has("namespace") {
@@ -142,9 +155,6 @@ pub fn prepare(resource: &str, saved: &Value, restore: &Value, switches: &Switch
                     "volume.beta.kubernetes.io/storage-provisioner",
                 ],
             );
-            if !switches.keep_selected_node {
-                object.unset(ANNOTATIONS, &["volume.kubernetes.io/selected-node"]);
-            }
         }
         VOLUMES => {
             object.unset(ANNOTATIONS, &BINDING);
@@ -158,6 +168,10 @@ pub fn prepare(resource: &str, saved: &Value, restore: &Value, switches: &Switch
             if restore["spec"]["preserveNodePorts"] != true {
                 drop_allocated_ports(&mut object, saved);
             }
+        }
+        "secrets" if is_token(saved) => {
+            object.unset(ANNOTATIONS, &["kubernetes.io/service-account.uid"]);
+            object.unset("data", &["token", "ca.crt"]);
         }
         "serviceaccounts" => {
             let token = format!("{}-token-", saved.name());
@@ -182,8 +196,12 @@ pub fn prepare(resource: &str, saved: &Value, restore: &Value, switches: &Switch
     object
 }
 
-/// A node port that somebody chose has a field manager, and stays.
+/// A node port that the user chose stays. What `kubectl apply` last applied tells which; without that, the field managers do.
 fn drop_allocated_ports(service: &mut Value, saved: &Value) {
+    let applied = saved
+        .annotation("kubectl.kubernetes.io/last-applied-configuration")
+        .parse::<Value>()
+        .ok();
     let managed: Vec<_> = saved
         .list("metadata.managedFields")
         .iter()
@@ -194,14 +212,22 @@ fn drop_allocated_ports(service: &mut Value, saved: &Value) {
             r#"k:{{"port":{},"protocol":{}}}"#,
             port["port"], port["protocol"]
         );
-        if !managed
-            .iter()
-            .any(|spec| spec["f:ports"][&key].has("f:nodePort"))
-        {
+        let is_chosen = match &applied {
+            Some(applied) => applied.list("spec.ports").iter().any(|written| {
+                written.has("nodePort")
+                    && written["name"] == port["name"]
+                    && (port.has("name") || written["nodePort"] == port["nodePort"])
+            }),
+            None => managed
+                .iter()
+                .any(|spec| spec["f:ports"][&key].has("f:nodePort")),
+        };
+        if !is_chosen {
             port.unset("", &["nodePort"]);
         }
     }
-    if !managed.iter().any(|spec| spec.has("f:healthCheckNodePort")) {
+    let is_applied = applied.is_some_and(|applied| applied.has("spec.healthCheckNodePort"));
+    if !is_applied && !managed.iter().any(|spec| spec.has("f:healthCheckNodePort")) {
         service.unset("spec", &["healthCheckNodePort"]);
     }
 }

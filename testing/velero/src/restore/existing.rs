@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::actions::reset;
+use super::actions::{is_retyped, reset};
 use super::items::{FAILED, Run, SKIPPED, UPDATED};
 use crate::api::Result;
 use crate::object::{Object, difference, push};
@@ -14,7 +14,7 @@ impl Run<'_> {
         resource: &str,
         collection: &str,
         existing: Value,
-        mut wanted: Value,
+        wanted: Value,
         labels: Value,
     ) -> Result<&'static str> {
         let (api, existing) = (&self.server.api, reset(existing));
@@ -23,10 +23,6 @@ impl Run<'_> {
         let relabel = json!({"metadata": {"labels": labels}});
         let mut labeled = existing.clone();
         json_patch::merge(&mut labeled, &relabel);
-        let merges = resource == "serviceaccounts";
-        if merges {
-            wanted = merge_accounts(labeled.clone(), &wanted);
-        }
         if updates
             && self
                 .server
@@ -36,31 +32,37 @@ impl Run<'_> {
         {
             return Err(format!("{resource} {name:?} not found").into());
         }
-        let outcome = if labeled == wanted {
-            SKIPPED
-        } else if updates || merges {
-            // The patch also removes what only the cluster's object has.
-            match api
-                .patch(
-                    collection,
-                    name,
-                    &difference(if updates { &existing } else { &labeled }, &wanted),
-                )
-                .await
-            {
-                Ok(_) => return Ok(UPDATED),
-                Err(error) => self.results.warn(namespace, error.message),
+        let patch = if resource == "serviceaccounts" {
+            // Whatever the policy, an account only gains entries, and keeps the labels of the restore that created it.
+            let merged = merge_accounts(labeled.clone(), &wanted);
+            if merged == labeled {
+                return Ok(SKIPPED);
             }
-            FAILED
+            difference(&labeled, &merged)
+        } else if labeled == wanted && !is_retyped(resource, &wanted, self.restore) {
+            if updates {
+                api.patch(collection, name, &relabel).await?;
+            }
+            return Ok(SKIPPED);
+        } else if updates {
+            // The patch also removes what only the cluster's object has.
+            difference(&existing, &wanted)
         } else {
-            let kind = existing.text("kind");
-            self.results.warn(namespace, format!("could not restore, {kind} {name:?} already exists. Warning: the in-cluster version is different than the backed-up version"));
-            FAILED
+            let object = match self.restore.text("spec.existingResourcePolicy") {
+                "" => format!("{}:{name}", existing.text("kind")),
+                _ => format!("{} {name:?}", existing.text("kind")),
+            };
+            self.results.warn(namespace, format!("could not restore, {object} already exists. Warning: the in-cluster version is different than the backed-up version"));
+            return Ok(FAILED);
         };
-        if updates {
-            api.patch(collection, name, &relabel).await?;
+        let Err(error) = api.patch(collection, name, &patch).await else {
+            return Ok(UPDATED);
+        };
+        self.results.warn(namespace, error.message);
+        if updates && let Err(error) = api.patch(collection, name, &relabel).await {
+            self.results.error(namespace, error.message);
         }
-        Ok(outcome)
+        Ok(FAILED)
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::actions;
-use crate::api::{self, RETRY, Result, unless};
+use crate::api::{self, Result, unless};
 use crate::archive::{self, Id, Items};
 use crate::discovery::{CLAIMS, DEFINITIONS, NAMESPACES, PODS, Resources, VOLUMES};
 use crate::filter::{Filter, labels_match};
@@ -16,14 +16,14 @@ use crate::object::{BACKUP_NAME, Object, RESTORE_NAME, label_value};
 use crate::process::{BACKUPS, Process, RESTORED_PODS, VOLUME_BACKUPS};
 use crate::results::{Results, VELERO};
 use crate::store::{Store, backup_file};
-use crate::{Modifiers, lock};
+use crate::{Modifiers, Version, lock};
 
-/// `--resource-timeout` and `--terminating-resource-timeout`.
-pub const RESOURCE_TIMEOUT: Duration = Duration::from_secs(600);
+const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 
 /// These come first, in this order; all others follow by name.
-const PRIORITIES: [&str; 20] = [
+const PRIORITIES: [&str; 21] = [
     DEFINITIONS,
+    NAMESPACES,
     "storageclasses.storage.k8s.io",
     "volumesnapshotclasses.snapshot.storage.k8s.io",
     "volumesnapshotcontents.snapshot.storage.k8s.io",
@@ -67,11 +67,12 @@ pub struct Run<'a> {
     pub pods: Vec<Value>,
     pub outcomes: BTreeMap<Id, &'static str>,
     pub results: Results,
+    pub resources: Arc<Resources>,
+    /// The target namespaces that were found usable.
+    pub namespaces: BTreeSet<String>,
+    pub created_namespaces: Vec<Value>,
     modifiers: Modifiers,
-    resources: Arc<Resources>,
     filter: Filter,
-    /// The namespaces of the backup that were needed so far, and whether their target is usable.
-    namespaces: BTreeMap<String, bool>,
     /// The PersistentVolumes that are left to a provisioner.
     to_provision: BTreeSet<String>,
 }
@@ -111,7 +112,8 @@ impl<'a> Run<'a> {
             results: Results::default(),
             filter: resources.filter(&restore["spec"], "Resources"),
             resources,
-            namespaces: BTreeMap::new(),
+            namespaces: BTreeSet::new(),
+            created_namespaces: Vec::new(),
             to_provision: BTreeSet::new(),
         })
     }
@@ -124,15 +126,20 @@ impl<'a> Run<'a> {
     }
 
     pub fn resource_list(&self) -> String {
-        archive::resource_list(
-            self.outcomes
-                .iter()
-                .map(|(id, outcome)| (&self.items[id], self.target(&id.namespace), *outcome)),
-        )
+        let items = self.outcomes.iter();
+        let items =
+            items.map(|(id, outcome)| (&self.items[id], self.target(&id.namespace), *outcome));
+        let namespaces = self.created_namespaces.iter();
+        archive::resource_list(items.chain(namespaces.map(|namespace| (namespace, "", CREATED))))
     }
 
     pub async fn restore_items(&mut self) {
         let (items, spec) = (self.items.clone(), &self.restore["spec"]);
+        if items.is_empty() {
+            return self
+                .results
+                .warn(VELERO, "zero items to be restored: does not exist".into());
+        }
         let namespaces = Filter::of(spec, "Namespaces");
         let cluster = spec["includeClusterResources"]
             .as_bool()
@@ -155,7 +162,7 @@ impl<'a> Run<'a> {
             }
             if id.resource != NAMESPACES {
                 self.restore_item(id, object).await;
-            } else if self.filter.allows(NAMESPACES) && namespaces.allows(&id.name) {
+            } else if self.filter.allows(NAMESPACES) {
                 self.has_namespace(&id.name).await;
             }
         }
@@ -165,11 +172,6 @@ impl<'a> Run<'a> {
         if !self.filter.allows(&id.resource) || self.outcomes.contains_key(id) {
             return;
         }
-        // A kind that the cluster lacks is neither an error nor a warning, and is missing from the resource list.
-        let Some(resource) = self.resources.find(&id.resource) else {
-            return;
-        };
-        let collection = resource.collection(self.target(&id.namespace));
         let has_place = match id.namespace.as_str() {
             "" => self.restore["spec"]["includeClusterResources"] != false,
             namespace => self.has_namespace(namespace).await,
@@ -177,7 +179,7 @@ impl<'a> Run<'a> {
         if !has_place || actions::is_complete(&id.resource, saved) {
             return;
         }
-        let outcome = Box::pin(self.pipeline(id, saved, collection))
+        let outcome = Box::pin(self.pipeline(id, saved))
             .await
             .unwrap_or_else(|error| {
                 let target = Id::new(&id.resource, self.target(&id.namespace), &id.name);
@@ -190,15 +192,13 @@ impl<'a> Run<'a> {
         self.outcomes.insert(id.clone(), outcome);
     }
 
-    async fn pipeline(
-        &mut self,
-        id: &Id,
-        saved: &Value,
-        collection: String,
-    ) -> Result<&'static str> {
+    async fn pipeline(&mut self, id: &Id, saved: &Value) -> Result<&'static str> {
         let (server, restore, namespace) = (self.server, self.restore, self.target(&id.namespace));
         if id.resource == VOLUMES && self.is_provisioned_anew(saved) {
             self.to_provision.insert(id.name.clone());
+            return Ok(SKIPPED);
+        }
+        if id.resource == "secrets" && self.is_generated_token(saved).await? {
             return Ok(SKIPPED);
         }
         let switches = server.switches();
@@ -210,7 +210,7 @@ impl<'a> Run<'a> {
                 .collect();
             actions::prepare_pod(saved, restore, &volumes, switches.version)
         } else {
-            actions::prepare(&id.resource, saved, restore, &switches)
+            actions::prepare(&id.resource, saved, restore)
         };
         let items = self.items.clone();
         for other in id.additional(saved) {
@@ -218,12 +218,19 @@ impl<'a> Run<'a> {
                 Some(saved) => self.restore_item(&other, saved).await,
                 None => self.results.warn(
                     &other.namespace,
-                    format!("unable to restore additional item {other}: no such file or directory"),
+                    format!(
+                        "stat /tmp/0/resources/{}/{}: no such file or directory",
+                        other.resource,
+                        other.file()
+                    ),
                 ),
             }
         }
         if id.resource == CLAIMS && self.to_provision.contains(object.text("spec.volumeName")) {
             object.unset("spec", &["volumeName"]);
+        }
+        if id.resource == CLAIMS && !self.keeps_node(saved).await {
+            object.unset("metadata.annotations", &[SELECTED_NODE]);
         }
         // A rule that fails does not keep the object from being created.
         for error in self.modifiers.apply(&mut object, &id.resource) {
@@ -234,6 +241,9 @@ impl<'a> Run<'a> {
             &mut object,
             &json!({"metadata": {"namespace": (!namespace.is_empty()).then_some(namespace), "labels": labels}}),
         );
+        // Discovery is not asked, so a kind or version that the cluster lacks is an error of each object.
+        let plural = id.resource.split('.').next().unwrap_or_default();
+        let collection = api::collection(object.text("apiVersion"), namespace, plural);
 
         if let Some(existing) = unless(404, server.api.get(&collection, object.name()).await)? {
             // No volume is restored for a pod that exists.
@@ -270,6 +280,15 @@ impl<'a> Run<'a> {
         {
             self.results.warn(namespace, error.message);
         }
+        // The fields belong to their managers on the source, not to Velero.
+        let managers = object.at("metadata.managedFields");
+        if !managers.is_null() && managers != created.at("metadata.managedFields") {
+            let patch = json!({"metadata": {"managedFields": managers}});
+            unless(
+                404,
+                server.api.patch(&collection, created.name(), &patch).await,
+            )?;
+        }
         if id.resource == DEFINITIONS {
             tokio::time::sleep(Duration::from_secs(1)).await;
             *lock(&server.discovered) = None;
@@ -298,39 +317,28 @@ impl<'a> Run<'a> {
             || self.volume_info.list("").iter().any(has_data)
     }
 
-    async fn has_namespace(&mut self, source: &str) -> bool {
-        if !self.namespaces.contains_key(source) {
-            let ensured = self
-                .ensure_namespace(source)
-                .await
-                .map_err(|error| self.results.error(VELERO, error.message));
-            self.namespaces.insert(source.into(), ensured.is_ok());
+    /// Whether a Secret is named like the tokens that Kubernetes once made for each account. Velero looks for the account in
+    /// the namespace that the Secret had on the source.
+    async fn is_generated_token(&self, secret: &Value) -> Result<bool> {
+        if !actions::is_token(secret) {
+            return Ok(false);
         }
-        self.namespaces[source]
+        let accounts = self
+            .server
+            .api
+            .list(&api::core(secret.namespace(), "serviceaccounts"))
+            .await?;
+        Ok(accounts.iter().any(|account| {
+            secret
+                .name()
+                .starts_with(&format!("{}-token-", account.name()))
+        }))
     }
 
-    /// Modifiers do not apply to namespaces, and one that exists is not updated.
-    async fn ensure_namespace(&self, source: &str) -> Result {
-        let (api, name, since) = (&self.server.api, self.target(source), Instant::now());
-        while let Some(found) = unless(404, api.get(&api::core("", NAMESPACES), name).await)? {
-            if !found.is_deleted() {
-                return Ok(());
-            }
-            if since.elapsed() > RESOURCE_TIMEOUT {
-                return Err(format!("timed out waiting for terminating namespace {name} to disappear before restoring").into());
-            }
-            tokio::time::sleep(RETRY).await;
-        }
-        let saved = self
-            .items
-            .get(&Id::new(NAMESPACES, "", source))
-            .unwrap_or(&Value::Null);
-        let metadata = json!({"name": name, "labels": saved.at("metadata.labels"), "annotations": saved.at("metadata.annotations")});
-        unless(
-            409,
-            api.add(&json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}))
-                .await,
-        )
-        .map(drop)
+    async fn keeps_node(&self, claim: &Value) -> bool {
+        let (server, node) = (self.server, claim.annotation(SELECTED_NODE));
+        server.switches().keep_selected_node
+            || server.version() == Version::V1_14
+                && server.api.get(&api::core("", "nodes"), node).await.is_ok()
     }
 }

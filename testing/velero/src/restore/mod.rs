@@ -2,17 +2,19 @@
 
 pub mod actions;
 mod existing;
+mod finalizing;
 mod items;
+mod namespaces;
 mod volumes;
 
 use serde_json::{Value, json};
 
-use crate::api::{self, Result, unless};
+use crate::api::{Result, unless};
 use crate::object::{Object, SCHEDULE_NAME, push};
-use crate::process::{BACKUPS, Controller, Process, fail};
-use crate::results::{count, final_phase};
+use crate::process::{BACKUPS, Controller, LOCATIONS, Process, fail};
+use crate::results::{VELERO, count, final_phase};
 use crate::store::{Store, restore_file};
-use crate::{Modifiers, NAMESPACE, filter};
+use crate::{Modifiers, filter};
 
 use items::Run;
 
@@ -42,7 +44,15 @@ async fn work(server: &Process, restore: Value) -> Result {
     if !restore.is_deleted() {
         server.dwell(&restore).await;
         if !restore.is_new() {
-            let status = json!({"phase": final_phase(restore.phase()), "completionTimestamp": server.stamp()});
+            let has_backup = server
+                .cached(BACKUPS, restore.text("spec.backupName"))
+                .is_some();
+            let phase = if has_backup {
+                final_phase(restore.phase())
+            } else {
+                "PartiallyFailed"
+            };
+            let status = json!({"phase": phase, "completionTimestamp": server.stamp()});
             return server.api.report(&restore, status).await.map(drop);
         }
     }
@@ -75,7 +85,7 @@ async fn work(server: &Process, restore: Value) -> Result {
     };
     Box::pin(run.restore_items()).await;
     // From here on the progress looks complete, although no byte may have been copied.
-    let total = count(run.outcomes.len());
+    let total = count(run.outcomes.len() + run.created_namespaces.len());
     unless(
         404,
         server
@@ -89,12 +99,19 @@ async fn work(server: &Process, restore: Value) -> Result {
     server.dwell(&restore).await;
     run.await_volumes().await;
     server.detour(&restore).await?;
+    let log = restore_file(restore.name(), "-logs.gz");
+    if let Err(error) = run.store.put(&log, run.results.log().into()).await {
+        run.results.error(
+            VELERO,
+            format!("error uploading log file to backup storage: {error}"),
+        );
+    }
     upload(&run).await;
     let status = run.results.status();
     server.api.report(&restore, status.clone()).await?;
     drop(turn);
-    run.patch_provisioned_volumes().await;
-    run.run_hooks().await;
+    let _turn = server.finalizer_turn.lock().await;
+    run.finalize().await;
     if run.results.status() != status {
         upload(&run).await;
         server.api.report(&restore, run.results.status()).await?;
@@ -106,7 +123,6 @@ async fn work(server: &Process, restore: Value) -> Result {
 async fn upload(run: &Run<'_>) {
     let name = run.restore.name();
     for (key, text) in [
-        (restore_file(name, "-logs.gz"), run.results.log()),
         (restore_file(name, "-results.gz"), run.results.file()),
         (
             restore_file(name, "-resource-list.json.gz"),
@@ -152,17 +168,11 @@ async fn modifiers(server: &Process, restore: &Value) -> Result<Modifiers> {
         return Ok(Modifiers::default());
     }
     let name = restore.text("spec.resourceModifier.name");
-    let found = server
-        .api
-        .get(&api::core(NAMESPACE, "configmaps"), name)
-        .await;
-    let found = found
-        .map_err(|_| format!("failed to get resource modifiers configmap {NAMESPACE}/{name}"))?;
+    let place = format!("configmap {}/{name}", server.namespace);
+    let found = server.config_map(name).await;
+    let found = found.map_err(|_| format!("failed to get resource modifiers {place}"))?;
     Modifiers::from_config_map(&found).map_err(|why| {
-        format!(
-            "Error in parsing resource modifiers provided in configmap {NAMESPACE}/{name}: {why}"
-        )
-        .into()
+        format!("Error in parsing resource modifiers provided in {place}: {why}").into()
     })
 }
 
@@ -181,7 +191,7 @@ fn admit(server: &Process, restore: &Value, modifiers: &Result<Modifiers>) -> Va
     if matches!(spec.text("itemOperationTimeout"), "" | "0s") {
         spec["itemOperationTimeout"] = "4h0m0s".into();
     }
-    errors.extend(filter::validate(&spec));
+    errors.extend(filter::validate(&spec, "restore"));
     let policy = spec.text("existingResourcePolicy");
     if !matches!(policy, "" | "none" | "update") {
         errors.push(format!("Invalid ExistingResourcePolicy: {policy}"));
@@ -221,7 +231,7 @@ fn source(server: &Process, spec: &Value) -> Result<String> {
     }
     let backup = if schedule.is_empty() {
         server.cached(BACKUPS, name).ok_or_else(|| {
-            format!("Error retrieving backup: backup.velero.io {name:?} not found")
+            format!("Error retrieving backup: can't find backup {}/{name}: Backup.velero.io {name:?} not found", server.namespace)
         })?
     } else {
         let completed = server.select(BACKUPS, &|backup| {
@@ -232,7 +242,15 @@ fn source(server: &Process, spec: &Value) -> Result<String> {
             .max_by_key(|backup| backup.time("status.startTimestamp"));
         newest.ok_or_else(|| "No completed backups found for schedule".to_owned())?
     };
-    Store::available(server, backup.text("spec.storageLocation"))
-        .map_err(|error| format!("Error retrieving backup: {error}"))?;
-    Ok(backup.name().into())
+    let location = backup.text("spec.storageLocation");
+    match server.cached(LOCATIONS, location) {
+        None => Err(format!(
+            "Error retrieving backup: BackupStorageLocation.velero.io {location:?} not found"
+        )
+        .into()),
+        Some(found) if found.phase() != "Available" => {
+            Err(format!("The BSL {location} is unavailable, cannot retrieve the backup").into())
+        }
+        Some(_) => Ok(backup.name().into()),
+    }
 }

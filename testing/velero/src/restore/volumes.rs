@@ -1,24 +1,20 @@
-//! What follows the creation of pods: their PodVolumeRestores, and the work of the phase Finalizing.
+//! What follows the creation of pods: their PodVolumeRestores.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
-use super::items::{CREATED, RESOURCE_TIMEOUT, Run};
-use crate::api::{self, Result, unless};
+use super::items::Run;
+use crate::api::{self, Result};
 use crate::archive::Id;
-use crate::discovery::{CLAIMS, PODS, VOLUMES};
-use crate::object::{
-    Object, PVC_UID, RESTORE_NAME, duration, label_value, named, owned_by, pod_reference,
-};
+use crate::discovery::{CLAIMS, PODS};
+use crate::object::{Object, PVC_UID, RESTORE_NAME, label_value, named, owned_by, pod_reference};
 use crate::process::{RESTORED_PODS, VOLUME_RESTORES};
 use crate::results::VELERO;
-use crate::{Version, agent, hooks, repository};
+use crate::{Version, agent, repository};
 
 impl Run<'_> {
-    /// The PodVolumeBackups of a pod that have a snapshot. A volume that was empty has none.
+    /// The PodVolumeBackups of a pod that have a snapshot.
     pub fn snapshots_of(&self, pod: &Id) -> Vec<Arc<Value>> {
         let belongs = |copy: &&Arc<Value>| {
             copy.text("spec.pod.name") == pod.name
@@ -56,7 +52,7 @@ impl Run<'_> {
                     .uid()
                     .into();
             }
-            let metadata = json!({"generateName": format!("{}-", restore.name()), "ownerReferences": owned_by(restore), "finalizers": [agent::FINALIZER], "labels": labels});
+            let metadata = json!({"generateName": format!("{}-", restore.name()), "ownerReferences": owned_by(restore), "labels": labels});
             let mut spec = json!({
                 "pod": pod_reference(pod), "volume": backup.at("spec.volume"), "snapshotID": backup.at("status.snapshotID"), "sourceNamespace": source,
                 "backupStorageLocation": self.location, "repoIdentifier": "", "uploaderType": "kopia",
@@ -64,10 +60,7 @@ impl Run<'_> {
             if server.switches().version > Version::V1_17 {
                 spec["snapshotSize"] = backup.at("status.progress.totalBytes").clone();
             }
-            let copy = server
-                .api
-                .add(&api::new("PodVolumeRestore", metadata, spec))
-                .await?;
+            let copy = server.create("PodVolumeRestore", metadata, spec).await?;
             server.remember(VOLUME_RESTORES, &copy);
             self.volume_restores.push(copy);
         }
@@ -92,7 +85,9 @@ impl Run<'_> {
             let failure = if !server.before(self.deadline, &settled).await {
                 Some("timed out waiting for all PodVolumeRestores to complete".into())
             } else if let Some(node) = node_without_agent() {
-                Some(format!("node-agent pod is not running in node {node}"))
+                Some(format!(
+                    "node-agent pod is not running in node {node}: daemonset pod not found in running state in node {node}"
+                ))
             } else {
                 agent::failure(server, &agent::current(server, copy))
             };
@@ -112,91 +107,5 @@ impl Run<'_> {
             })
         };
         self.volume_restores.iter().map(describe).collect()
-    }
-
-    /// Gives newly provisioned volumes the reclaim policy and the labels of the source's.
-    pub async fn patch_provisioned_volumes(&mut self) {
-        let deadline = Instant::now() + RESOURCE_TIMEOUT;
-        for info in self.volume_info.list("") {
-            let id = Id::new(CLAIMS, info.text("pvcNamespace"), info.text("pvcName"));
-            if info["backupMethod"] == "PodVolumeBackup"
-                && self.outcomes.get(&id) == Some(&CREATED)
-                && let Err(error) =
-                    unless(404, self.patch_volume(&id, &info["pvInfo"], deadline).await)
-            {
-                self.results.error(
-                    self.target(&id.namespace),
-                    format!("fail to patch dynamic PV of PVC {}: {error}", id.name),
-                );
-            }
-        }
-    }
-
-    async fn patch_volume(&self, id: &Id, source: &Value, deadline: Instant) -> Result {
-        let api = &self.server.api;
-        while Instant::now() <= deadline {
-            let claim = api
-                .get(&api::core(self.target(&id.namespace), CLAIMS), &id.name)
-                .await?;
-            if claim.phase() == "Bound" {
-                let mut patch = json!({});
-                json_patch::merge(
-                    &mut patch,
-                    &json!({"metadata": {"labels": source["labels"]}, "spec": {"persistentVolumeReclaimPolicy": source["reclaimPolicy"]}}),
-                );
-                return api
-                    .patch(
-                        &api::core("", VOLUMES),
-                        claim.text("spec.volumeName"),
-                        &patch,
-                    )
-                    .await
-                    .map(drop);
-            }
-            let class = api
-                .get(
-                    "/apis/storage.k8s.io/v1/storageclasses",
-                    claim.text("spec.storageClassName"),
-                )
-                .await;
-            if class.is_ok_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer") {
-                return Ok(());
-            }
-            tokio::time::sleep(Duration::from_secs(10)).await;
-        }
-        Err("context deadline exceeded".to_owned().into())
-    }
-
-    /// Exec hooks are matched against the pod as it was created, so after the modifiers.
-    pub async fn run_hooks(&mut self) {
-        let server = self.server;
-        for pod in &self.pods {
-            for hook in hooks::of(&self.restore["spec"], pod, "postHooks", "post.hook.restore") {
-                let container = hooks::container(&hook, pod);
-                let current = || server.cached(RESTORED_PODS, pod.uid());
-                let settled = || {
-                    named(pod.list("spec.containers"), container).is_null()
-                        || current().is_none_or(|pod| {
-                            let status = named(pod.list("status.containerStatuses"), container);
-                            matches!(pod.phase(), "Succeeded" | "Failed")
-                                || status.has("state.running")
-                                    && (hook["waitForReady"] != true || status["ready"] == true)
-                        })
-                };
-                match duration(hook.text("waitTimeout")).filter(|limit| !limit.is_zero()) {
-                    Some(limit) => _ = server.before(Instant::now() + limit, &settled).await,
-                    None => server.until(&settled).await,
-                }
-                let running = current().filter(|pod| pod.phase() == "Running");
-                if !hooks::run(
-                    server,
-                    std::slice::from_ref(&hook),
-                    running.as_deref().unwrap_or(pod),
-                    &mut self.results,
-                ) {
-                    break;
-                }
-            }
-        }
     }
 }
