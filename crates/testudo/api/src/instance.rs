@@ -22,6 +22,11 @@ use super::restore_policy::RestorePolicy;
     printcolumn(name = "Config", type_ = "string", json_path = ".spec.config"),
     printcolumn(name = "State", type_ = "string", json_path = ".status.fsmState"),
     printcolumn(
+        name = "Recoverable",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Recoverable\")].status"
+    ),
+    printcolumn(
         name = "Primary",
         type_ = "string",
         json_path = ".status.primaryCluster"
@@ -164,7 +169,7 @@ pub struct DisasterInstanceStatus {
     /// The current state or problem, and what to do next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// `Protected`, `RoleDrift` and `Overlap`.
+    /// `Protected`, `Recoverable`, `RoleDrift`, `Overlap` and further warnings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
@@ -235,10 +240,15 @@ impl DisasterInstance {
     }
 }
 
+/// Annotation "true" on an instance: an autoscaler adds the nodes that its pods need, so the standby's are not checked.
+pub const NODES_ON_DEMAND: &str = "testudo.softcdata.com/nodes-on-demand";
+
 /// Types of its conditions.
 pub mod condition {
     /// True in the state of that name.
     pub const PROTECTED: &str = "Protected";
+    /// Whether a failover now would bring the application up. Names each thing that is in the way.
+    pub const RECOVERABLE: &str = "Recoverable";
     /// True when the application does not run where the roles say, and there alone.
     pub const ROLE_DRIFT: &str = "RoleDrift";
     /// Names an earlier instance that protects some of the same things. No sync starts while it is there.
@@ -268,4 +278,15 @@ pub mod reason {
     pub const BOTH_STANDBY: &str = "BothStandby";
     pub const CHECK_FAILED: &str = "CheckFailed";
     pub const NO_WORKLOAD_OBSERVED: &str = "NoWorkloadObserved";
+
+    pub const CHECKS_PASSED: &str = "ChecksPassed";
+    /// The standby lacks or would refuse something. A planned failover does not stop the source.
+    pub const STANDBY_INCOMPLETE: &str = "StandbyIncomplete";
+    pub const NOT_SYNCED: &str = "NotSynced";
+    /// After a failover, until a reprotect.
+    pub const NO_STANDBY: &str = "NoStandby";
+    /// A failover neither stops nor starts some pods.
+    pub const UNHELD_PODS: &str = "UnheldPods";
+    pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
+    pub const PERMISSION_MISSING: &str = "PermissionMissing";
 }

@@ -1,5 +1,7 @@
 //! Reconciles DisasterInstances.
 
+use std::time::Duration;
+
 use farshore_common::{Seen, conditions};
 use farshore_runtime::metrics::{self, Figures};
 use farshore_testudo_api::app_restore::Part;
@@ -10,6 +12,7 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationState};
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
 use farshore_testudo_api::{API_VERSION, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
+use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, policy_name};
 use farshore_testudo_core::queue;
 use jiff::Timestamp;
@@ -18,6 +21,7 @@ use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::application::{self, Depth};
+use crate::recoverable::{self, Refresh};
 use crate::{Context, Requeue, Result, in_use};
 
 pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> Result<Requeue> {
@@ -58,9 +62,12 @@ async fn observe(
 ) -> Result<Observed> {
     // Not while an operation moves the application, or waits for its turn while a lost cluster is asked in vain.
     let mut applications: Option<[_; 2]> = None;
+    let is_idle = instance.roles().is_some() && queue::next(&operations).is_none();
+    // Every step of a sync wakes the instance, and most of them need no look at the clusters.
+    let periodic = is_idle && cx.is_due(cx.settings().instance_interval);
     if let Some((primary, secondary)) = instance.roles()
-        && queue::next(&operations).is_none()
-        && drift_is_due(cx, &instance)
+        && is_idle
+        && (periodic || may_drift(&instance))
     {
         let look = |cluster, depth| {
             application::look(cx, cluster, &instance, &instance.spec.namespaces, depth)
@@ -94,6 +101,21 @@ async fn observe(
         rivals = Box::pin(earlier_instances(cx, &instance, config.as_ref(), may_ask)).await?;
     }
     let syncs = syncs(cx, &instance).await?;
+    let mut standby = None;
+    if is_due(&instance, &syncs, &operations, periodic) {
+        let is_lost = matches!(&applications, Some([Seen::Unknown(_), _]))
+            || !config.as_ref().is_some_and(DisasterConfig::is_ready);
+        let refresh = if is_lost {
+            Refresh::Never
+        } else {
+            Refresh::Outdated
+        };
+        standby = tokio::select! {
+            biased;
+            report = recoverable::check(cx, &instance, &syncs, refresh) => report?,
+            urgent = Box::pin(until_urgent(cx, &instance)) => urgent.map(|()| None)?,
+        };
+    }
     Ok(Observed {
         instance,
         config,
@@ -102,7 +124,18 @@ async fn observe(
         operations,
         applications,
         rivals,
+        standby,
     })
+}
+
+/// Ends when a failover waits for its turn: a slow check of the standby must not delay that.
+async fn until_urgent(cx: &Context, instance: &DisasterInstance) -> Result<()> {
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if is_urgent(&operations(cx, instance).await?) {
+            return Ok(());
+        }
+    }
 }
 
 /// None while its clusters are not known. `may_ask`: whether there is time to wait for a cluster that may be lost.
@@ -141,13 +174,12 @@ async fn earlier_instances(
     }))
 }
 
-/// Every step of a sync wakes the instance, and most of them need no look at the workloads.
-fn drift_is_due(cx: &Context, instance: &DisasterInstance) -> bool {
+fn may_drift(instance: &DisasterInstance) -> bool {
     let drift = instance
         .status
         .as_ref()
         .and_then(|status| conditions::get(&status.conditions, condition::ROLE_DRIFT));
-    cx.is_due(cx.settings().instance_interval) || drift.is_none_or(|drift| drift.status == "True")
+    drift.is_none_or(|drift| drift.status == "True")
 }
 
 /// The operations on an instance, by the label that their reconciler gives them.
@@ -280,6 +312,14 @@ pub(crate) fn export_metrics(
         "testudo_instance_protected",
         "1 if the DisasterInstance is Protected",
         &|i| Some((i.state() == FsmState::Protected).into()),
+    );
+    gauge(
+        "testudo_instance_recoverable",
+        "1 if a failover would start the application, 0 if the condition Recoverable names a problem",
+        &|i| {
+            let known = conditions::get(&i.status.as_ref()?.conditions, condition::RECOVERABLE)?;
+            (known.status != "Unknown").then(|| (known.status == "True").into())
+        },
     );
     gauge(
         "testudo_instance_role_drift",

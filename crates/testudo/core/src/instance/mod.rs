@@ -10,6 +10,7 @@
 
 mod drift;
 pub mod overlap;
+pub mod recoverable;
 mod rpo;
 mod state;
 mod syncs;
@@ -17,6 +18,7 @@ mod syncs;
 use crate::queue;
 use farshore_common::meta::time;
 use farshore_common::{Note, Seen, conditions};
+use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::{
@@ -30,6 +32,7 @@ use sha2::{Digest, Sha256};
 pub use syncs::{SyncView, Syncs};
 
 use super::application::Application;
+use super::recoverable::Report;
 
 /// What the state of an instance follows from.
 #[derive(Clone, Debug)]
@@ -45,6 +48,8 @@ pub struct Observed {
     pub applications: Option<[Seen<Application>; 2]>,
     /// The instances that came before it, if they were looked for this time.
     pub rivals: Option<overlap::EarlierInstances>,
+    /// The check of its standby, if it was made this time.
+    pub standby: Option<Report>,
 }
 
 /// A change to one of the instance's syncs.
@@ -157,8 +162,12 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         generation,
         now,
     );
+    let checked = recoverable::evaluate(&seen.instance, seen.standby.as_ref(), &mut status, now);
+    let syncs = [&seen.syncs.data.status, &seen.syncs.resources.status];
+    crate::sync::downtime::report(syncs, &mut status.conditions, generation, now);
+    repeat_frozen_pods(&seen.syncs, &mut status, now);
     conditions::observed(&mut status.conditions, generation);
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(checked);
     if (Some(state), &reason) != (before.fsm_state, &before.reason) {
         notes.push(Note {
             warning: reason.is_some(),
@@ -179,6 +188,23 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         status,
         actions,
         notes,
+    }
+}
+
+/// Production may be stalled, so this must not stay in a sync's status alone.
+fn repeat_frozen_pods(syncs: &Syncs, status: &mut DisasterInstanceStatus, now: Timestamp) {
+    let all = &mut status.conditions;
+    match conditions::get(&syncs.data.status.conditions, PODS_MAY_BE_FROZEN) {
+        Some(frozen) => conditions::set(
+            all,
+            PODS_MAY_BE_FROZEN,
+            true.into(),
+            &frozen.reason,
+            &frozen.message,
+            None,
+            now,
+        ),
+        None => conditions::remove(all, PODS_MAY_BE_FROZEN),
     }
 }
 

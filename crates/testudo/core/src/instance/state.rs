@@ -9,6 +9,7 @@ use farshore_testudo_api::instance::{
     DisasterInstanceStatus, FsmState, StandbyLock, condition, reason,
 };
 use farshore_testudo_api::operation::{OperationState, OperationType};
+use farshore_testudo_api::sync::condition::SYNC_FAILED;
 
 use super::Observed;
 
@@ -214,9 +215,12 @@ fn by_syncs(seen: &Observed, status: &DisasterInstanceStatus) -> Verdict {
         });
         let cause = Cause::from(format!("{sync} failed ({reason})")).about(sync.object(namespace));
         let problem = Problem::new("The standby is not up to date", cause);
-        let message = problem
+        let mut message = problem
             .advise("The next successful sync restores protection")
-            .into();
+            .to_string();
+        if let Some(failure) = conditions::get(&sync.status.conditions, SYNC_FAILED) {
+            message = format!("{message}\n{}", failure.message);
+        }
         return wrong(FsmState::Failed, reason, message);
     }
     match seen

@@ -1,19 +1,94 @@
-//! PreCheck: what can be known before anything is changed.
+//! PreCheck: what can be known before anything is changed. The standby is checked again just before the source stops.
 
-use farshore_common::ObjectRef;
+use farshore_common::{Note, ObjectRef, conditions};
+use farshore_testudo_api::instance::{self, DisasterInstance};
 use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;
-use farshore_testudo_api::operation::{OperationType, reason};
+use farshore_testudo_api::operation::condition::SOURCE_FENCED;
+use farshore_testudo_api::operation::{
+    DisasterOperation, OperationState, OperationType, StepName, reason,
+};
 use farshore_testudo_api::restore_policy::ApplyTo;
 
-use super::step::{Outcome, Step, fail, wait_on};
-use crate::application::WorkloadKind;
+use super::scaling::skips_scale_down;
+use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, wait, wait_on};
+use super::{Observed, step_at_work};
 use crate::modifiers::{Direction, compile};
+use crate::readiness::cluster_ref;
+use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity};
+
+const OVERRIDE: &str = "To fail over regardless, set spec.allowIncompleteStandby: true.";
+
+/// Whether the step at work goes by [`Observed::standby`].
+pub fn needs_standby(seen: &Observed) -> bool {
+    let Some(status) = &seen.operation.status else {
+        return false;
+    };
+    let is_before_stop = match step_at_work(status).map(|step| step.name) {
+        Some(StepName::PreCheck) => true,
+        Some(StepName::ScaleDownSource) => {
+            seen.instance
+                .as_ref()
+                .is_some_and(DisasterInstance::standby_locked)
+                && conditions::get(&status.conditions, SOURCE_FENCED).is_none()
+        }
+        _ => false,
+    };
+    is_before_stop
+        && seen.operation.spec.operation_type == OperationType::Failover
+        && seen.target.present().is_some()
+}
+
+/// Whether a group's operation is a planned failover that is about to begin, and would stop this member.
+pub fn needs_member(operation: &DisasterOperation, member: &DisasterInstance) -> bool {
+    operation.state() == OperationState::Pending
+        && is_planned(operation)
+        && !member.standby_locked()
+}
+
+/// Whether it is a failover that must not go on with an incomplete standby. One that asks nothing of its source may
+/// have lost that.
+fn is_planned(operation: &DisasterOperation) -> bool {
+    let spec = &operation.spec;
+    let is_disaster = spec.force || (spec.skip_final_sync && skips_scale_down(operation));
+    spec.operation_type == OperationType::Failover && !is_disaster && !spec.allow_incomplete_standby
+}
+
+/// Why a group's failover does not begin: a reason and a message. Members that have moved are not moved back.
+pub(super) fn refuse_group(
+    operation: &DisasterOperation,
+    members: &[(String, Report)],
+) -> Option<(&'static str, String)> {
+    let of_members = |wanted: &dyn Fn(&Report, Severity) -> bool| {
+        let lines = members.iter().filter_map(|(member, report)| {
+            Some(format!(
+                "\nMember {member}: {}",
+                report.lines(|severity| wanted(report, severity))?
+            ))
+        });
+        Some(String::from_iter(lines)).filter(|lines| !lines.is_empty())
+    };
+    let lacking = of_members(&|report, severity| {
+        let will_sync = !operation.spec.skip_final_sync && !report.sync_fails;
+        severity == Severity::Missing || (severity <= Severity::NotSynced && !will_sync)
+    });
+    if let Some(lines) = lacking {
+        let message = format!(
+            "Not every member would start on its standby, so none was stopped. {OVERRIDE}{lines}"
+        );
+        return Some((reason::STANDBY_INCOMPLETE, message));
+    }
+    let lines = of_members(&|_, severity| severity == Severity::Unreachable)?;
+    let message =
+        format!("Not every member's standby could be checked, so none was stopped.{lines}");
+    Some((reason::CLUSTER_CONNECTION_FAILED, message))
+}
 
 impl Step<'_> {
-    pub(super) fn check_failover(&self) -> Outcome {
+    pub(super) fn check_failover(&mut self) -> Outcome {
         let (source, target) = (self.source.cluster, self.target.cluster);
         let standby = self.reach(self.target, "The application cannot start there.")?;
         if self.spec.force {
+            self.judge_standby(Severity::Missing)?;
             return Ok(format!("Cluster {target} is reachable."));
         }
         if !(self.spec.skip_final_sync && self.leaves_source_running()) {
@@ -40,7 +115,96 @@ impl Step<'_> {
             }
             self.check_restore_policy()?;
         }
+        // What a sync restores may still arrive with the final one.
+        self.judge_standby(Severity::Missing)?;
         Ok(format!("Ready to fail over from {source} to {target}."))
+    }
+
+    /// Just before the source is stopped: the final sync may have brought new needs, and it took time.
+    pub(super) fn check_standby(&mut self) -> Outcome<()> {
+        self.judge_standby(Severity::Restorable)?;
+        let is_unsettled = self
+            .seen
+            .standby
+            .as_ref()
+            .is_some_and(Report::is_inconclusive);
+        if is_unsettled && self.may_refuse() && self.age < 3 * UNREACHABLE_AFTER {
+            let cause = format!(
+                "a quota on {} still counts the pods of a restore",
+                self.target.cluster
+            );
+            return wait(cause, self.target.show_pods());
+        }
+        Ok(())
+    }
+
+    /// A refusal must not keep an application down that an earlier failover has stopped.
+    fn may_refuse(&self) -> bool {
+        let is_down = self.out.status.resumed
+            && self
+                .source
+                .seen
+                .present()
+                .is_none_or(|source| !source.runs());
+        is_planned(&self.seen.operation) && !is_down
+    }
+
+    /// Fails or warns for the findings that are at least this grave.
+    fn judge_standby(&mut self, least: Severity) -> Outcome<()> {
+        let (Some(report), target) = (&self.seen.standby, self.target.cluster) else {
+            return Ok(());
+        };
+        let lacks = report.lines(|severity| severity <= least);
+        let unreachable = report.lines(|severity| severity == Severity::Unreachable);
+        if self.may_refuse() {
+            return match (lacks, unreachable) {
+                (Some(lacks), _) => fail(
+                    reason::STANDBY_INCOMPLETE,
+                    format!(
+                        "The application would not start on cluster {target}. {OVERRIDE}\n{lacks}"
+                    ),
+                ),
+                (None, Some(why)) if self.age >= 3 * UNREACHABLE_AFTER => {
+                    fail(reason::CLUSTER_CONNECTION_FAILED, why)
+                }
+                (None, Some(_)) => Err(Halt::Blocked(
+                    format!("the standby on {target} cannot be checked").into(),
+                    cluster_ref(target).describe_command(),
+                )),
+                (None, None) => Ok(()),
+            };
+        }
+        // There is no time to try again, so the instance's last check stands in.
+        let known = self.instance()?.status.as_ref().and_then(|status| {
+            conditions::get(&status.conditions, instance::condition::RECOVERABLE)
+                .filter(|known| unreachable.is_some() && known.reason == STANDBY_INCOMPLETE)
+        });
+        let all = &mut self.out.status.conditions;
+        match lacks.or(known.map(|known| known.message.clone())) {
+            Some(lacks) => {
+                let message =
+                    format!("The application may not start on cluster {target}.\n{lacks}");
+                if conditions::get(all, STANDBY_INCOMPLETE)
+                    .is_none_or(|told| told.message != message)
+                {
+                    self.out
+                        .notes
+                        .push(Note::warning(STANDBY_INCOMPLETE, &message));
+                }
+                conditions::set(
+                    all,
+                    STANDBY_INCOMPLETE,
+                    true.into(),
+                    STANDBY_INCOMPLETE,
+                    message,
+                    None,
+                    self.now,
+                );
+            }
+            None if unreachable.is_none() => conditions::remove(all, STANDBY_INCOMPLETE),
+            None => {}
+        }
+        Ok(())
     }
 
     /// A reprotect overwrites the secondary, which must not be the only cluster where the application lives.
@@ -115,7 +279,7 @@ impl Step<'_> {
             source
                 .workloads
                 .iter()
-                .filter(|w| WorkloadKind::SCALED.contains(&w.kind))
+                .filter(|w| w.kind.replicas_path().is_some())
         };
         if self.is(OperationType::Undo)
             && scaled().all(|w| w.replicas == 0 && w.original_replicas.is_none())

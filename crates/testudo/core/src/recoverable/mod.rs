@@ -1,1 +1,267 @@
-//! Whether the application would start on the standby.
+//! Whether the application would start on its standby.
+//!
+//! The standby's own objects are examined, so class mappings and modifiers have already been applied. What cannot be seen
+//! there, because no sync copies it or its restore failed, is recorded at each sync as the application's [`Needs`].
+//!
+//! | module | finds |
+//! | --- | --- |
+//! | `references` | objects that workloads, Ingresses and RoleBindings name and the standby lacks |
+//! | `needs` | bindings, API versions and Services that the source has and the standby lacks |
+//! | `launch` | pods that admission refuses |
+//! | `quota` | ResourceQuotas that all replicas together exceed |
+//! | `nodes` | pods that fit no node |
+
+mod launch;
+mod needs;
+mod nodes;
+mod quota;
+mod references;
+mod report;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_common::object::{find, is_deleted, name, text};
+use farshore_common::{Cause, ObjectRef, Problem, meta, words};
+use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
+use farshore_testudo_api::names;
+use farshore_testudo_api::sync::condition::{STALE_FILES, differences};
+use farshore_testudo_api::sync::{Run, SyncStatus};
+pub use launch::{Admission, Launch, Trial};
+pub use needs::{Api, BackupNeeds, Binding, Needs, SourceNeeds};
+pub use references::{Objects, Reference, kinds};
+pub use report::{Finding, Report, STANDBY_INCOMPLETE, Severity};
+use serde_json::Value;
+
+use crate::readiness::{cluster_ref, unavailable};
+
+/// What was read from the standby's cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Standby {
+    /// Those of the protected namespaces that exist.
+    pub namespaces: Vec<Value>,
+    /// The keys of its workloads in a record of replicas.
+    pub workloads: BTreeSet<String>,
+    pub objects: Objects,
+    /// The dry runs of [`Objects::launches`], in their order.
+    pub trials: Vec<Trial>,
+    /// The references that were seen to be absent.
+    pub absent: BTreeSet<Reference>,
+    pub storage_classes: Vec<Value>,
+    /// The PersistentVolumes of [`Objects::claims`].
+    pub volumes: Vec<Value>,
+    /// None if they may not be read.
+    pub nodes: Option<Vec<Value>>,
+    pub quotas: Vec<Value>,
+    /// The pods of the namespaces that have a quota.
+    pub pods: Vec<Value>,
+    /// The Services of the protected namespaces; of all namespaces if one of the backup's is missing.
+    pub services: Vec<Value>,
+    /// The bindings of each namespace in which the application needs one. None if they may not be read.
+    pub bindings: Option<Vec<Value>>,
+    /// Those of [`BackupNeeds::apis`] that it does not serve.
+    pub unserved: Vec<Api>,
+    /// The permissions that the credential lacks, such as `create pods`.
+    pub denied: BTreeSet<String>,
+}
+
+/// What the standby is judged by.
+#[derive(Clone, Copy, Debug)]
+pub struct Observed<'a> {
+    pub instance: &'a DisasterInstance,
+    /// The primary cluster.
+    pub source: &'a str,
+    /// The standby's cluster.
+    pub target: &'a str,
+    pub resources: &'a SyncStatus,
+    pub data: &'a SyncStatus,
+    /// The replicas that a failover would start.
+    pub record: Option<&'a BTreeMap<String, i32>>,
+    pub needs: &'a Needs,
+    /// Why `needs` could not be brought up to date.
+    pub unread: Option<&'a Cause>,
+}
+
+/// Everything that is wrong with a standby.
+pub fn assess(seen: &Observed, standby: Result<&Standby, &Cause>) -> Report {
+    let mut report = Report::default();
+    match standby {
+        Ok(standby) => examine(seen, standby, &mut report),
+        Err(why) => report.add(
+            Severity::Unreachable,
+            Problem::new("Cannot check the standby", unavailable(seen.target, why)),
+        ),
+    }
+    judge_syncs(seen, &mut report);
+    if !(seen.has_arrived(seen.resources) && seen.has_arrived(seen.data)) {
+        // That is what the first syncs are for.
+        report
+            .findings
+            .retain(|finding| finding.severity != Severity::Restorable);
+    }
+    if let Some(source) = &seen.needs.source {
+        for sentence in &source.unheld {
+            report.add(Severity::Unheld, sentence);
+        }
+        denied(seen.source, &source.denied, &mut report);
+    }
+    if let Some(why) = seen.unread {
+        let fact = "Cannot check for bindings, CRDs and Services that the standby lacks";
+        report.add(Severity::Unread, Problem::new(fact, why));
+    }
+    report
+}
+
+fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
+    denied(seen.target, &standby.denied, report);
+    let mut terminating = standby.namespaces.iter().filter(|n| is_deleted(n));
+    if let Some(namespace) = terminating.next() {
+        // All that is in it is going, and nothing new is admitted.
+        for namespace in std::iter::once(namespace).chain(terminating) {
+            let since = text(&namespace["metadata"]["deletionTimestamp"]);
+            let cause = Cause::of(
+                ObjectRef::new("Namespace", "", name(namespace)).on(seen.target),
+                format_args!("is terminating since {since}"),
+            );
+            let problem = Problem::new("The standby is being deleted", cause)
+                .advise("Resolve what its conditions name, then sync again");
+            report.add(Severity::Missing, problem);
+        }
+        return;
+    }
+    lost(seen, standby, report);
+    references::judge(seen, standby, report);
+    needs::judge(seen, standby, report);
+    let over_quota = quota::judge(seen, standby, report);
+    launch::judge(seen, standby, &over_quota, report);
+    if meta::annotation(&seen.instance.metadata, NODES_ON_DEMAND) != "true" {
+        nodes::judge(seen, standby, report);
+    }
+}
+
+/// What a sync has put there and is gone. A StatefulSet would start on a new, empty volume.
+fn lost(seen: &Observed, standby: &Standby, report: &mut Report) {
+    let workloads = (seen.record.into_iter().flatten())
+        .filter(|(key, n)| **n > 0 && !key.contains("/jobs/") && !standby.workloads.contains(*key))
+        .map(|(key, _)| key.clone());
+    let is_gone = |v: &&Volume| {
+        let claim = Reference::new(kinds::PERSISTENT_VOLUME_CLAIM, &v.namespace, &v.pvc);
+        // One that a pod names is reported with that pod's workload.
+        v.state == VolumeState::Verified
+            && !standby.absent.contains(&claim)
+            && find(&standby.objects.claims, &v.namespace, &v.pvc).is_none_or(is_deleted)
+    };
+    let claims = seen.data.volumes.iter().filter(is_gone);
+    let gone: Vec<_> = workloads.chain(claims.map(claim_name)).collect();
+    if !gone.is_empty() {
+        let fact = format!(
+            "Cluster {} no longer has {}",
+            seen.target,
+            words::list(&gone)
+        );
+        let problem = Problem::new(fact, "it was deleted after the last sync");
+        report.add(Severity::Restorable, seen.sync_again(problem));
+    }
+}
+
+fn judge_syncs(seen: &Observed, report: &mut Report) {
+    let (instance, target) = (&seen.instance.metadata, seen.target);
+    for (kind, name, status) in [
+        (
+            "ResourceSync",
+            names::resource_sync(meta::name(instance)),
+            seen.resources,
+        ),
+        (
+            "DataSync",
+            names::data_sync(meta::name(instance)),
+            seen.data,
+        ),
+    ] {
+        let sync = ObjectRef::new(kind, meta::namespace(instance), &name);
+        let torn = status.torn.as_ref();
+        let state = if !seen.has_arrived(status) {
+            Some(format!("has not synced to cluster {target} yet"))
+        } else if torn.is_some_and(|run| run.target_cluster == target) && status.run.is_none() {
+            Some(format!(
+                "left the volumes on cluster {target} partly written"
+            ))
+        } else {
+            None
+        };
+        if let Some(state) = state {
+            let problem = Problem::new("The standby is incomplete", Cause::of(sync, state));
+            report.add(Severity::NotSynced, problem);
+        }
+        report.sync_fails |= status.history.last().is_some_and(|run| !run.succeeded());
+        for condition in status
+            .conditions
+            .iter()
+            .filter(|_| seen.has_arrived(status))
+        {
+            if condition.type_ == STALE_FILES || differences().any(|type_| condition.type_ == type_)
+            {
+                report.add(Severity::Differs, &condition.message);
+            }
+        }
+    }
+    let is_left = |v: &&Volume| {
+        !v.state.is_carried() && !matches!(v.state, VolumeState::Excluded | VolumeState::Gone)
+    };
+    let left: Vec<_> = seen.data.volumes.iter().filter(is_left).collect();
+    if !left.is_empty() {
+        let sync = names::data_sync(meta::name(instance));
+        let cause = Cause::of(
+            ObjectRef::new("DataSync", meta::namespace(instance), &sync),
+            "could not copy it",
+        );
+        let claims = words::list_by(&left, |volume| claim_name(volume));
+        let fact = format!("Cluster {target} lacks the latest data of {claims}");
+        report.add(Severity::Differs, Problem::new(fact, cause));
+    }
+}
+
+fn denied(cluster: &str, permissions: &BTreeSet<String>, report: &mut Report) {
+    if permissions.is_empty() {
+        return;
+    }
+    let all = Vec::from_iter(permissions.iter().map(String::as_str)).join(", ");
+    let cause = Cause::from(format!("the credential of cluster {cluster} may not {all}"));
+    let problem = Problem::new("Some checks are skipped", cause.about(cluster_ref(cluster))).run(
+        words::in_context("kubectl apply -f charts/testudo-access.yaml", cluster),
+    );
+    report.add(Severity::Denied, problem);
+}
+
+fn claim_name(volume: &Volume) -> String {
+    format!("PVC {}/{}", volume.namespace, volume.pvc)
+}
+
+impl Observed<'_> {
+    /// Whether a sync has brought the instance's present scope to the standby.
+    fn has_arrived(&self, sync: &SyncStatus) -> bool {
+        let status = self.instance.status.as_ref();
+        let changed = status.and_then(|status| status.scope_change_time.as_ref());
+        let arrived =
+            |run: &Run| run.target_cluster == self.target && Some(&run.start_time) >= changed;
+        sync.last_success.as_ref().is_some_and(arrived)
+    }
+
+    /// A kubectl command for the standby's cluster.
+    fn on_standby(&self, arguments: impl std::fmt::Display) -> String {
+        words::in_context(&format!("kubectl {arguments}"), self.target)
+    }
+
+    fn sync_again(&self, problem: Problem) -> Problem {
+        problem.advise("The next sync restores it. To sync now, create a synconce operation")
+    }
+}
+
+/// Whether a sync may be writing to the standby.
+fn is_restoring(sync: &SyncStatus) -> bool {
+    sync.run
+        .as_ref()
+        .is_some_and(|run| run.restore_name.is_some())
+}

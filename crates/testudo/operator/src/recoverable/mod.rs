@@ -1,1 +1,146 @@
-//! Whether the application would start on the standby.
+//! Checks whether an application would start on its standby, for its instance and for its failovers.
+
+mod needs;
+mod reader;
+mod standby;
+
+use std::time::Duration;
+
+use farshore_common::{Cause, Seen};
+use farshore_runtime::failure::timed_out;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_core::application::Application;
+use farshore_testudo_core::instance::Syncs;
+use farshore_testudo_core::operation::{self, checks};
+use farshore_testudo_core::recoverable::{Observed, Report, assess};
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+pub(crate) use needs::Refresh;
+use tokio::time::timeout;
+
+use crate::application::{self, Depth};
+use crate::{Context, Result, sync};
+
+/// Requests, or members of a group, that are asked at once.
+const AT_ONCE: usize = 8;
+/// How long the standby's cluster may take. Each dry run can wait for a webhook that is down.
+const LIMIT: Duration = Duration::from_secs(90);
+/// The same in a forced failover, which only warns.
+const FORCED_LIMIT: Duration = Duration::from_secs(3);
+
+/// Checks the standby of an instance. None while it has no roles.
+pub(crate) fn check<'a>(
+    cx: &'a Context,
+    instance: &'a DisasterInstance,
+    syncs: &'a Syncs,
+    refresh: Refresh,
+) -> BoxFuture<'a, Result<Option<Report>>> {
+    Box::pin(check_within(cx, instance, syncs, refresh, None, LIMIT))
+}
+
+/// `held` is the application on the standby, if that has just been read.
+async fn check_within(
+    cx: &Context,
+    instance: &DisasterInstance,
+    syncs: &Syncs,
+    refresh: Refresh,
+    held: Option<&Application>,
+    limit: Duration,
+) -> Result<Option<Report>> {
+    let Some((source, target)) = instance.roles() else {
+        return Ok(None);
+    };
+    let cx = &cx.unwatched();
+    let record = sync::replica_record(cx, &syncs.resources.name).await?;
+    let (needs, unread) = needs::load(cx, instance, syncs, source, refresh).await?;
+    let seen = Observed {
+        instance,
+        source,
+        target,
+        resources: &syncs.resources.status,
+        data: &syncs.data.status,
+        record: record.as_ref(),
+        needs: &needs,
+        unread: unread.as_ref(),
+    };
+    let read = async {
+        match held {
+            Some(held) => standby::read(cx, &seen, held).await,
+            None => standby::read(cx, &seen, &look(cx, target, instance).await?).await,
+        }
+    };
+    let standby = timeout(limit, Box::pin(read)).await;
+    let standby = standby.unwrap_or_else(|_| Err(timed_out(limit)));
+    Ok(Some(assess(&seen, standby.as_ref())))
+}
+
+async fn look(
+    cx: &Context,
+    cluster: &str,
+    instance: &DisasterInstance,
+) -> Result<Application, Cause> {
+    match application::look(
+        cx,
+        cluster,
+        instance,
+        &instance.spec.namespaces,
+        Depth::Pods,
+    )
+    .await
+    {
+        Seen::Present(application) => Ok(application),
+        Seen::Absent => Ok(Application::default()),
+        Seen::Unknown(why) => Err(why),
+    }
+}
+
+/// The check for a failover that has yet to stop its source. None for any other operation or step.
+pub(crate) fn for_operation<'a>(
+    cx: &'a Context,
+    seen: &'a operation::Observed,
+) -> BoxFuture<'a, Result<Option<Report>>> {
+    Box::pin(async move {
+        let Some(instance) = seen
+            .instance
+            .as_ref()
+            .filter(|_| checks::needs_standby(seen))
+        else {
+            return Ok(None);
+        };
+        let (refresh, limit) = if seen.operation.spec.force {
+            (Refresh::Never, FORCED_LIMIT)
+        } else if seen.source.present().is_none() {
+            (Refresh::Never, LIMIT)
+        } else {
+            (Refresh::Now, LIMIT)
+        };
+        check_within(
+            cx,
+            instance,
+            &seen.syncs,
+            refresh,
+            seen.target.present(),
+            limit,
+        )
+        .await
+    })
+}
+
+/// The checks of a group's members, by name.
+pub(crate) async fn for_members(
+    cx: &Context,
+    members: &[(&DisasterInstance, Syncs)],
+) -> Result<Vec<(String, Report)>> {
+    let mut checks = Vec::new();
+    for (member, syncs) in members {
+        checks.push(check(cx, member, syncs, Refresh::Now));
+    }
+    let reports: Vec<_> = stream::iter(checks).buffered(AT_ONCE).try_collect().await?;
+    let names = members
+        .iter()
+        .map(|(member, _)| member.metadata.name.clone());
+    Ok(names
+        .zip(reports)
+        .filter_map(|(name, report)| name.zip(report))
+        .collect())
+}

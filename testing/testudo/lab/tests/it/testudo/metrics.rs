@@ -64,6 +64,7 @@ fn an_instance_counts_as_unprotected_from_its_failover_to_its_reprotect() {
         [Initial, Failover, Reprotect].map(|chapter| gauge(chapter, "protected")),
         [1, 0, 1].map(Some)
     );
+    assert_eq!(gauge(Failover, "recoverable"), Some(0));
     let states = Failover
         .record()
         .metrics

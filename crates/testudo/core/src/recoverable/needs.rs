@@ -1,0 +1,390 @@
+//! What the application has on its source that the standby's own objects do not show. It is kept on the hub, so that a
+//! forced failover can warn without the source and without the object store. It holds names only.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_common::object::{
+    annotation, find, items, label, matches, name, namespace, path, text,
+};
+use farshore_common::text::shell;
+use farshore_common::{Cause, ObjectRef, Problem, words};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
+use farshore_testudo_api::instance::DisasterInstance;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::references::{Reference, kinds};
+use super::{Objects, Observed, Report, Severity, Standby, is_restoring};
+use crate::app_restore::{Contents, Plan, takes};
+
+/// Velero leaves out what has this label.
+const EXCLUDED: &str = "velero.io/exclude-from-backup";
+
+/// The record. Each part is absent until it could be read.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Needs {
+    /// The primary cluster that it describes.
+    pub cluster: String,
+    pub source: Option<SourceNeeds>,
+    pub backup: Option<BackupNeeds>,
+}
+
+/// What was read from the source.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SourceNeeds {
+    /// The last runs of the syncs when it was read.
+    pub runs: String,
+    pub bindings: Vec<Binding>,
+    /// The references that the source lacks too.
+    pub dangling: BTreeSet<String>,
+    /// The PVCs that a data sync copies, as references.
+    pub claims: BTreeSet<String>,
+    /// A sentence for each pod or controller that a failover does not stop.
+    pub unheld: Vec<String>,
+    /// The DaemonSets that have no node there either.
+    pub idle: BTreeSet<String>,
+    /// The permissions that the credential lacks.
+    pub denied: BTreeSet<String>,
+}
+
+/// A RoleBinding or ClusterRoleBinding that names the application's ServiceAccounts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Binding {
+    /// Empty for a ClusterRoleBinding.
+    pub namespace: String,
+    pub name: String,
+    pub role_kind: String,
+    pub role: String,
+    /// Those of its subjects that are the application's, as user or group names.
+    pub subjects: BTreeSet<String>,
+    /// Whether a resource sync copies it.
+    pub synced: bool,
+}
+
+/// What the last resource sync tried to restore.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupNeeds {
+    /// Its AppRestore.
+    pub restore: String,
+    pub apis: BTreeSet<Api>,
+    /// The fixed node ports of each Service, by `namespace/name`.
+    pub services: BTreeMap<String, BTreeSet<i64>>,
+}
+
+/// A version of a custom resource.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Api {
+    pub group: String,
+    pub version: String,
+    pub plural: String,
+}
+
+impl SourceNeeds {
+    /// `bindings` are all of the cluster. `volumes` are those of the last data sync.
+    pub fn of(
+        instance: &DisasterInstance,
+        objects: &Objects,
+        bindings: &[Value],
+        volumes: &[Volume],
+    ) -> Self {
+        let spec = &instance.spec;
+        let selector = spec.label_selector.as_ref();
+        let is_synced = |object: &Value| {
+            spec.namespaces.iter().any(|own| own == namespace(object))
+                && label(object, EXCLUDED) != "true"
+                && selector.is_none_or(|selector| matches(selector, object))
+        };
+        let used: BTreeSet<_> = (objects.launches.iter())
+            .map(|launch| {
+                let pod = launch.pod();
+                let account = pod["spec"]["serviceAccountName"].as_str();
+                account_name(launch.namespace(), account.unwrap_or("default"))
+            })
+            .collect();
+        let is_ours = |subject: &String| {
+            spec.namespaces.iter().any(|namespace| {
+                *subject == group_name(namespace)
+                    || (subject.starts_with(&account_name(namespace, ""))
+                        && (selector.is_none() || used.contains(subject)))
+            })
+        };
+        let bindings = bindings.iter().map(|binding| Binding {
+            namespace: namespace(binding).into(),
+            name: name(binding).into(),
+            role_kind: text(&binding["roleRef"]["kind"]).into(),
+            role: text(&binding["roleRef"]["name"]).into(),
+            subjects: subjects(binding).filter(is_ours).collect(),
+            synced: is_synced(binding),
+        });
+        // Velero takes a selected pod's PVCs whatever their labels are.
+        let was_copied = |claim: &Value| {
+            let is_it = |v: &Volume| v.namespace == namespace(claim) && v.pvc == name(claim);
+            volumes.iter().any(|v| is_it(v) && v.state.is_carried())
+        };
+        let claims = objects
+            .claims
+            .iter()
+            .filter(|c| is_synced(c) || was_copied(c));
+        let idle = objects.launches.iter().filter(|launch| {
+            launch.kind() == "DaemonSet"
+                && launch.object["status"]["desiredNumberScheduled"].as_i64() < Some(1)
+        });
+        Self {
+            bindings: bindings.filter(|b| !b.subjects.is_empty()).collect(),
+            claims: claims
+                .map(|c| {
+                    Reference::new(kinds::PERSISTENT_VOLUME_CLAIM, namespace(c), name(c))
+                        .to_string()
+                })
+                .collect(),
+            idle: idle.map(|launch| launch.reference().to_string()).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether it need not be read again: no sync has ended since, and it names nothing that you may have fixed.
+    pub fn is_current(&self, runs: &str) -> bool {
+        self.runs == runs && self.unheld.is_empty() && self.denied.is_empty()
+    }
+
+    /// The roles of its bindings.
+    pub fn roles(&self) -> impl Iterator<Item = Reference> {
+        self.bindings.iter().map(Binding::role)
+    }
+}
+
+impl Binding {
+    fn role(&self) -> Reference {
+        Reference::role(&self.role_kind, &self.namespace, &self.role)
+    }
+
+    fn reference(&self) -> Reference {
+        let kind = match self.namespace.as_str() {
+            "" => kinds::CLUSTER_ROLE_BINDING,
+            _ => kinds::ROLE_BINDING,
+        };
+        Reference::new(kind, &self.namespace, &self.name)
+    }
+
+    /// The standby may grant the same role under another name, or another role under this name: both are your choice.
+    fn is_granted(&self, subject: &str, there: &[Value]) -> bool {
+        let account = subject.strip_prefix("system:serviceaccount:");
+        let group = account.and_then(|account| Some(group_name(account.split_once(':')?.0)));
+        there.iter().any(|other| {
+            let role = &other["roleRef"];
+            namespace(other) == self.namespace
+                && (name(other) == self.name
+                    || (role["kind"] == self.role_kind && role["name"] == self.role))
+                && subjects(other).any(|granted| granted == subject || Some(granted) == group)
+        })
+    }
+}
+
+fn account_name(namespace: &str, name: &str) -> String {
+    format!("system:serviceaccount:{namespace}:{name}")
+}
+
+fn group_name(namespace: &str) -> String {
+    format!("system:serviceaccounts:{namespace}")
+}
+
+fn subjects(binding: &Value) -> impl Iterator<Item = String> {
+    items(&binding["subjects"]).map(|subject| match text(&subject["kind"]) {
+        "ServiceAccount" => {
+            let home = subject["namespace"].as_str().unwrap_or(namespace(binding));
+            account_name(home, text(&subject["name"]))
+        }
+        _ => text(&subject["name"]).into(),
+    })
+}
+
+impl BackupNeeds {
+    /// What an AppRestore takes from a backup.
+    pub fn of(restore: &str, spec: &AppRestoreSpec, contents: Contents) -> Self {
+        let plan = Plan::of(spec, contents);
+        let mut apis = BTreeSet::new();
+        for (plural, group) in &plan.extensions {
+            let objects = plan.contents.resource(&format!("{plural}.{group}"));
+            let versions = objects
+                .iter()
+                .filter_map(|object| text(&object["apiVersion"]).split_once('/'));
+            apis.extend(versions.map(|(_, version)| Api {
+                group: group.clone(),
+                version: version.into(),
+                plural: plural.clone(),
+            }));
+        }
+        // A Service with an owner is that controller's to create.
+        let services = plan.contents.of(kinds::SERVICE).iter().filter(|service| {
+            takes(&spec.template, kinds::SERVICE, service)
+                && items(&service["metadata"]["ownerReferences"])
+                    .next()
+                    .is_none()
+        });
+        Self {
+            restore: restore.into(),
+            apis,
+            services: services.map(|s| (path(s), chosen_ports(s))).collect(),
+        }
+    }
+
+    /// Its Services that are not among these, with their node ports.
+    pub fn missing<'a>(
+        &'a self,
+        there: &'a [Value],
+    ) -> impl Iterator<Item = (&'a String, &'a BTreeSet<i64>)> {
+        self.services.iter().filter(|(service, _)| {
+            let (namespace, name) = service.split_once('/').unwrap_or_default();
+            find(there, namespace, name).is_none()
+        })
+    }
+}
+
+fn node_ports(service: &Value) -> impl Iterator<Item = i64> {
+    let ports = items(&service["spec"]["ports"]).map(|port| &port["nodePort"]);
+    ports
+        .chain([&service["spec"]["healthCheckNodePort"]])
+        .filter_map(Value::as_i64)
+}
+
+/// The node ports that Velero keeps: those that you chose, not Kubernetes.
+fn chosen_ports(service: &Value) -> BTreeSet<i64> {
+    let applied = annotation(service, "kubectl.kubernetes.io/last-applied-configuration");
+    if let Ok(applied) = serde_json::from_str::<Value>(applied) {
+        return node_ports(&applied).collect();
+    }
+    let is_managed = |path: &str| {
+        items(&service["metadata"]["managedFields"])
+            .any(|entry| entry["fieldsV1"]["f:spec"].pointer(path).is_some())
+    };
+    let ports = items(&service["spec"]["ports"]).filter(|port| {
+        let key = format!(
+            r#"k:{{"port":{},"protocol":{}}}"#,
+            port["port"], port["protocol"]
+        );
+        is_managed(&format!("/f:ports/{key}/f:nodePort"))
+    });
+    let health =
+        is_managed("/f:healthCheckNodePort").then_some(&service["spec"]["healthCheckNodePort"]);
+    ports
+        .map(|port| &port["nodePort"])
+        .chain(health)
+        .filter_map(Value::as_i64)
+        .collect()
+}
+
+pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
+    let target = seen.target;
+    for api in &standby.unserved {
+        let Api {
+            group,
+            version,
+            plural,
+        } = api;
+        let fact = format!("Cluster {target} does not serve {plural}.{group} in version {version}");
+        let problem = Problem::new(fact, "the application has such objects")
+            .advise("Install the CRD there with this version, or exclude the resource, then sync")
+            .run(seen.on_standby(format_args!(
+                "get crd {}",
+                shell(&format!("{plural}.{group}"))
+            )));
+        report.add(Severity::Missing, problem);
+    }
+    if let Some(backup) = &seen.needs.backup {
+        for (service, ports) in backup.missing(&standby.services) {
+            judge_service(seen, standby, service, ports, report);
+        }
+    }
+    if let Some((source, there)) = seen.needs.source.as_ref().zip(standby.bindings.as_ref()) {
+        for binding in &source.bindings {
+            // A binding of a role that does not exist grants nothing.
+            if !source.dangling.contains(&binding.role().to_string()) {
+                judge_binding(seen, standby, binding, there, report);
+            }
+        }
+    }
+}
+
+fn judge_service(
+    seen: &Observed,
+    standby: &Standby,
+    service: &str,
+    ports: &BTreeSet<i64>,
+    report: &mut Report,
+) {
+    let fact = format!("Cluster {} lacks Service {service}", seen.target);
+    let taken = standby
+        .services
+        .iter()
+        .find_map(|other| Some((other, node_ports(other).find(|port| ports.contains(port))?)));
+    if let Some((other, port)) = taken {
+        let holder = ObjectRef::new("Service", namespace(other), name(other)).on(seen.target);
+        let problem = Problem::new(
+            fact,
+            Cause::of(holder, format_args!("has its node port {port}")),
+        )
+        .advise("Change the port of one of them, then sync");
+        report.add(Severity::Missing, problem);
+    } else {
+        report.unsettled |= is_restoring(seen.resources);
+        let problem = Problem::new(fact, "it is in the last backup");
+        report.add(Severity::Restorable, seen.sync_again(problem));
+    }
+}
+
+fn judge_binding(
+    seen: &Observed,
+    standby: &Standby,
+    binding: &Binding,
+    there: &[Value],
+    report: &mut Report,
+) {
+    let (reference, role, target) = (binding.reference(), binding.role(), seen.target);
+    let same = find(there, &binding.namespace, &binding.name);
+    let has_other_role = same.is_some_and(|same| same["roleRef"]["name"] != binding.role);
+    // The roles of synced bindings are among the references of the standby's own objects.
+    if standby.absent.contains(&role) && !has_other_role && !binding.synced {
+        let problem = Problem::new(
+            format!("Cluster {target} lacks {role}"),
+            format!("it is needed by {reference}"),
+        );
+        report.add(Severity::Missing, problem.run(role.copy_command(seen)));
+    }
+    let lacking: Vec<_> = (binding.subjects.iter())
+        .filter(|subject| !binding.is_granted(subject, there))
+        .collect();
+    if lacking.is_empty() {
+        return;
+    }
+    let cause = format!(
+        "it grants {role} to {} on {}",
+        words::list(&lacking),
+        seen.source
+    );
+    let problem = match same {
+        None => Problem::new(format!("Cluster {target} lacks {reference}"), cause)
+            .run(reference.copy_command(seen)),
+        Some(_) => {
+            let object =
+                ObjectRef::new(reference.kind.kind, &binding.namespace, &binding.name).on(target);
+            Problem::new(
+                format!("{object} lacks a subject"),
+                Cause::from(cause).about(object),
+            )
+            .advise("Add the subject there")
+        }
+    };
+    if binding.synced {
+        report.unsettled |= is_restoring(seen.resources);
+        report.add(
+            Severity::Restorable,
+            problem.advise("The next sync restores it, unless the instance's filters leave it out"),
+        );
+    } else {
+        report.add(Severity::Missing, problem.advise("Syncs do not copy it"));
+    }
+}

@@ -1,0 +1,120 @@
+//! ResourceQuotas. A dry run shows whether one pod fits beside a restore's pods; a failover needs all replicas to fit
+//! without those.
+
+use std::collections::BTreeSet;
+
+use farshore_common::object::{has_finished, items, label, name, namespace, text};
+use farshore_common::quantity::{self, millis};
+use farshore_common::{Cause, ObjectRef, Problem};
+use farshore_testudo_api::meta::labels;
+use serde_json::{Value, json};
+
+use super::nodes::{self, requested};
+use super::{Admission, Observed, Report, Severity, Standby, is_restoring};
+
+/// Returns the namespaces in which a quota's refusal of a dry run is reported here, or may be due to a restore.
+pub(super) fn judge<'a>(
+    seen: &Observed,
+    standby: &'a Standby,
+    report: &mut Report,
+) -> BTreeSet<&'a str> {
+    let mut explained = BTreeSet::new();
+    for quota in &standby.quotas {
+        let home = namespace(quota);
+        let (trafficless, others): (Vec<_>, Vec<_>) = (standby.pods.iter())
+            .filter(|pod| namespace(pod) == home)
+            .partition(|pod| !label(pod, labels::TRAFFICLESS_RUN).is_empty());
+        let to_start: Vec<_> = (standby.pods_to_start())
+            .filter(|(launch, _)| launch.namespace() == home)
+            .map(|(launch, pod)| (nodes::pod_count(standby, launch, &pod), pod))
+            .collect();
+        let mut in_flux = is_restoring(seen.data) || !trafficless.is_empty();
+        let mut exceeded = Vec::new();
+        for (resource, hard) in quota["spec"]["hard"].as_object().into_iter().flatten() {
+            let of = |pod: &Value| usage(quota, resource, pod);
+            let needed = sum(to_start
+                .iter()
+                .map(|(count, pod)| of(pod).saturating_mul((*count).into())));
+            let used = sum(others.iter().map(|pod| of(pod)));
+            // The quota controller has yet to notice that pods are gone.
+            in_flux |= needed > 0 && millis(text(&quota["status"]["used"][resource])) > Some(used);
+            if let Some(left) = millis(text(hard)).map(|hard| (hard - used).max(0))
+                && needed > left
+            {
+                exceeded.push(format!(
+                    "{resource}={} of {}",
+                    shown(resource, left),
+                    shown(resource, needed)
+                ));
+            }
+        }
+        if !exceeded.is_empty() {
+            let object = ObjectRef::new("ResourceQuota", home, name(quota)).on(seen.target);
+            let cause = Cause::of(object, format_args!("leaves them {}", exceeded.join(", ")));
+            let problem =
+                Problem::new(format!("Not all pods of namespace {home} can start"), cause);
+            report.add(Severity::Missing, problem.advise("Raise the quota"));
+            explained.insert(home);
+        } else if in_flux {
+            let mut trials = standby.objects.launches.iter().zip(&standby.trials);
+            report.unsettled |= trials.any(|(launch, trial)| {
+                launch.namespace() == home && matches!(trial.pod, Admission::OverQuota(_))
+            });
+            explained.insert(home);
+        }
+    }
+    explained
+}
+
+fn sum(numbers: impl Iterator<Item = i128>) -> i128 {
+    numbers.fold(0, i128::saturating_add)
+}
+
+/// How much of one resource of a quota a pod uses, in thousandths.
+fn usage(quota: &Value, resource: &str, pod: &Value) -> i128 {
+    match resource.split_once('.') {
+        _ if !in_scope(quota, pod) => 0,
+        _ if resource == "count/pods" => 1000,
+        _ if has_finished(pod) => 0,
+        _ if resource == "pods" => 1000,
+        Some((field @ ("requests" | "limits"), resource)) => requested(pod, field, resource),
+        _ => requested(pod, "requests", resource),
+    }
+}
+
+fn in_scope(quota: &Value, pod: &Value) -> bool {
+    let plain = items(&quota["spec"]["scopes"])
+        .map(|name| json!({"scopeName": name, "operator": "Exists"}));
+    let mut scopes =
+        plain.chain(items(&quota["spec"]["scopeSelector"]["matchExpressions"]).cloned());
+    let ends = pod["spec"]["activeDeadlineSeconds"].is_number();
+    let best_effort = ["cpu", "memory"]
+        .iter()
+        .all(|resource| requested(pod, "requests", resource) == 0);
+    let class = text(&pod["spec"]["priorityClassName"]);
+    scopes.all(|scope| {
+        let listed = items(&scope["values"]).any(|value| value == class);
+        match (text(&scope["scopeName"]), text(&scope["operator"])) {
+            ("Terminating", _) => ends,
+            ("NotTerminating", _) => !ends,
+            ("BestEffort", _) => best_effort,
+            ("NotBestEffort", _) => !best_effort,
+            ("PriorityClass", "In") => listed,
+            ("PriorityClass", "NotIn") => !listed,
+            ("PriorityClass", operator) => class.is_empty() != (operator == "Exists"),
+            _ => false,
+        }
+    })
+}
+
+/// Thousandths of a resource as a quantity.
+fn shown(resource: &str, millis: i128) -> String {
+    let is_bytes = ["memory", "storage", "hugepages-"]
+        .iter()
+        .any(|word| resource.contains(word));
+    match i64::try_from(millis / 1000) {
+        Ok(bytes) if is_bytes => quantity::text(bytes),
+        Ok(units) if millis % 1000 == 0 => units.to_string(),
+        _ => format!("{millis}m"),
+    }
+}

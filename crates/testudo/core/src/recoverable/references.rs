@@ -1,0 +1,355 @@
+//! The objects that the application's objects name.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use farshore_common::kind::Kind;
+use farshore_common::object::{annotation, find, is_deleted, items, namespace, path, phase, text};
+use farshore_common::text::shell;
+use farshore_common::{ObjectRef, Problem, words};
+use serde_json::Value;
+
+use super::{Launch, Observed, Report, Severity, Standby, is_restoring};
+
+/// The kinds that the checks read.
+pub mod kinds {
+    pub use farshore_common::kind::*;
+
+    farshore_common::kinds! {
+        SERVICE_ACCOUNT = "v1" "ServiceAccount" "serviceaccounts";
+        RESOURCE_QUOTA = "v1" "ResourceQuota" "resourcequotas";
+        PRIORITY_CLASS = "scheduling.k8s.io/v1" "PriorityClass" "priorityclasses";
+        RUNTIME_CLASS = "node.k8s.io/v1" "RuntimeClass" "runtimeclasses";
+        CSI_DRIVER = "storage.k8s.io/v1" "CSIDriver" "csidrivers";
+        ROLE = "rbac.authorization.k8s.io/v1" "Role" "roles";
+        CLUSTER_ROLE = "rbac.authorization.k8s.io/v1" "ClusterRole" "clusterroles";
+        ROLE_BINDING = "rbac.authorization.k8s.io/v1" "RoleBinding" "rolebindings";
+        CLUSTER_ROLE_BINDING = "rbac.authorization.k8s.io/v1" "ClusterRoleBinding" "clusterrolebindings";
+        ACCESS_REVIEW = "authorization.k8s.io/v1" "SelfSubjectAccessReview" "selfsubjectaccessreviews";
+    }
+}
+
+/// An object that another one names.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reference {
+    pub kind: Kind,
+    /// Empty for a cluster-scoped kind.
+    pub namespace: String,
+    pub name: String,
+}
+
+impl Reference {
+    pub(super) fn new(kind: Kind, namespace: &str, name: &str) -> Self {
+        Self {
+            kind,
+            namespace: namespace.into(),
+            name: name.into(),
+        }
+    }
+
+    /// The role of a binding in this namespace.
+    pub(super) fn role(kind: &str, namespace: &str, name: &str) -> Self {
+        match kind {
+            "Role" => Self::new(kinds::ROLE, namespace, name),
+            _ => Self::new(kinds::CLUSTER_ROLE, "", name),
+        }
+    }
+
+    /// The command that copies it to the standby.
+    pub(super) fn copy_command(&self, seen: &Observed) -> String {
+        let scope = match self.namespace.as_str() {
+            "" => String::new(),
+            namespace => format!("-n {} ", shell(namespace)),
+        };
+        format!(
+            "kubectl --context {} {scope}get {} {} -o yaml | {}",
+            shell(seen.source),
+            self.kind.kind.to_lowercase(),
+            shell(&self.name),
+            seen.on_standby("create -f -"),
+        )
+    }
+}
+
+impl fmt::Display for Reference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        ObjectRef::new(self.kind.kind, &self.namespace, &self.name).fmt(f)
+    }
+}
+
+/// How much the application depends on a reference.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Need {
+    /// Only later: the class of a PVC that is bound already.
+    #[default]
+    Later,
+    /// To work as it does on the source. If the source lacks it too, nothing is lost.
+    Work,
+    /// To start.
+    Start,
+}
+
+/// The application's objects on one cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Objects {
+    pub launches: Vec<Launch>,
+    /// All PVCs of its namespaces.
+    pub claims: Vec<Value>,
+    pub ingresses: Vec<Value>,
+    pub role_bindings: Vec<Value>,
+}
+
+/// Who names a reference, and the most that any of them depends on it.
+type Users = BTreeMap<Reference, (Need, BTreeSet<String>)>;
+
+impl Objects {
+    /// All that they name.
+    pub fn references(&self) -> BTreeSet<Reference> {
+        self.users().into_keys().collect()
+    }
+
+    fn users(&self) -> Users {
+        let mut all = Users::new();
+        let mut add = |reference: Reference, need: Need, user: String| {
+            if !reference.name.is_empty() {
+                let (most, users) = all.entry(reference).or_default();
+                *most = need.max(*most);
+                users.insert(user);
+            }
+        };
+        for launch in &self.launches {
+            let most = if launch.is_batch() {
+                Need::Work
+            } else {
+                Need::Start
+            };
+            for (reference, need) in self.of_launch(launch) {
+                add(reference, need.min(most), launch.reference().to_string());
+            }
+        }
+        for ingress in &self.ingresses {
+            let (spec, user) = (&ingress["spec"], format!("Ingress {}", path(ingress)));
+            let class = Reference::new(kinds::INGRESS_CLASS, "", text(&spec["ingressClassName"]));
+            add(class, Need::Work, user.clone());
+            for tls in items(&spec["tls"]) {
+                let secret =
+                    Reference::new(kinds::SECRET, namespace(ingress), text(&tls["secretName"]));
+                add(secret, Need::Work, user.clone());
+            }
+        }
+        for binding in &self.role_bindings {
+            let role = &binding["roleRef"];
+            let role =
+                Reference::role(text(&role["kind"]), namespace(binding), text(&role["name"]));
+            add(role, Need::Work, format!("RoleBinding {}", path(binding)));
+        }
+        all
+    }
+
+    fn of_launch(&self, launch: &Launch) -> Vec<(Reference, Need)> {
+        let mut all = of_pod(&launch.pod());
+        // The StatefulSet creates these.
+        let own: Vec<_> = launch.claim_templates(launch.ordinals().start).collect();
+        all.retain(|(r, _)| {
+            r.kind != kinds::PERSISTENT_VOLUME_CLAIM
+                || own.iter().all(|(_, claim)| *claim != r.name)
+        });
+        for (claim, need) in self.claims_of(launch) {
+            let class = text(&claim["spec"]["storageClassName"]);
+            all.push((Reference::new(kinds::STORAGE_CLASS, "", class), need));
+        }
+        all
+    }
+
+    /// The PVCs of a launch, and the templates of those that do not exist, each with its need of a class.
+    fn claims_of(&self, launch: &Launch) -> Vec<(Value, Need)> {
+        let mut all = Vec::new();
+        for ordinal in launch.ordinals() {
+            for volume in items(&launch.pod_at(ordinal)["spec"]["volumes"]) {
+                let name = text(&volume["persistentVolumeClaim"]["claimName"]);
+                let mut templates = launch.claim_templates(ordinal);
+                let template = templates
+                    .find(|(_, claim)| claim == name)
+                    .map(|(template, _)| template);
+                match find(&self.claims, launch.namespace(), name) {
+                    Some(claim) if phase(claim) == "Bound" => {
+                        all.push((claim.clone(), Need::Later))
+                    }
+                    Some(claim) => all.push((claim.clone(), Need::Start)),
+                    None => {
+                        let template =
+                            template.or(volume.pointer("/ephemeral/volumeClaimTemplate"));
+                        all.extend(template.map(|template| (template.clone(), Need::Start)));
+                    }
+                }
+            }
+        }
+        all
+    }
+}
+
+/// What a pod names, except for what it marks as optional and what every namespace has.
+pub(super) fn of_pod(pod: &Value) -> Vec<(Reference, Need)> {
+    let (spec, mut all) = (&pod["spec"], Vec::new());
+    for (kind, field) in [
+        (kinds::PRIORITY_CLASS, "priorityClassName"),
+        (kinds::RUNTIME_CLASS, "runtimeClassName"),
+    ] {
+        all.push((Reference::new(kind, "", text(&spec[field])), Need::Start));
+    }
+    for volume in items(&spec["volumes"]) {
+        let driver = Reference::new(kinds::CSI_DRIVER, "", text(&volume["csi"]["driver"]));
+        all.push((driver, Need::Start));
+    }
+    let mut add = |kind, holder: &Value, field: &str, need| {
+        if holder["optional"] != true {
+            all.push((
+                Reference::new(kind, namespace(pod), text(&holder[field])),
+                need,
+            ));
+        }
+    };
+    add(
+        kinds::SERVICE_ACCOUNT,
+        spec,
+        "serviceAccountName",
+        Need::Start,
+    );
+    for secret in items(&spec["imagePullSecrets"]) {
+        add(kinds::SECRET, secret, "name", Need::Work);
+    }
+    for volume in items(&spec["volumes"]) {
+        let claim = &volume["persistentVolumeClaim"];
+        add(
+            kinds::PERSISTENT_VOLUME_CLAIM,
+            claim,
+            "claimName",
+            Need::Start,
+        );
+        add(kinds::CONFIG_MAP, &volume["configMap"], "name", Need::Start);
+        add(kinds::SECRET, &volume["secret"], "secretName", Need::Start);
+        add(
+            kinds::SECRET,
+            &volume["csi"]["nodePublishSecretRef"],
+            "name",
+            Need::Start,
+        );
+        for source in items(&volume["projected"]["sources"]) {
+            add(kinds::CONFIG_MAP, &source["configMap"], "name", Need::Start);
+            add(kinds::SECRET, &source["secret"], "name", Need::Start);
+        }
+    }
+    for container in items(&spec["containers"]).chain(items(&spec["initContainers"])) {
+        for source in items(&container["envFrom"]) {
+            add(
+                kinds::CONFIG_MAP,
+                &source["configMapRef"],
+                "name",
+                Need::Start,
+            );
+            add(kinds::SECRET, &source["secretRef"], "name", Need::Start);
+        }
+        for source in items(&container["env"]).map(|variable| &variable["valueFrom"]) {
+            add(
+                kinds::CONFIG_MAP,
+                &source["configMapKeyRef"],
+                "name",
+                Need::Start,
+            );
+            add(kinds::SECRET, &source["secretKeyRef"], "name", Need::Start);
+        }
+    }
+    all.retain(|(reference, _)| {
+        let always = [
+            (kinds::SERVICE_ACCOUNT, "default"),
+            (kinds::CONFIG_MAP, "kube-root-ca.crt"),
+        ];
+        !reference.name.is_empty() && !always.contains(&(reference.kind, &reference.name))
+    });
+    all
+}
+
+pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
+    let source = seen.needs.source.as_ref();
+    for (reference, (need, users)) in standby.objects.users() {
+        let key = reference.to_string();
+        if !standby.absent.contains(&reference)
+            || (need < Need::Start && source.is_some_and(|source| source.dangling.contains(&key)))
+        {
+            continue;
+        }
+        let problem = Problem::new(
+            format!("Cluster {} lacks {reference}", seen.target),
+            format!("it is needed by {}", words::list(&Vec::from_iter(users))),
+        );
+        if source.is_some_and(|source| source.claims.contains(&key)) {
+            report.add(Severity::Restorable, seen.sync_again(problem));
+            continue;
+        }
+        let severity = if need == Need::Later {
+            Severity::Differs
+        } else if !reference.namespace.is_empty() && is_restoring(seen.resources) {
+            report.unsettled = true;
+            Severity::Restorable
+        } else {
+            Severity::Missing
+        };
+        report.add(severity, remedy(seen, &reference, problem));
+    }
+    judge_claims(seen, standby, report);
+}
+
+fn remedy(seen: &Observed, reference: &Reference, problem: Problem) -> Problem {
+    let list = seen.on_standby(format_args!("get {}", reference.kind.plural));
+    match reference.kind {
+        kinds::STORAGE_CLASS => problem
+            .advise("Create it there, or set restorePolicy.storageClassMapping")
+            .run(list),
+        kinds::INGRESS_CLASS => problem
+            .advise("Create it there, or set restorePolicy.ingressClassMapping")
+            .run(list),
+        kinds::CSI_DRIVER => problem.advise("Install the driver there").run(list),
+        kinds::PERSISTENT_VOLUME_CLAIM => problem
+            .advise("Create it there, or include it in the instance and sync")
+            .run(format!("{list} -n {}", shell(&reference.namespace))),
+        _ if reference.namespace.is_empty() => problem
+            .advise("Syncs do not copy cluster-scoped objects")
+            .run(reference.copy_command(seen)),
+        _ => problem
+            .advise("Check that the instance's filters include it and sync, or copy it")
+            .run(reference.copy_command(seen)),
+    }
+}
+
+/// PVCs that no class would provision, and those that have lost their volume.
+fn judge_claims(seen: &Observed, standby: &Standby, report: &mut Report) {
+    let has_default = standby.storage_classes.iter().any(|class| {
+        [
+            "storageclass.kubernetes.io",
+            "storageclass.beta.kubernetes.io",
+        ]
+        .iter()
+        .any(|domain| annotation(class, &format!("{domain}/is-default-class")) == "true")
+    });
+    for launch in &standby.objects.launches {
+        for (claim, need) in standby.objects.claims_of(launch) {
+            let is_classless = claim["spec"]["storageClassName"].is_null()
+                && annotation(&claim, "volume.beta.kubernetes.io/storage-class").is_empty();
+            let fact = launch.cannot_start(seen.target);
+            let problem = if phase(&claim) == "Lost" && !is_deleted(&claim) {
+                Problem::new(fact, format!("PVC {} has lost its volume", path(&claim)))
+                    .advise("Delete the PVC there, then sync the data")
+                    .run(seen.on_standby(format_args!("-n {} get pvc", shell(launch.namespace()))))
+            } else if need == Need::Start && is_classless && !has_default {
+                Problem::new(
+                    fact,
+                    "one of its PVCs names no class, and there is no default StorageClass",
+                )
+                .run(seen.on_standby("get storageclasses"))
+            } else {
+                continue;
+            };
+            report.add(Severity::Missing, problem);
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The result of a check, and its messages.
+
+use farshore_common::conditions::Truth;
+use farshore_testudo_api::instance::reason;
+
+/// The warning condition of a failover that continues although its standby lacks something.
+pub const STANDBY_INCOMPLETE: &str = reason::STANDBY_INCOMPLETE;
+
+/// The most findings in one message.
+const MOST_LINES: usize = 30;
+
+/// What a finding means for a failover, the gravest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// The application would not start or not work, and no sync changes that.
+    Missing,
+    /// The same, until a sync has succeeded.
+    Restorable,
+    /// The standby has had no complete sync.
+    NotSynced,
+    /// The standby's cluster could not be read.
+    Unreachable,
+    /// A failover neither stops nor starts some pods.
+    Unheld,
+    /// The application would start, on a standby that differs from the source.
+    Differs,
+    /// The source or the backup could not be read.
+    Unread,
+    /// A credential lacks the permission for a check.
+    Denied,
+}
+
+impl Severity {
+    /// The status and reason of the condition Recoverable, if this is its gravest finding.
+    fn verdict(self) -> (Truth, &'static str) {
+        match self {
+            Self::Missing | Self::Restorable => (Truth::False, reason::STANDBY_INCOMPLETE),
+            Self::NotSynced => (Truth::False, reason::NOT_SYNCED),
+            Self::Unheld => (Truth::False, reason::UNHELD_PODS),
+            Self::Differs => (Truth::False, reason::STANDBY_DIFFERS),
+            Self::Unreachable | Self::Unread => (Truth::Unknown, reason::CHECK_FAILED),
+            Self::Denied => (Truth::Unknown, reason::PERMISSION_MISSING),
+        }
+    }
+}
+
+/// One thing that is wrong.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub severity: Severity,
+    /// The fact, its cause and the next command.
+    pub message: String,
+}
+
+/// All findings about a standby.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// The gravest first.
+    pub findings: Vec<Finding>,
+    /// Whether a restore was in the way of a check, so that it may have missed something or seen something transient.
+    pub unsettled: bool,
+    /// Whether the last run of a sync failed. The next one then cannot be relied on to restore anything.
+    pub sync_fails: bool,
+}
+
+impl Report {
+    /// Adds a finding, unless it is there.
+    pub fn add(&mut self, severity: Severity, message: impl Into<String>) {
+        let finding = Finding {
+            severity,
+            message: message.into(),
+        };
+        if !self.findings.contains(&finding) {
+            let at = self.findings.partition_point(|f| f.severity <= severity);
+            self.findings.insert(at, finding);
+        }
+    }
+
+    /// Whether there is a finding of this severity.
+    pub fn has(&self, severity: Severity) -> bool {
+        self.findings.iter().any(|f| f.severity == severity)
+    }
+
+    /// Whether all that it has against the standby may be due to a restore.
+    pub fn is_inconclusive(&self) -> bool {
+        self.unsettled && !self.has(Severity::Missing)
+    }
+
+    /// The status and reason of the condition Recoverable.
+    pub fn verdict(&self) -> (Truth, &'static str) {
+        let gravest = self.findings.first();
+        gravest.map_or((Truth::True, reason::CHECKS_PASSED), |f| {
+            f.severity.verdict()
+        })
+    }
+
+    /// The findings of the wanted severities, one in a line, so that each command can be copied. None if there are none.
+    pub fn lines(&self, wanted: impl Fn(Severity) -> bool) -> Option<String> {
+        let all = self.findings.iter().filter(|f| wanted(f.severity));
+        let mut lines: Vec<_> = all.map(|f| f.message.clone()).collect();
+        if let Some(more @ 1..) = lines.len().checked_sub(MOST_LINES) {
+            lines.truncate(MOST_LINES);
+            lines.push(format!("Further problems: {more}."));
+        }
+        (!lines.is_empty()).then(|| lines.join("\n"))
+    }
+}

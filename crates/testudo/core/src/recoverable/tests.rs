@@ -1,0 +1,360 @@
+use serde_json::json;
+
+use super::*;
+use crate::application::{Application, WorkloadKind};
+
+/// A synced standby with two nodes, each in a zone of its own.
+struct Case {
+    instance: DisasterInstance,
+    synced: SyncStatus,
+    needs: Needs,
+    standby: Standby,
+}
+
+fn node(name: &str) -> Value {
+    json!({
+        "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, "zone": name}},
+        "status": {
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "allocatable": {"cpu": "2", "memory": "4Gi"},
+        },
+    })
+}
+
+fn requesting(cpu: &str) -> Value {
+    json!({"containers": [{"name": "main", "resources": {"requests": {"cpu": cpu}}}]})
+}
+
+impl Case {
+    fn new() -> Self {
+        let at = "2030-01-01T00:00:00Z";
+        let run = json!({
+            "trigger": "Manual", "sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3",
+            "startTime": at, "backupTime": at,
+        });
+        let instance = json!({"metadata": {"name": "shop", "namespace": "dr"}, "spec": {"config": "c", "namespaces": ["shop"]}});
+        Self {
+            instance: serde_json::from_value(instance).unwrap(),
+            synced: serde_json::from_value(json!({"lastSuccess": run})).unwrap(),
+            needs: Needs {
+                source: Some(SourceNeeds::default()),
+                ..Needs::default()
+            },
+            standby: Standby {
+                nodes: Some(vec![node("a"), node("b")]),
+                ..Standby::default()
+            },
+        }
+    }
+
+    /// With a held workload `web`, of which a failover starts this many replicas.
+    fn with(kind: WorkloadKind, replicas: i32, mut pod: Value, mut spec: Value) -> Self {
+        if pod["containers"].is_null() {
+            pod["containers"] = json!([{"name": "main"}]);
+        }
+        if kind == WorkloadKind::DaemonSet {
+            pod["nodeSelector"]["testudo.softcdata.com/standby"] = json!("true");
+        }
+        let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": pod});
+        match kind {
+            WorkloadKind::CronJob => spec["jobTemplate"]["spec"]["template"] = template,
+            _ => spec["template"] = template,
+        }
+        (spec["replicas"], spec["suspend"]) = (json!(0), json!(true));
+        let object = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": spec});
+        let mut held = Application::default();
+        held.add(None, &[(kind, object)], &[]);
+        let record = BTreeMap::from([(held.workloads[0].key("shop"), replicas)]);
+        let mut case = Self::new();
+        case.standby.objects.launches = Launch::all(&held, Some(&record));
+        case.standby.trials = vec![Trial::default(); case.standby.objects.launches.len()];
+        case
+    }
+
+    fn deployment(replicas: i32, pod: Value) -> Self {
+        Self::with(WorkloadKind::Deployment, replicas, pod, json!({}))
+    }
+
+    fn lacking_all(mut self) -> Self {
+        self.standby.absent = self.standby.objects.references();
+        self
+    }
+
+    fn source(&mut self) -> &mut SourceNeeds {
+        self.needs.source.as_mut().unwrap()
+    }
+
+    fn report(&self) -> Report {
+        let seen = Observed {
+            instance: &self.instance,
+            source: "east",
+            target: "west",
+            resources: &self.synced,
+            data: &self.synced,
+            record: None,
+            needs: &self.needs,
+            unread: None,
+        };
+        assess(&seen, Ok(&self.standby))
+    }
+
+    #[track_caller]
+    fn passes(&self) {
+        assert_eq!(self.report().findings, []);
+    }
+
+    #[track_caller]
+    fn finds(&self, severity: Severity, words: &str) {
+        let found = self.report().findings;
+        assert!(
+            matches!(&found[..], [one] if one.severity == severity && one.message.contains(words)),
+            "{found:#?}"
+        );
+    }
+}
+
+#[test]
+fn a_missing_class_is_named_once_with_its_user_and_the_command() {
+    let mut case = Case::deployment(1, json!({"priorityClassName": "gold"})).lacking_all();
+    case.standby.trials[0].pod =
+        Admission::Refused("no PriorityClass with name gold was found".into());
+    assert_eq!(
+        case.report().lines(|_| true).unwrap(),
+        "Cluster west lacks PriorityClass gold: it is needed by Deployment shop/web. Syncs do not copy cluster-scoped objects. \
+         Run: kubectl --context east get priorityclass gold -o yaml | kubectl --context west create -f -"
+    );
+}
+
+#[test]
+fn a_pod_needs_all_that_it_names_but_what_is_optional() {
+    let pod = json!({
+        "serviceAccountName": "app", "runtimeClassName": "kata", "imagePullSecrets": [{"name": "pull"}],
+        "volumes": [
+            {"configMap": {"name": "files"}}, {"secret": {"secretName": "spare", "optional": true}},
+            {"projected": {"sources": [{"secret": {"name": "tls"}}, {"configMap": {"name": "kube-root-ca.crt"}}]}},
+            {"csi": {"driver": "vault"}}, {"persistentVolumeClaim": {"claimName": "data"}},
+            {"ephemeral": {"volumeClaimTemplate": {"spec": {"storageClassName": "fast"}}}},
+        ],
+        "initContainers": [{"envFrom": [{"secretRef": {"name": "init"}}]}],
+        "containers": [{"env": [{"valueFrom": {"configMapKeyRef": {"name": "env"}}}]}],
+    });
+    let named = Case::deployment(1, pod.clone())
+        .standby
+        .objects
+        .references();
+    let named: BTreeSet<_> = named.iter().map(ToString::to_string).collect();
+    assert_eq!(
+        Vec::from_iter(named).join(", "),
+        "CSIDriver vault, ConfigMap shop/env, ConfigMap shop/files, PersistentVolumeClaim shop/data, RuntimeClass kata, \
+         Secret shop/init, Secret shop/pull, Secret shop/tls, ServiceAccount shop/app, StorageClass fast"
+    );
+    Case::deployment(0, pod).lacking_all().passes();
+}
+
+#[test]
+fn what_the_source_lacks_too_counts_only_if_a_pod_could_not_start() {
+    let pod = json!({"imagePullSecrets": [{"name": "s"}]});
+    let mounted = json!({"volumes": [{"secret": {"secretName": "s"}}]});
+    for (kind, pod, counts) in [
+        (WorkloadKind::Deployment, &pod, false),
+        (WorkloadKind::CronJob, &mounted, false),
+        (WorkloadKind::Deployment, &mounted, true),
+    ] {
+        let mut case = Case::with(kind, 1, pod.clone(), json!({})).lacking_all();
+        case.finds(Severity::Missing, "lacks Secret shop/s");
+        case.source().dangling.insert("Secret shop/s".into());
+        assert_eq!(
+            case.report().has(Severity::Missing),
+            counts,
+            "{kind:?} {pod}"
+        );
+    }
+}
+
+#[test]
+fn a_storage_class_keeps_only_a_pod_without_its_volume_from_starting() {
+    let spec = json!({"volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": {"storageClassName": "fast"}}]});
+    for (replicas, severity) in [(1, Severity::Differs), (2, Severity::Missing)] {
+        let mut case = Case::with(WorkloadKind::StatefulSet, replicas, json!({}), spec.clone());
+        case.standby.objects.claims = vec![json!({
+            "metadata": {"namespace": "shop", "name": "data-web-0"},
+            "spec": {"storageClassName": "fast"}, "status": {"phase": "Bound"},
+        })];
+        case.lacking_all()
+            .finds(severity, "lacks StorageClass fast");
+    }
+    let spec = json!({"volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
+    Case::with(WorkloadKind::StatefulSet, 1, json!({}), spec)
+        .finds(Severity::Missing, "no default StorageClass");
+}
+
+fn quota(spec: Value) -> Vec<Value> {
+    vec![json!({"metadata": {"namespace": "shop", "name": "team"}, "spec": spec})]
+}
+
+#[test]
+fn all_replicas_must_fit_a_quota_beside_other_pods_but_not_beside_those_of_a_restore() {
+    let mut case = Case::deployment(3, requesting("500m"));
+    case.standby.quotas =
+        quota(json!({"hard": {"requests.cpu": "1500m", "pods": "3", "services": "0"}}));
+    case.passes();
+
+    let mut pod = json!({"metadata": {"namespace": "shop"}, "spec": requesting("1")});
+    case.standby.pods = vec![pod.clone()];
+    case.finds(
+        Severity::Missing,
+        "leaves them pods=2 of 3, requests.cpu=500m of 1500m",
+    );
+
+    pod["metadata"]["labels"]["testudo.softcdata.com/trafficless-run"] = json!("r");
+    case.standby.pods = vec![pod];
+    case.standby.trials[0].pod = Admission::OverQuota("exceeded quota: team".into());
+    case.passes();
+    assert!(case.report().is_inconclusive());
+
+    case.standby.pods.clear();
+    case.finds(Severity::Missing, "exceeded quota: team");
+}
+
+#[test]
+fn a_quota_counts_the_pod_as_admitted_and_only_in_its_scope() {
+    let mut case = Case::deployment(2, json!({}));
+    case.standby.quotas = quota(json!({"hard": {"cpu": "1"}}));
+    case.passes();
+    let mut admitted = json!({"spec": requesting("300m")});
+    admitted["spec"]["initContainers"] =
+        json!([{"restartPolicy": "Always", "resources": {"limits": {"cpu": "300m"}}}]);
+    case.standby.trials[0].pod = Admission::Admitted(admitted);
+    case.finds(Severity::Missing, "cpu=1 of 1200m");
+    case.standby.quotas = quota(json!({"hard": {"cpu": "1"}, "scopes": ["Terminating"]}));
+    case.passes();
+}
+
+#[test]
+fn every_replica_needs_a_node() {
+    let required = "requiredDuringSchedulingIgnoredDuringExecution";
+    let apart = json!({"affinity": {"podAntiAffinity": {required: [
+        {"topologyKey": "zone", "labelSelector": {"matchLabels": {"app": "web"}}},
+    ]}}});
+    let gpu = json!({"affinity": {"nodeAffinity": {required: {"nodeSelectorTerms": [
+        {"matchExpressions": [{"key": "gpu", "operator": "Exists"}]},
+    ]}}}});
+    let spread = json!({"topologySpreadConstraints": [{"topologyKey": "rack", "whenUnsatisfiable": "DoNotSchedule"}]});
+    let port = json!({"containers": [{"ports": [{"hostPort": 80}]}]});
+    for (replicas, pod, words) in [
+        (
+            1,
+            json!({"nodeSelector": {"disk": "ssd"}}),
+            "a, b: lacks the label disk=ssd",
+        ),
+        (1, json!({"nodeName": "east-1"}), "nodeName east-1"),
+        (1, gpu, "node affinity gpu Exists"),
+        (1, spread, "label rack"),
+        (1, requesting("3"), "less cpu"),
+        (
+            3,
+            requesting("1500m"),
+            "room for 2 of its 3 pods, because of its request for cpu",
+        ),
+        (3, apart, "anti-affinity by zone"),
+        (3, port, "host port 80"),
+    ] {
+        Case::deployment(replicas - 1, pod.clone()).passes();
+        let mut case = Case::deployment(replicas, pod);
+        case.finds(Severity::Missing, words);
+        case.instance.metadata.annotations = Some([(NODES_ON_DEMAND.into(), "true".into())].into());
+        case.passes();
+    }
+}
+
+#[test]
+fn a_taint_or_a_local_volume_can_rule_out_the_last_node() {
+    let mounted = json!({"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]});
+    let mut tolerant = mounted.clone();
+    tolerant["tolerations"] = json!([{"key": "team", "operator": "Exists"}]);
+    for (pod, fits) in [(mounted, false), (tolerant, true)] {
+        let mut case = Case::deployment(1, pod);
+        case.standby.nodes.as_mut().unwrap()[0]["spec"]["taints"] =
+            json!([{"key": "team", "effect": "NoSchedule"}]);
+        case.passes();
+        case.standby.objects.claims = vec![json!({
+            "metadata": {"namespace": "shop", "name": "data"}, "spec": {"volumeName": "v"}, "status": {"phase": "Bound"},
+        })];
+        case.standby.volumes = vec![
+            json!({"metadata": {"name": "v"}, "spec": {"nodeAffinity": {"required": {
+                "nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}],
+            }}}}),
+        ];
+        match fits {
+            true => case.passes(),
+            false => case.finds(
+                Severity::Missing,
+                "b: cannot reach the volume of PVC data; a: has the taint team",
+            ),
+        }
+    }
+}
+
+#[test]
+fn a_daemon_set_is_tried_without_its_hold_and_needs_a_node_only_if_it_has_one_on_the_source() {
+    let daemon = |pod| Case::with(WorkloadKind::DaemonSet, 1, pod, json!({}));
+    let mut case = daemon(json!({}));
+    case.passes();
+    case.standby.quotas = quota(json!({"hard": {"pods": "1"}}));
+    case.finds(Severity::Missing, "pods=1 of 2");
+
+    let mut case = daemon(json!({"nodeSelector": {"gpu": "yes"}}));
+    case.finds(Severity::Missing, "gpu=yes");
+    case.source().idle.insert("DaemonSet shop/web".into());
+    case.passes();
+}
+
+#[test]
+fn a_binding_may_have_another_name_but_must_have_the_subject() {
+    let binding = |name: &str, subject: Value| json!({"metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": "reader"}, "subjects": [subject]});
+    let account =
+        |namespace: &str| json!({"kind": "ServiceAccount", "namespace": namespace, "name": "app"});
+    let mut case = Case::new();
+    let on_source = [
+        binding("shop", account("shop")),
+        binding("other", account("shop-2")),
+    ];
+    *case.source() = SourceNeeds::of(&case.instance, &Objects::default(), &on_source, &[]);
+    case.passes();
+    for (there, words) in [
+        (
+            binding("other", account("shop-2")),
+            Some("lacks ClusterRoleBinding shop"),
+        ),
+        (
+            binding("shop", account("shop-drill")),
+            Some("lacks a subject"),
+        ),
+        (binding("renamed", account("shop")), None),
+        (
+            binding(
+                "all",
+                json!({"kind": "Group", "name": "system:serviceaccounts:shop"}),
+            ),
+            None,
+        ),
+    ] {
+        case.standby.bindings = Some(vec![there]);
+        match words {
+            Some(words) => case.finds(Severity::Missing, words),
+            None => case.passes(),
+        }
+    }
+    case.standby.absent = case.source().roles().collect();
+    case.finds(Severity::Missing, "lacks ClusterRole reader");
+}
+
+#[test]
+fn a_missing_permission_is_unknown_and_hides_no_finding() {
+    let mut case = Case::deployment(1, json!({"priorityClassName": "gold"}));
+    case.standby.denied.insert("get priorityclasses".into());
+    case.finds(Severity::Denied, "may not get priorityclasses. Run: kubectl --context west apply -f charts/testudo-access.yaml");
+    assert_eq!(case.report().verdict().1, "PermissionMissing");
+    case.standby.nodes = Some(Vec::new());
+    assert_eq!(case.report().verdict().1, "StandbyIncomplete");
+}

@@ -1,0 +1,166 @@
+//! Keeps the record of an application's needs: a ConfigMap on the hub, which only its instance writes.
+
+use std::io;
+
+use farshore_common::{Cause, Seen};
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::sync::Run;
+use farshore_testudo_api::{AppRestore, names};
+use farshore_testudo_core::app_restore::Contents;
+use farshore_testudo_core::instance::Syncs;
+use farshore_testudo_core::readiness::unavailable;
+use farshore_testudo_core::recoverable::{BackupNeeds, Launch, Needs, SourceNeeds, kinds};
+use flate2::read::GzDecoder;
+use kube::{Resource, ResourceExt};
+use serde_json::json;
+
+use super::reader::Reader;
+use crate::{Context, Result};
+
+/// When the source and the backup are read.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Refresh {
+    /// Not now: either may be lost.
+    Never,
+    /// If the record is out of date, which is then written.
+    Outdated,
+    /// The source in any case. The record stays as it is.
+    Now,
+}
+
+/// The needs, and why they are not up to date if a read failed.
+pub(super) async fn load(
+    cx: &Context,
+    instance: &DisasterInstance,
+    syncs: &Syncs,
+    source: &str,
+    refresh: Refresh,
+) -> Result<(Needs, Option<Cause>)> {
+    let name = names::label(&format!("needs-{}", instance.name_any()));
+    let records = cx.hub_json(kinds::CONFIG_MAP);
+    let stored = records.get(&name).await?.unwrap_or_default();
+    let stored =
+        serde_json::from_str::<Needs>(stored["data"]["needs"].as_str().unwrap_or_default());
+    let stored = stored
+        .ok()
+        .filter(|needs| needs.cluster == source)
+        .unwrap_or(Needs {
+            cluster: source.into(),
+            ..Needs::default()
+        });
+    if refresh == Refresh::Never {
+        let never_read = stored
+            .source
+            .is_none()
+            .then(|| format!("cluster {source} has not been read yet").into());
+        return Ok((stored, never_read));
+    }
+    let (mut needs, mut unread) = (stored.clone(), None);
+    let ended = syncs.both().map(|sync| {
+        sync.status
+            .history
+            .last()
+            .and_then(|run| run.completion_time.as_ref())
+    });
+    let runs = json!(Vec::from_iter(ended)).to_string();
+    if refresh == Refresh::Now
+        || !needs
+            .source
+            .as_ref()
+            .is_some_and(|read| read.is_current(&runs))
+    {
+        if refresh == Refresh::Outdated {
+            // The write would otherwise have these reads repeated.
+            cx.confirm().await;
+        }
+        match Box::pin(of_source(cx, instance, syncs, source)).await {
+            Ok(read) => needs.source = Some(SourceNeeds { runs, ..read }),
+            Err(why) => unread = Some(unavailable(source, &why)),
+        }
+    }
+    // Also a run that failed: what it could not restore is what is missing.
+    let status = &syncs.resources.status;
+    let mut tried = status.last_success.iter().chain(&status.history);
+    let latest = tried.rfind(|run| run.source_cluster == source && run.restore_name.is_some());
+    if let Some(run) = latest
+        && run.restore_name.as_ref() != needs.backup.as_ref().map(|backup| &backup.restore)
+    {
+        match Box::pin(of_backup(cx, run)).await {
+            Ok(read) => needs.backup = read.or(needs.backup),
+            Err(why) => unread = Some(why),
+        }
+    }
+    if refresh == Refresh::Outdated && needs != stored {
+        let record = json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {
+                "name": name,
+                "labels": {labels::INSTANCE: names::label(&instance.name_any())},
+                "ownerReferences": [instance.controller_owner_ref(&())],
+            },
+            "data": {"needs": json!(needs).to_string()},
+        });
+        // The instance must go on giving operations their turn, whatever the hub says to a ConfigMap.
+        if let Err(why) = records.apply(&record).await {
+            unread = Some(why.into());
+        }
+    }
+    Ok((needs, unread))
+}
+
+async fn of_source(
+    cx: &Context,
+    instance: &DisasterInstance,
+    syncs: &Syncs,
+    source: &str,
+) -> Result<SourceNeeds, Cause> {
+    let application = super::look(cx, source, instance).await?;
+    let mut reader = Reader::new(cx.cluster(source).await);
+    let objects = reader
+        .objects(instance, Launch::running(&application))
+        .await?;
+    let mut bindings = reader.any(kinds::CLUSTER_ROLE_BINDING, &[""]).await?;
+    bindings.extend(reader.any(kinds::ROLE_BINDING, &[""]).await?);
+    let needs = SourceNeeds::of(instance, &objects, &bindings, &syncs.data.status.volumes);
+    let mut references = objects.references();
+    references.extend(needs.roles());
+    let dangling = reader.absent(references, &objects).await?;
+    if application.autoscalers_unread {
+        reader.denied.insert("list horizontalpodautoscalers".into());
+    }
+    Ok(SourceNeeds {
+        dangling: dangling.iter().map(ToString::to_string).collect(),
+        unheld: application.unheld(source),
+        denied: reader.denied,
+        ..needs
+    })
+}
+
+/// None if the run's AppRestore or backup has been deleted.
+async fn of_backup(cx: &Context, run: &Run) -> Result<Option<BackupNeeds>, Cause> {
+    let name = run.restore_name.as_deref().unwrap_or_default();
+    let Some(restore) = cx.hub::<AppRestore>().get(name).await? else {
+        return Ok(None);
+    };
+    let backup = &restore.spec.backup_source;
+    let key = format!("{}/backups/{backup}/{backup}.tar.gz", run.source_cluster);
+    let archive = match cx.stored(&run.storage_repository, &key).await {
+        Seen::Present(archive) => archive,
+        Seen::Absent => return Ok(None),
+        Seen::Unknown(why) => return Err(why),
+    };
+    let contents = unpack(&archive).map_err(|why| format!("{key} is corrupt ({why})"))?;
+    Ok(Some(BackupNeeds::of(name, &restore.spec, contents)))
+}
+
+fn unpack(archive: &[u8]) -> io::Result<Contents> {
+    let mut contents = Contents::default();
+    for entry in tar::Archive::new(GzDecoder::new(archive)).entries()? {
+        let entry = entry?;
+        let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
+        contents.add(&path, entry)?;
+    }
+    Ok(contents)
+}
