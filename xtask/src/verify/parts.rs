@@ -108,7 +108,7 @@ pub(super) const PARTS: &[Part] = &[
         run: bed,
     },
     Part {
-        name: "velero",
+        name: "bed-testudo",
         about: "Testudo's story on the test bed, with real Velero from FARSHORE_PEERS",
         tools: &[],
         peer: Some("FARSHORE_PEERS"),
