@@ -38,6 +38,12 @@ for user in kubelet proxy; do
 EOF
 done
 
+# An emulated kubelet polls so much that it would starve the pods. As under systemd, the daemons share one cgroup.
+mkdir /sys/fs/cgroup/system
+echo +cpu >/sys/fs/cgroup/cgroup.subtree_control
+echo 20 >/sys/fs/cgroup/system/cpu.weight
+echo $$ >/sys/fs/cgroup/system/cgroup.procs
+
 # Memory is cheap here, and emulated garbage collection is not.
 export GOGC=400
 service() {
