@@ -1,24 +1,48 @@
 //! Reads an application from a workload cluster.
 
-use farshore_common::Seen;
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use farshore_common::kind::{Kind, kind};
+use farshore_common::{CauseKind, Seen};
+use farshore_runtime::frame::lock;
 use farshore_testudo_api::instance::DisasterInstance;
-use farshore_testudo_core::application::{Application, WorkloadKind};
+use farshore_testudo_api::instance_settings::InstanceSettings;
+use farshore_testudo_api::meta::labels;
+use farshore_testudo_api::{AppRestore, names};
+use farshore_testudo_core::app_restore::Target;
+use farshore_testudo_core::application::{
+    Application, FurtherKinds, ListedKind, Unusable, WorkloadKind,
+};
 use farshore_testudo_core::instance::overlap::Contents;
 use farshore_testudo_core::kinds;
 use futures::future::BoxFuture;
+use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde::Deserialize;
+use serde_json::Value;
 
-use crate::{Context, Result};
+use crate::{ClusterClient, Context, Result};
+
+const AUTOSCALER: Kind = kind(
+    "autoscaling/v2",
+    "HorizontalPodAutoscaler",
+    "horizontalpodautoscalers",
+);
+const DEFINITION: Kind = kind(
+    "apiextensions.k8s.io/v1",
+    "CustomResourceDefinition",
+    "customresourcedefinitions",
+);
 
 /// How much of it is read.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Depth {
-    /// Deployments and StatefulSets.
+    /// The workloads that have replicas.
     Replicas,
     /// These and the pods, of which a standby should have none.
     Standby,
-    /// All workloads, pods and PVCs.
+    /// All workloads, pods, autoscalers and PVCs.
     Pods,
 }
 
@@ -46,8 +70,11 @@ async fn read(
     let remote = cx.unwatched().cluster(cluster).await;
     let kinds: &[_] = match depth {
         Depth::Replicas | Depth::Standby => &WorkloadKind::SCALED,
-        Depth::Pods => &WorkloadKind::ALL,
+        Depth::Pods => &WorkloadKind::BASIC,
     };
+    let settings = cx.hub::<InstanceSettings>().unwatched();
+    let settings = settings.get(&instance.name_any()).await?;
+    let mut further = further_kinds(&remote, settings.as_ref()).await?;
     let mut application = Application::default();
     for namespace in namespaces {
         // To an API server the empty name means all namespaces.
@@ -59,6 +86,7 @@ async fn read(
             let found = remote.json(kind.api(), namespace).list("").await?;
             workloads.extend(found.into_iter().map(|object| (kind, object)));
         }
+        workloads.extend(further_workloads(&remote, &mut further, namespace).await?);
         // The absence of pods counts only after their workloads were seen held.
         let pods = match depth {
             Depth::Replicas => Vec::new(),
@@ -72,9 +100,100 @@ async fn read(
                     .list("")
                     .await?,
             );
+            match remote.json(AUTOSCALER, namespace).look_all("").await {
+                Seen::Present(autoscalers) => application.add_autoscalers(&autoscalers),
+                Seen::Unknown(why) if why.kind != CauseKind::Forbidden => return Err(why.into()),
+                Seen::Unknown(_) | Seen::Absent => application.autoscalers_unread = true,
+            }
         }
     }
+    application.unusable = further.unusable;
+    application.velero_namespace = remote.namespace;
     Ok(application)
+}
+
+/// Adds the workloads of further kinds to what a restore knows of its target.
+pub(crate) async fn add_further(
+    cx: &Context,
+    cluster: &ClusterClient,
+    restore: &AppRestore,
+    namespaces: &[String],
+    target: &mut Target,
+) -> Result<()> {
+    let has = |key: &str, name: &str| restore.labels().get(key) == Some(&names::label(name));
+    let instances = cx.hub::<InstanceSettings>().unwatched().list("").await?;
+    let instance = instances.iter().find(|instance| {
+        let name = instance.name_any();
+        has(labels::INSTANCE, &name) || has(labels::OWNER_NAME, &names::resource_sync(&name))
+    });
+    target.further_kinds = further_kinds(cluster, instance).await?;
+    for namespace in namespaces {
+        let found = further_workloads(cluster, &mut target.further_kinds, namespace).await?;
+        let held = found.into_iter().filter(|(kind, w)| kind.holds(w));
+        (target.workloads).extend(held.map(|(kind, w)| (kind.api(), kind.normalized(w))));
+    }
+    Ok(())
+}
+
+/// The optional kinds, and the `holdKinds` of this instance as a cluster defines them.
+async fn further_kinds(
+    cluster: &ClusterClient,
+    settings: Option<&InstanceSettings>,
+) -> Result<FurtherKinds> {
+    let mut found = FurtherKinds::optional();
+    for entry in settings.iter().flat_map(|it| &it.spec.hold_kinds) {
+        let resource = &entry.resource;
+        let is_known = |kind: &WorkloadKind| kinds::group_resource(kind.api()) == *resource;
+        if found.usable.iter().any(is_known) {
+            continue;
+        }
+        let listed = match cluster.json(DEFINITION, "").look(resource).await {
+            Seen::Present(definition) => ListedKind::of(entry, &definition, intern),
+            Seen::Absent => Err(Unusable::NotDefined(resource.clone())),
+            Seen::Unknown(why) if why.kind == CauseKind::Forbidden => {
+                Err(Unusable::DefinitionForbidden(resource.clone()))
+            }
+            Seen::Unknown(why) => return Err(why.into()),
+        };
+        match listed {
+            Ok(listed) => found.usable.push(WorkloadKind::Listed(listed)),
+            Err(unusable) => found.unusable.push(unusable),
+        }
+    }
+    Ok(found)
+}
+
+/// The objects of the usable kinds in a namespace. A kind that is not served or may not be read is no longer usable.
+async fn further_workloads(
+    cluster: &ClusterClient,
+    kinds: &mut FurtherKinds,
+    namespace: &str,
+) -> Result<Vec<(WorkloadKind, Value)>> {
+    let mut all = Vec::new();
+    for kind in std::mem::take(&mut kinds.usable) {
+        match cluster.json(kind.api(), namespace).look_if_served("").await {
+            Seen::Present(objects) => {
+                all.extend(objects.into_iter().map(|object| (kind, object)));
+                kinds.usable.push(kind);
+            }
+            Seen::Absent => {}
+            Seen::Unknown(why) if why.kind == CauseKind::Forbidden => {
+                kinds.unusable.push(Unusable::Forbidden(kind));
+            }
+            Seen::Unknown(why) => return Err(why.into()),
+        }
+    }
+    Ok(all)
+}
+
+/// A [`Kind`] has static names. Each name of a listed kind is leaked once.
+fn intern(name: &str) -> &'static str {
+    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    let mut names = lock(&NAMES);
+    let kept = names.get(name).copied();
+    let kept = kept.unwrap_or_else(|| name.to_owned().leak());
+    names.insert(kept);
+    kept
 }
 
 /// The workloads, pods and PVCs of these namespaces, whoever selects them.
@@ -82,7 +201,7 @@ pub(crate) async fn contents(cx: &Context, cluster: &str, namespaces: &[String])
     let remote = cx.cluster(cluster).await;
     let mut all = Contents::default();
     for namespace in namespaces.iter().filter(|name| !name.is_empty()) {
-        let workloads = WorkloadKind::ALL.map(WorkloadKind::api);
+        let workloads = WorkloadKind::BASIC.map(WorkloadKind::api);
         for (kinds, found) in [
             (&workloads[..], &mut all.workloads),
             (&[kinds::POD][..], &mut all.pods),
@@ -94,6 +213,14 @@ pub(crate) async fn contents(cx: &Context, cluster: &str, namespaces: &[String])
                     Err(error) => return Seen::Unknown(error.into()),
                 }
             }
+        }
+        let mut optional = FurtherKinds::optional();
+        match further_workloads(&remote, &mut optional, namespace).await {
+            Ok(found) => {
+                let held = found.into_iter().filter(|(kind, w)| kind.holds(w));
+                all.workloads.extend(held.map(|(_, workload)| workload));
+            }
+            Err(error) => return Seen::Unknown(error.into()),
         }
     }
     Seen::Present(all)

@@ -1,14 +1,16 @@
 //! Workloads on a standby: how each kind is kept stopped, and its replicas on the source.
 
-use farshore_common::object::{is_owned_by, items, name, text, volumes_of};
-use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;
+use farshore_common::object::{is_owned_by, items, text};
+use farshore_testudo_api::meta::annotations::{ORIGINAL_REPLICAS, ORIGINAL_WHEN_SCALED};
 use farshore_testudo_api::restore_policy::{FieldMatch, ResourceModifierRule};
 use serde_json::Value;
 
+use crate::application::NO_NODE;
+pub use crate::application::{has_ended, mounts, names_claim, replicas};
 use crate::kinds::{self, Kind};
 use crate::modifiers::system::{patch, rule};
 
-/// The kinds that start pods.
+/// The basic kinds that start pods.
 pub const WORKLOADS: [Kind; 5] = [
     kinds::DEPLOYMENT,
     kinds::STATEFUL_SET,
@@ -17,8 +19,11 @@ pub const WORKLOADS: [Kind; 5] = [
     kinds::JOB,
 ];
 
-/// A node selector that no node satisfies.
-const NO_NODE: &str = "/spec/template/spec/nodeSelector/testudo.softcdata.com~1standby";
+/// Whether a key of a record of replicas is of one of these kinds.
+pub fn is_basic(key: &str) -> bool {
+    let resource = key.split('/').nth(1);
+    WORKLOADS.iter().any(|kind| Some(kind.plural) == resource)
+}
 
 /// The rules under which no workload starts a pod. A HorizontalPodAutoscaler leaves a workload at zero alone.
 pub fn rules() -> Vec<ResourceModifierRule> {
@@ -31,6 +36,26 @@ pub fn rules() -> Vec<ResourceModifierRule> {
     ]
     .map(|(resource, path, value)| rule(resource, vec![patch("add", path, value)]))
     .into()
+}
+
+/// The rule under which these StatefulSets keep their PVCs at zero replicas. A failover gives `Delete` back.
+pub(super) fn retain_claims(sets: &[Value]) -> Option<ResourceModifierRule> {
+    const WHEN_SCALED: &str = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
+    sets.iter()
+        .find(|set| set.pointer(WHEN_SCALED).is_some_and(|it| it == "Delete"))?;
+    let note = ORIGINAL_WHEN_SCALED.replace('/', "~1");
+    let mut rule = rule(
+        "statefulsets.apps",
+        vec![
+            patch("add", WHEN_SCALED, "Retain"),
+            patch("add", &format!("/metadata/annotations/{note}"), "Delete"),
+        ],
+    );
+    rule.conditions.matches = vec![FieldMatch {
+        path: WHEN_SCALED.into(),
+        value: "Delete".into(),
+    }];
+    Some(rule)
 }
 
 /// The rules under which these Services get new node ports. Even without `preserveNodePorts`, Velero keeps the ports that
@@ -84,24 +109,6 @@ pub(super) fn with_mapped_classes(
     all
 }
 
-/// Whether a Job has completed or failed.
-pub fn has_ended(job: &Value) -> bool {
-    items(&job["status"]["conditions"])
-        .any(|c| matches!(text(&c["type"]), "Complete" | "Failed") && c["status"] == "True")
-}
-
-/// The replicas that a workload asks for; of a kind without any, 1 unless it is held still.
-pub fn replicas(kind: Kind, workload: &Value) -> i32 {
-    match kind.kind {
-        "DaemonSet" => workload.pointer(NO_NODE).is_none().into(),
-        "CronJob" | "Job" => (workload["spec"]["suspend"] != true && !has_ended(workload)).into(),
-        _ => workload["spec"]["replicas"]
-            .as_i64()
-            .and_then(|n| n.try_into().ok())
-            .unwrap_or(1),
-    }
-}
-
 /// What a workload of a backup gets at a failover. None for a Job that must not run again.
 pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<i32> {
     if kind.kind == "Job" && (has_ended(workload) || is_owned_by(workload, "CronJob")) {
@@ -113,32 +120,6 @@ pub(super) fn recorded(kind: Kind, workload: &Value) -> Option<i32> {
             .unwrap_or(0),
         replicas => replicas,
     })
-}
-
-/// Whether a workload's pod template names this PVC of its namespace.
-pub fn names_claim(workload: &Value, claim: &str) -> bool {
-    let spec = &workload["spec"];
-    let templates = [&spec["template"], &spec["jobTemplate"]["spec"]["template"]];
-    templates
-        .iter()
-        .any(|pod| volumes_of(pod, claim).next().is_some())
-}
-
-/// Whether the pods of a workload mount this PVC of its namespace.
-pub fn mounts(workload: &Value, claim: &str) -> bool {
-    names_claim(workload, claim)
-        || items(&workload["spec"]["volumeClaimTemplates"]).any(|template| {
-            let ordinal = claim.strip_prefix(&format!("{}-{}-", name(template), name(workload)));
-            ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
-        })
-}
-
-/// Whether this Velero Restore may have failed to update an object: that is only a warning to Velero.
-pub fn may_be_outdated(restore: &Value) -> bool {
-    let status = &restore["status"];
-    restore["spec"]["existingResourcePolicy"] == "update"
-        && status["phase"] == "Completed"
-        && status["warnings"].as_i64() > Some(0)
 }
 
 /// The objects in Velero's resource list that were not updated, and decide what the application runs. No Job can be.

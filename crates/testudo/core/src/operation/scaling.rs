@@ -8,20 +8,31 @@ use farshore_common::text::shell;
 use farshore_common::{Note, words};
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
-use farshore_testudo_api::operation::{DisasterOperation, OperationType, reason};
+use farshore_testudo_api::operation::{
+    DisasterOperation, DisasterOperationStatus, OperationType, condition, reason,
+};
 use serde_json::Value;
 
 use super::Action;
 use super::step::{Halt, Outcome, Side, Step, skip, wait};
-use crate::application::Workload;
+use crate::application::{Application, Workload, WorkloadKind};
 
 /// How long a forced operation waits for pods to end on a cluster that answers. Those on a dead node never do.
 const FORCED_STOP: Duration = Duration::from_mins(2);
+
+/// Reason of a fence: every workload has stopped, and the pods that still run cannot write to a PVC.
+const UNHELD_PODS_RUNNING: &str = "UnheldPodsRunning";
 
 /// Whether `spec.skipScaleDownSource` or its annotation is set.
 pub(super) fn skips_scale_down(operation: &DisasterOperation) -> bool {
     operation.spec.skip_scale_down_source
         || meta::annotation(&operation.metadata, SKIP_SCALE_DOWN_SOURCE) == "true"
+}
+
+/// Whether nothing on the source can write to the application's volumes any more.
+pub(super) fn source_was_stopped(status: &DisasterOperationStatus) -> bool {
+    conditions::get(&status.conditions, condition::SOURCE_FENCED)
+        .is_some_and(|fence| fence.status == "True" || fence.reason == UNHELD_PODS_RUNNING)
 }
 
 impl Step<'_> {
@@ -32,6 +43,7 @@ impl Step<'_> {
     pub(super) fn scale_down_source(&mut self) -> Outcome {
         // First: a standby that is of no use must cost no downtime.
         self.secure_standby()?;
+        self.check_standby()?;
         if self.leaves_source_running() {
             return self.leave_unfenced(self.source, "skipScaleDownSource is set");
         }
@@ -165,6 +177,7 @@ impl Step<'_> {
         if self.fencing_since(side).is_none() {
             if !self.spec.force {
                 wait_for_unmanaged()?;
+                self.wait_for_autoscalers(side)?;
             }
             // In status before the first write, so that a rollback knows whether there is anything to start again.
             self.set_fenced(
@@ -178,14 +191,13 @@ impl Step<'_> {
                 side.show_pods(),
             );
         }
-        self.patch(
-            side,
-            application
-                .running()
-                .map(|workload| (workload, workload.hold()))
-                .collect(),
-            "stopping",
-        )?;
+        // Listed kinds first: their operators would restore the replicas of what they own, and may refuse zero.
+        let (listed, others): (Vec<_>, Vec<_>) = application
+            .running()
+            .map(|workload| (workload, workload.hold()))
+            .partition(|(workload, _)| matches!(workload.kind, WorkloadKind::Listed(_)));
+        self.patch(side, listed, "stopping")?;
+        self.patch(side, others, "stopping")?;
         if !application.pods.is_empty() {
             return wait(
                 format!(
@@ -196,9 +208,46 @@ impl Step<'_> {
             );
         }
         wait_for_unmanaged()?;
-        let message = format!("The application has stopped on {cluster}.");
-        self.set_fenced(side, Truth::True, reason::STOPPED, &message);
-        Ok(message)
+        Ok(self.report_stopped(side, application))
+    }
+
+    /// Writes after the stop would be lost. Only a failover waits: the way back must not keep production down.
+    fn wait_for_autoscalers(&self, side: Side) -> Outcome<()> {
+        match side.application()?.restarted_writer() {
+            Some((autoscaler, workload))
+                if self.is(OperationType::Failover) && !self.is_rollback() =>
+            {
+                let cause = format!(
+                    "you must pause or delete {autoscaler} on {}, which would start {workload} again on its volumes",
+                    side.cluster
+                );
+                let command = format!("kubectl --context {} get hpa -A", shell(side.cluster));
+                Err(Halt::Blocked(cause.into(), command))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Every workload has stopped. Other pods that cannot write to a PVC do not hold up the operation.
+    fn report_stopped(&mut self, side: Side, application: &Application) -> String {
+        let (cluster, left) = (side.cluster, application.left_running());
+        let mut sentences = vec![match &left {
+            None => format!("The application has stopped on {cluster}."),
+            Some(left) => format!(
+                "The workloads have stopped on cluster {cluster}, but not {left}, which no operation stops or starts. Stop each yourself."
+            ),
+        }];
+        sentences.extend(application.restarts(cluster));
+        sentences.extend(application.unusable_kinds(cluster));
+        let message = sentences.join(" ");
+        match left {
+            None => self.set_fenced(side, Truth::True, reason::STOPPED, &message),
+            Some(_) => self.set_fenced(side, Truth::False, UNHELD_PODS_RUNNING, &message),
+        }
+        if left.is_some() || !application.restarters.is_empty() {
+            self.out.notes.push(Note::warning("NotFenced", &message));
+        }
+        message
     }
 
     fn leave_unfenced(&mut self, side: Side, why: &str) -> Outcome {
@@ -208,6 +257,9 @@ impl Step<'_> {
                 if seen.runs() || !seen.pods.is_empty() || !seen.unmanaged_pods.is_empty() =>
             {
                 (Truth::False, reason::STILL_RUNNING)
+            }
+            Some(seen) if !seen.unheld_pods.is_empty() => {
+                return skip(self.report_stopped(side, seen));
             }
             Some(_) => {
                 let message = format!("The application does not run on cluster {}.", side.cluster);

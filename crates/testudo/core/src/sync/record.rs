@@ -11,7 +11,12 @@ pub fn updated(
     if backup.is_empty() {
         return before;
     }
-    let scales = |key: &str| matches!(key.split('/').nth(1), Some("deployments" | "statefulsets"));
+    let scales = |key: &str| {
+        !matches!(
+            key.split('/').nth(1),
+            Some("daemonsets" | "cronjobs" | "jobs")
+        )
+    };
     if backup.iter().all(|(key, n)| !scales(key) || *n == 0) {
         for (key, n) in backup.iter_mut().filter(|(key, _)| scales(key)) {
             *n = before.get(key).copied().unwrap_or(0);

@@ -13,14 +13,16 @@ use crate::simulators::{Sim, SimError, present_is_fine};
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Installs the kind `Database` of `lab.farshore.io/v1` on a cluster, and runs its operator. Pod and claim have the name of
-/// their Database; one with `spec.hibernated` has no pod. Fails if the API server refuses the definition.
+/// their Database; one with `spec.hibernated`, or scaled to zero `spec.instances`, has no pod. Fails if
+/// the API server refuses the definition.
 pub async fn install(sim: &Arc<Sim>) -> Result<(), SimError> {
     let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
     let definition = json!({
         "metadata": { "name": "databases.lab.farshore.io" },
         "spec": {
             "group": "lab.farshore.io", "scope": "Namespaced", "names": { "kind": "Database", "plural": "databases" },
-            "versions": [{ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } }],
+            "versions": [{ "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema },
+                "subresources": { "scale": { "specReplicasPath": ".spec.instances", "statusReplicasPath": ".status.instances" } } }],
         },
     });
     Objects::new(&sim.client, "CustomResourceDefinition", "")
@@ -50,7 +52,8 @@ async fn reconcile(sim: &Sim, database: &Value) -> Result<(), SimError> {
         .list(&format!("database={name}"))
         .await?
         .is_empty();
-    match (runs, database["spec"]["hibernated"] == true) {
+    let spec = &database["spec"];
+    match (runs, spec["hibernated"] == true || spec["instances"] == 0) {
         (true, true) => Ok(objects("Pod").delete(name).await?),
         (false, false) => {
             let metadata = json!({ "name": name, "labels": { "database": name }, "ownerReferences": [{

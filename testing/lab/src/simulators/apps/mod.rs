@@ -7,7 +7,7 @@ pub(super) mod containers;
 pub mod database;
 mod programs;
 mod recorded;
-pub(super) mod replicas;
+pub mod replicas;
 pub(super) mod scheduler;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ pub const WRITER: &str = "farshore/lab-writer:1";
 /// Between two writes of it.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
 
-/// Manifests that give the embedded API server the rules for containers of the Pod Security level `restricted`.
+/// Manifests that give the embedded API server the main rules of the Pod Security levels `baseline` and `restricted`.
 pub const POD_SECURITY: &str = include_str!("pod-security.yaml");
 
 /// What a volume holds, in short.

@@ -1,5 +1,8 @@
 //! The controllers of Deployment, ReplicaSet and StatefulSet, with what bites a restore: they adopt what their selectors
 //! match, delete what is too much, and wait for a name that is taken. A new template replaces all pods at once.
+//!
+//! A ReplicationController works as a ReplicaSet. Where their CRDs are installed ([`definition`]), Argo's Rollout and
+//! OpenShift's DeploymentConfig work as a Deployment.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,33 +11,72 @@ use std::time::Duration;
 use futures::StreamExt;
 use serde_json::{Value, json};
 
-use crate::objects::{Objects, condition, items, name_of, namespace_of, selects};
+use crate::objects::{Objects, condition, items, name_of, namespace_of, resource, selects};
 use crate::simulators::{Sim, SimError, present_is_fine};
-use crate::simulators::{TEMPLATE_HASH, hash_of};
+use crate::simulators::{TEMPLATE_HASH, crds, hash_of};
 
 const REVISION: &str = "controller-revision-hash";
 
+/// The kinds that make sets: each with the kind of those, and the label that tells them apart.
+#[rustfmt::skip]
+const DEPLOYERS: [(&str, &str, &str); 3] = [
+    ("Deployment", "ReplicaSet", TEMPLATE_HASH),
+    ("Rollout", "ReplicaSet", "rollouts-pod-template-hash"),
+    ("DeploymentConfig", "ReplicationController", "openshift.io/deployment-config.name"),
+];
+
+/// A lenient CRD for `Rollout` or `DeploymentConfig`.
+pub fn definition(kind: &str) -> Value {
+    let fields = json!({ "spec": crds::open(), "status": crds::open() });
+    crds::definition(kind, "", &fields, &[])
+}
+
 /// Looks after each namespace in which something changes.
 pub(in crate::simulators) async fn run(sim: Arc<Sim>) {
-    let kinds = ["Deployment", "ReplicaSet", "StatefulSet", "Pod"];
-    let changes = kinds.map(|kind| Objects::new(&sim.client, kind, "").changes());
-    let mut changes = futures::stream::select_all(changes).ready_chunks(256);
-    let mut due = BTreeSet::new();
+    let watch = |kind: &'static str| {
+        let changes = Objects::new(&sim.client, kind, "").changes();
+        changes
+            .map(move |(object, gone)| (kind, object, gone))
+            .boxed()
+    };
+    #[rustfmt::skip]
+    let kinds = ["Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "Pod", "CustomResourceDefinition"];
+    let mut changes = futures::stream::select_all(kinds.map(watch)).ready_chunks(256);
+    let (mut due, mut watched) = (BTreeSet::new(), BTreeSet::new());
+    // A kind is listed only once it has had an object.
+    let mut used = BTreeSet::from(["ReplicaSet", "Pod"]);
     loop {
-        tokio::select! {
+        let changed = tokio::select! {
             biased;
             () = sim.shutdown.cancelled() => return,
-            Some(changed) = changes.next() => due.extend(changed.iter().map(|(o, _)| namespace_of(o).to_owned())),
-            () = tokio::time::sleep(Duration::from_secs(1)), if !due.is_empty() => {}
+            Some(changed) = changes.next() => changed,
+            () = tokio::time::sleep(Duration::from_secs(1)), if !due.is_empty() => Vec::new(),
+        };
+        for (kind, object, gone) in changed {
+            if kind != "CustomResourceDefinition" {
+                used.insert(kind);
+                due.insert(namespace_of(&object).to_owned());
+                continue;
+            }
+            for (kind, ..) in DEPLOYERS {
+                let (api, _) = resource(kind);
+                if name_of(&object) != format!("{}.{}", api.plural, api.group) {
+                    continue;
+                }
+                if gone {
+                    used.remove(kind);
+                } else if watched.insert(kind) {
+                    changes.get_mut().push(watch(kind));
+                }
+            }
         }
         for name in std::mem::take(&mut due) {
-            if let Err(error) = (Namespace {
+            let namespace = Namespace {
                 sim: &sim,
                 name: &name,
-            })
-            .reconcile()
-            .await
-            {
+                used: &used,
+            };
+            if let Err(error) = namespace.reconcile().await {
                 tracing::debug!(cluster = sim.cluster, namespace = name, %error, "simulator will retry");
                 due.insert(name);
             }
@@ -45,6 +87,7 @@ pub(in crate::simulators) async fn run(sim: Arc<Sim>) {
 struct Namespace<'a> {
     sim: &'a Sim,
     name: &'a str,
+    used: &'a BTreeSet<&'static str>,
 }
 
 impl Namespace<'_> {
@@ -52,39 +95,46 @@ impl Namespace<'_> {
         Objects::new(&self.sim.client, kind, self.name)
     }
 
+    /// Those that are not being deleted.
+    async fn staying(&self, kind: &str) -> Result<Vec<Value>, SimError> {
+        if !self.used.contains(kind) {
+            return Ok(Vec::new());
+        }
+        let mut all = self.objects(kind).list("").await?;
+        all.retain(stays);
+        Ok(all)
+    }
+
     /// One workload whose pods are refused does not hold up the others.
     async fn reconcile(&self) -> Result<(), SimError> {
         let mut outcome = Ok(());
         let pods = self.objects("Pod").list("").await?;
-        let sets = self.objects("ReplicaSet").list("").await?;
-        for set in sets.iter().filter(|o| stays(o)) {
-            outcome = outcome.and(self.replica_set(set, &pods).await);
+        for kind in ["ReplicaSet", "ReplicationController"] {
+            let sets = self.staying(kind).await?;
+            for set in &sets {
+                outcome = outcome.and(self.replica_set(kind, set, &pods).await);
+            }
+            for deployer in DEPLOYERS.into_iter().filter(|(_, of, _)| *of == kind) {
+                for deployment in self.staying(deployer.0).await? {
+                    outcome = outcome.and(self.deployment(deployer, &deployment, &sets).await);
+                }
+            }
         }
-        for deployment in self
-            .objects("Deployment")
-            .list("")
-            .await?
-            .iter()
-            .filter(|o| stays(o))
-        {
-            outcome = outcome.and(self.deployment(deployment, &sets).await);
-        }
-        for set in self
-            .objects("StatefulSet")
-            .list("")
-            .await?
-            .iter()
-            .filter(|o| stays(o))
-        {
-            outcome = outcome.and(self.stateful_set(set, &pods).await);
+        for set in self.staying("StatefulSet").await? {
+            outcome = outcome.and(self.stateful_set(&set, &pods).await);
         }
         outcome
     }
 
-    async fn deployment(&self, deployment: &Value, sets: &[Value]) -> Result<(), SimError> {
-        let owner = owned_by("Deployment", deployment);
+    async fn deployment(
+        &self,
+        (kind, set_kind, mark): (&str, &str, &str),
+        deployment: &Value,
+        sets: &[Value],
+    ) -> Result<(), SimError> {
+        let owner = owned_by(kind, deployment);
         let sets = self
-            .adopt("ReplicaSet", sets.iter().collect(), deployment, &owner)
+            .adopt(set_kind, sets.iter().collect(), deployment, &owner)
             .await?;
         let (spec, wanted) = (&deployment["spec"], replicas(deployment));
         let hash = hash_of(&spec["template"]);
@@ -99,20 +149,24 @@ impl Namespace<'_> {
             }
             if replicas(set) != share {
                 let scale = json!({ "spec": { "replicas": share } });
-                self.objects("ReplicaSet")
-                    .patch(name_of(set), scale)
-                    .await?;
+                self.objects(set_kind).patch(name_of(set), scale).await?;
             }
         }
         if updated.is_none() {
             let (mut template, mut selector) = (spec["template"].clone(), spec["selector"].clone());
-            template["metadata"]["labels"][TEMPLATE_HASH] = json!(hash);
-            selector["matchLabels"][TEMPLATE_HASH] = json!(hash);
+            if set_kind == "ReplicaSet" {
+                template["metadata"]["labels"][mark] = json!(hash);
+                selector["matchLabels"][mark] = json!(hash);
+            } else {
+                template["metadata"]["labels"][mark] = json!(name_of(deployment));
+                template["metadata"]["labels"]["deployment"] = json!(name);
+                selector["deployment"] = json!(name);
+            }
             let set = json!({
                 "metadata": { "name": name, "labels": template["metadata"]["labels"], "ownerReferences": owner },
                 "spec": { "replicas": wanted, "selector": selector, "template": template },
             });
-            present_is_fine(self.objects("ReplicaSet").create(set).await)?;
+            present_is_fine(self.objects(set_kind).create(set).await)?;
         }
         let available = if ready >= wanted { "True" } else { "False" };
         let mut status = counted(all, ready);
@@ -120,11 +174,11 @@ impl Namespace<'_> {
         if condition(deployment, "Available")["status"] != available {
             status["conditions"] = json!([{ "type": "Available", "status": available }]);
         }
-        self.report("Deployment", deployment, status).await
+        self.report(kind, deployment, status).await
     }
 
-    async fn replica_set(&self, set: &Value, pods: &[Value]) -> Result<(), SimError> {
-        let owner = owned_by("ReplicaSet", set);
+    async fn replica_set(&self, kind: &str, set: &Value, pods: &[Value]) -> Result<(), SimError> {
+        let owner = owned_by(kind, set);
         let mut pods = self
             .adopt(
                 "Pod",
@@ -144,8 +198,7 @@ impl Namespace<'_> {
             self.objects("Pod").create(pod).await?;
         }
         let ready = pods.iter().filter(|p| is_ready(p)).count();
-        self.report("ReplicaSet", set, counted(pods.len(), ready))
-            .await
+        self.report(kind, set, counted(pods.len(), ready)).await
     }
 
     async fn stateful_set(&self, set: &Value, all: &[Value]) -> Result<(), SimError> {
@@ -217,9 +270,15 @@ impl Namespace<'_> {
         owner: &Value,
     ) -> Result<Vec<&'v Value>, SimError> {
         let mut own = Vec::new();
+        let selector = match &workload["spec"]["selector"] {
+            full if full["matchLabels"].is_object() || full["matchExpressions"].is_array() => {
+                full.clone()
+            }
+            labels => json!({ "matchLabels": labels }),
+        };
         for object in candidates {
             let metadata = &object["metadata"];
-            if !selects(&workload["spec"]["selector"], &metadata["labels"]) {
+            if !selects(&selector, &metadata["labels"]) {
                 continue;
             }
             match items(&metadata["ownerReferences"]).find(|o| o["controller"] == true) {
@@ -242,7 +301,11 @@ impl Namespace<'_> {
         workload: &Value,
         mut status: Value,
     ) -> Result<(), SimError> {
-        status["observedGeneration"] = workload["metadata"]["generation"].clone();
+        let generation = &workload["metadata"]["generation"];
+        status["observedGeneration"] = match kind {
+            "Rollout" => json!(generation.to_string()),
+            _ => generation.clone(),
+        };
         let known = |(key, value): (&String, &Value)| {
             workload["status"].get(key).unwrap_or(&json!(0)) == value
         };
@@ -261,7 +324,7 @@ fn counted(all: usize, ready: usize) -> Value {
 }
 
 fn owned_by(kind: &str, owner: &Value) -> Value {
-    json!([{ "apiVersion": "apps/v1", "kind": kind, "name": name_of(owner), "uid": owner["metadata"]["uid"], "controller": true }])
+    json!([{ "apiVersion": resource(kind).0.api_version, "kind": kind, "name": name_of(owner), "uid": owner["metadata"]["uid"], "controller": true }])
 }
 
 fn replicas(workload: &Value) -> usize {

@@ -1,0 +1,189 @@
+//! An application on one cluster: its workloads and pods, and how workloads are stopped and released.
+//!
+//! A kind with replicas is held at zero, where its HorizontalPodAutoscaler rests too. A CronJob or Job is suspended. A
+//! DaemonSet asks for a label that no node has. A standby's skeleton arrives in the same state. What cannot be held is
+//! named (`unheld`).
+
+mod kind;
+mod pod;
+#[cfg(test)]
+mod tests;
+mod unheld;
+mod workload;
+
+use farshore_common::object::{has_finished, is_deleted, items, matches, namespace, path, text};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use serde_json::Value;
+
+use kind::controller;
+pub use kind::{FurtherKinds, ListedKind, Unusable, WorkloadKind, is_derived, resource};
+pub use pod::TrafficlessPod;
+use pod::{is_ready, is_trafficless, written_claims};
+pub use unheld::{Restarter, UnheldPod};
+pub use workload::{NO_NODE, Workload, has_ended, mounts, names_claim, replicas};
+
+/// Owner references can form a circle.
+const MAX_OWNERS: usize = 8;
+
+/// What one cluster has of an application. Pods are named `Pod <namespace>/<name>`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Application {
+    /// Its workloads, without Jobs that have ended and ReplicaSets that have a controller.
+    pub workloads: Vec<Workload>,
+    /// Their pods that have not ended. One that is being deleted may still write.
+    pub pods: Vec<String>,
+    /// Its pods that belong to none of the workloads: holding those does not stop them.
+    pub unheld_pods: Vec<UnheldPod>,
+    /// Those of them that can write to a PVC.
+    pub unmanaged_pods: Vec<String>,
+    /// The PVCs that these can write to, as `namespace/name`, each with its pod.
+    pub unmanaged_writes: Vec<(String, String)>,
+    /// What would start a held workload again.
+    pub restarters: Vec<Restarter>,
+    /// Whether the credential may not list autoscalers.
+    pub autoscalers_unread: bool,
+    /// The kinds that cannot be held here.
+    pub unusable: Vec<Unusable>,
+    /// Objects of a listed kind that state no replicas, each with the JSON pointer at which it should.
+    uncounted: Vec<(String, &'static str)>,
+    /// For the command that grants a missing permission.
+    pub velero_namespace: String,
+    /// Pods of a restore.
+    pub trafficless_pods: Vec<TrafficlessPod>,
+    /// The bound PVCs of its namespaces, as `PVC <namespace>/<name>`.
+    pub claims: Vec<String>,
+}
+
+impl Application {
+    /// Adds what an instance's selector selects of one namespace.
+    pub fn add(
+        &mut self,
+        selector: Option<&LabelSelector>,
+        workloads: &[(WorkloadKind, Value)],
+        pods: &[Value],
+    ) {
+        let selects = |object: &Value| selector.is_none_or(|selector| matches(selector, object));
+        // A CronJob's Jobs need not carry its labels, nor an operator's pods those of its resource.
+        let belongs =
+            |object: &Value| selects(object) || owners(workloads, object).into_iter().any(selects);
+        let mut found = Vec::new();
+        for (kind, object) in workloads.iter().filter(|(_, object)| belongs(object)) {
+            if *kind == WorkloadKind::Job && has_ended(object) {
+                continue;
+            }
+            if kind.holds(object) {
+                let workload = Workload::read(*kind, object);
+                if owners(workloads, object).is_empty() {
+                    self.add_operator(object);
+                }
+                found.push(workload);
+            } else if let WorkloadKind::Listed(_) = kind {
+                let named = format!("{} {}", kind.api().kind, path(object));
+                self.uncounted
+                    .extend(kind.replicas_path().map(|at| (named, at)));
+            }
+        }
+        let is_ours = |claim: &str| {
+            workloads
+                .iter()
+                .any(|(_, w)| selects(w) && mounts(w, claim))
+        };
+        let mut ready = vec![0; found.len()];
+        for pod in pods {
+            if is_trafficless(pod) {
+                self.trafficless_pods.push(TrafficlessPod::read(pod));
+                continue;
+            }
+            if has_finished(pod) {
+                continue;
+            }
+            let (owners, mut is_held) = (owners(workloads, pod), false);
+            for (workload, ready) in found.iter().zip(&mut ready) {
+                if stops(workload, pod, &owners) {
+                    is_held = true;
+                    *ready += i64::from(is_ready(pod) && !is_deleted(pod));
+                }
+            }
+            let name = format!("Pod {}", path(pod));
+            if is_held {
+                self.pods.push(name);
+            } else if belongs(pod) || written_claims(pod).any(is_ours) {
+                for claim in written_claims(pod) {
+                    let claim = format!("{}/{claim}", namespace(pod));
+                    self.unmanaged_writes.push((claim, name.clone()));
+                }
+                self.unmanaged_pods
+                    .extend(written_claims(pod).next().map(|_| name));
+                self.unheld_pods.push(UnheldPod::read(pod, &owners));
+            }
+        }
+        for (workload, ready) in found.iter_mut().zip(ready) {
+            if let WorkloadKind::Listed(_) = workload.kind {
+                workload.ready = ready >= workload.replicas;
+            }
+        }
+        self.workloads.extend(found);
+    }
+
+    /// Adds the PVCs of one namespace.
+    pub fn add_claims(&mut self, claims: &[Value]) {
+        let bound = claims
+            .iter()
+            .filter(|claim| claim["status"]["phase"] == "Bound" && !is_deleted(claim));
+        self.claims
+            .extend(bound.map(|claim| format!("PVC {}", path(claim))));
+    }
+
+    /// The workloads that are not held.
+    pub fn running(&self) -> impl Iterator<Item = &Workload> {
+        self.workloads
+            .iter()
+            .filter(|workload| workload.replicas > 0)
+    }
+
+    /// Whether any workload is not held.
+    pub fn runs(&self) -> bool {
+        self.running().next().is_some()
+    }
+}
+
+/// An object's owner among the workloads, that one's owner, and so on.
+fn owners<'w>(workloads: &'w [(WorkloadKind, Value)], object: &Value) -> Vec<&'w Value> {
+    let owner_of = |object: &Value| {
+        items(&object["metadata"]["ownerReferences"]).find_map(|owner| {
+            let mut all = workloads.iter().map(|(_, workload)| workload);
+            all.find(|workload| workload["metadata"]["uid"] == owner["uid"])
+        })
+    };
+    std::iter::successors(owner_of(object), |owner| owner_of(owner))
+        .take(MAX_OWNERS)
+        .collect()
+}
+
+/// Whether holding the workload ends this pod, whose known owners are given. Labels alone do not tell: a debug copy has
+/// those of a Deployment's pods.
+fn stops(workload: &Workload, pod: &Value, owners: &[&Value]) -> bool {
+    let owns = |owner: &&Value| owner["metadata"]["uid"] == workload.object["metadata"]["uid"];
+    if owners.iter().any(owns) {
+        return true;
+    }
+    let made_by = controller(pod).map(|owner| text(&owner["kind"]));
+    let may_be_its = match workload.kind {
+        // Its operator may have kinds of its own in between.
+        WorkloadKind::Listed(_) => made_by.is_some(),
+        // The ReplicaSet is being deleted, or may not be read.
+        WorkloadKind::Deployment | WorkloadKind::Rollout => {
+            made_by == Some("ReplicaSet") && owners.is_empty()
+        }
+        WorkloadKind::DeploymentConfig => {
+            made_by == Some("ReplicationController") && owners.is_empty()
+        }
+        WorkloadKind::StatefulSet | WorkloadKind::CronJob => false,
+        // These adopt whatever they select.
+        WorkloadKind::DaemonSet
+        | WorkloadKind::Job
+        | WorkloadKind::ReplicaSet
+        | WorkloadKind::ReplicationController => made_by.is_none(),
+    };
+    may_be_its && (workload.selector.as_ref()).is_some_and(|selector| matches(selector, pod))
+}
