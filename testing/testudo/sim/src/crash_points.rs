@@ -7,7 +7,7 @@ use farshore_simulation::trace::writer;
 use farshore_testudo_api::operation::OperationType::{Failover, Reprotect, SyncOnce, Undo};
 
 use super::SYNC_STATES;
-use super::schedule::Action::{self, Drill, Force, Operate, Protect};
+use super::schedule::Action::{self, Drill, Force, Lossless, Operate, Protect};
 use super::schedule::{Checkpoint, Fault, FaultKind, Place, Schedule, Step};
 
 /// How long a short outage lasts, in milliseconds.
@@ -38,6 +38,7 @@ pub fn flows() -> Vec<(String, Schedule)> {
             "a forced failover",
             flow(&[Protect], Force(Failover), vec![lost]),
         ),
+        ("a lossless failover", flow(&[Protect], Lossless, vec![])),
         ("a reprotect", flow(&active, Operate(Reprotect), vec![])),
         ("an undo", flow(&active, Operate(Undo), vec![])),
         ("a drill", flow(&[Protect], Drill, vec![])),

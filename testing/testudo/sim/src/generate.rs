@@ -11,7 +11,9 @@ use farshore_testudo_api::operation::OperationType::{
 use farshore_testudo_core::operation::plan;
 
 use super::SYNC_STATES;
-use super::schedule::Action::{self, Drill, Force, Operate, Protect, Recover, StartStandby};
+use super::schedule::Action::{
+    self, Drill, Force, Intrude, Lossless, Operate, Protect, Recover, StartStandby,
+};
 use super::schedule::Place::{Hub, Primary, Secondary, Store};
 use super::schedule::{Checkpoint, Fault, FaultKind, Schedule, Step, VeleroFault};
 
@@ -48,6 +50,7 @@ pub fn schedule(seed: u64) -> Schedule {
         steps.extend(rng.chance(50).then(|| Recover.into()));
         steps.extend(episode(rng));
     }
+    vary(&mut steps, &mut Rng::new(seed, "variants"));
     let rng = &mut Rng::new(seed, "faults");
     for step in &mut steps {
         let states = states(step.action);
@@ -64,6 +67,33 @@ pub fn schedule(seed: u64) -> Schedule {
     }
 }
 
+/// Makes some failovers lossless, and puts obstacles on the standby.
+fn vary(steps: &mut Vec<Step>, rng: &mut Rng) {
+    // Only while no restore can be under way, which would overwrite the other tool's ConfigMap with the application's.
+    if steps[0].action == Operate(SyncOnce) && rng.chance(50) {
+        steps.insert(0, Intrude.into());
+    }
+    for step in steps {
+        if step.action == Operate(Failover) && rng.chance(35) {
+            step.action = Lossless;
+        }
+        let moments = match step.action {
+            Operate(Failover) | Lossless => &[
+                None,
+                Some("FinalSync"),
+                Some("Restore Completed"),
+                Some("ScaleUpTarget"),
+            ][..],
+            Operate(SyncOnce) => &[None],
+            _ => continue,
+        };
+        if rng.chance(20) {
+            let at = *rng.one_of(moments);
+            step.faults.push(Fault::new(at, 0, FaultKind::ClassMissing));
+        }
+    }
+}
+
 fn checkpoint(seed: u64) -> Checkpoint {
     let rng = &mut Rng::new(seed, "world");
     Checkpoint {
@@ -71,6 +101,7 @@ fn checkpoint(seed: u64) -> Checkpoint {
         old_velero: rng.chance(25),
         database: rng.chance(50),
         scheduled: rng.chance(30),
+        cluster_resources: rng.chance(50),
         actions: match seed % 6 {
             // The roles are no longer those of the config.
             1 | 3 => vec![Protect, Operate(Failover), Operate(Reprotect)],
@@ -127,12 +158,13 @@ fn episode(rng: &mut Rng) -> Vec<Step> {
 /// The states that an action goes through; none if it is left alone.
 fn states(action: Action) -> Vec<String> {
     let (steps, sync): (_, &[&str]) = match action {
-        StartStandby | Recover => return Vec::new(),
+        StartStandby | Intrude | Recover => return Vec::new(),
         Protect => (&[][..], &SYNC_STATES),
         // It takes no backup.
         Drill => (plan(OperationType::Drill), &SYNC_STATES[3..]),
         Operate(kind @ Undo) | Force(kind) => (plan(kind), &[]),
         Operate(kind) => (plan(kind), &SYNC_STATES),
+        Lossless => return [states(Operate(Failover)), vec!["Sync".into()]].concat(),
     };
     let steps = steps.iter().map(ToString::to_string);
     steps.chain(sync.iter().map(ToString::to_string)).collect()

@@ -41,6 +41,10 @@ impl Simulation for Testudo {
 const SHOP: &str = "shop";
 /// The namespace of drills.
 const DRILL_NAMESPACE: &str = "copy";
+/// The PriorityClass of the application's pods.
+const CLASS: &str = "critical";
+/// The label of what another tool has put on the standby. Its value is the cluster.
+const FOREIGN: &str = "example.com/foreign";
 /// The instance's syncs, by kind and name.
 const SYNCS: [(&str, &str); 2] = [("DataSync", "dr-ds-shop"), ("ResourceSync", "dr-rs-shop")];
 /// What a run of a DataSync goes through, as states at which a fault can strike.

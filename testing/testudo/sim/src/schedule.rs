@@ -23,6 +23,9 @@ pub struct Checkpoint {
     pub database: bool,
     /// Whether the data is synced every minute.
     pub scheduled: bool,
+    /// Whether the syncs carry cluster-scoped objects, and the application has a ClusterRoleBinding.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cluster_resources: bool,
     /// What is done once the application runs on east.
     pub actions: Vec<Action>,
 }
@@ -48,10 +51,15 @@ pub enum Action {
     Operate(OperationType),
     /// Runs an operation with `force`.
     Force(OperationType),
+    /// Runs a failover with `lossless`.
+    Lossless,
     /// Runs a drill in a mapped namespace, and deletes it.
     Drill,
     /// Starts the standby by hand, asks for a sync, and stops the standby again.
     StartStandby,
+    /// Deletes a ConfigMap of the application, while another tool puts its own of that name, and a label of the namespace, on
+    /// the standby.
+    Intrude,
     /// Follows the runbook until the application is protected.
     Recover,
 }
@@ -74,6 +82,8 @@ pub enum FaultKind {
     Wire(Place, Wire),
     /// Velero misbehaves on both sites.
     Velero(VeleroFault),
+    /// The secondary loses the application's PriorityClass, until the action has ended and the instance has reported it.
+    ClassMissing,
     /// Somebody asks for a cancel.
     Cancel,
 }

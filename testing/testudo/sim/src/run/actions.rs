@@ -26,8 +26,10 @@ impl TestudoRun {
         self.trace.event(&format!("{action:?}"));
         match action {
             Action::Protect => self.protect().await,
-            Action::Operate(kind) => self.operate(kind, false).await,
-            Action::Force(kind) => self.operate(kind, true).await,
+            Action::Operate(kind) => self.operate(kind, &[]).await,
+            Action::Force(kind) => self.operate(kind, &["force"]).await,
+            Action::Lossless => self.lossless().await,
+            Action::Intrude => self.intrude().await.map(|()| self.instance()),
             Action::Drill => self.drill().await,
             Action::StartStandby => self.start_standby().await,
             Action::Recover => self.recover(seed).await.map(|()| self.instance()),
@@ -54,14 +56,19 @@ impl TestudoRun {
     }
 
     /// Waits for something that a fault may prevent for as long as it lasts.
-    async fn wait_briefly(&self, look: impl Fn() -> bool) -> Result<(), Broken> {
+    pub(super) async fn wait_briefly(&self, look: impl Fn() -> bool) -> Result<(), Broken> {
         let limit = Instant::now() + Duration::from_mins(TIMEOUT_MINUTES);
         self.until("the end of a wait", || look() || Instant::now() >= limit)
             .await
     }
 
     pub(super) async fn protect(&self) -> Result<Value, Broken> {
-        let mut spec = json!({ "operationTimeoutMinutes": TIMEOUT_MINUTES });
+        let mut spec =
+            json!({ "operationTimeoutMinutes": TIMEOUT_MINUTES, "propagateDeletions": true });
+        if self.checkpoint.cluster_resources {
+            spec["restorePolicy"] =
+                json!({ "resourceSelection": { "includeClusterResources": true } });
+        }
         if self.checkpoint.scheduled {
             spec["dataSyncPolicy"] = json!("data-every-minute");
         }
@@ -73,18 +80,30 @@ impl TestudoRun {
         Ok(self.instance())
     }
 
-    /// Creates an operation and returns its name.
-    pub(super) async fn ask(&self, kind: OperationType, force: bool) -> Result<String, Broken> {
+    /// Creates an operation with these switches, and returns its name.
+    pub(super) async fn ask(
+        &self,
+        kind: OperationType,
+        switches: &[&str],
+    ) -> Result<String, Broken> {
         let name = self.name(&kind.to_string());
         let carries_on =
             kind == OperationType::Failover && self.instance()["standbyLock"] == "Failover";
-        let spec = json!({ "instanceName": SHOP, "operationType": kind, "force": force, "skipFinalSync": carries_on });
+        let mut spec =
+            json!({ "instanceName": SHOP, "operationType": kind, "skipFinalSync": carries_on });
+        for switch in switches {
+            spec[switch] = json!(true);
+        }
         self.create("DisasterOperation", &name, spec).await?;
         Ok(name)
     }
 
     /// A file is written just before. If the operation says that it has synced, the other cluster must have that file.
-    pub(super) async fn operate(&self, kind: OperationType, force: bool) -> Result<Value, Broken> {
+    pub(super) async fn operate(
+        &self,
+        kind: OperationType,
+        switches: &[&str],
+    ) -> Result<Value, Broken> {
         let (source, file) = (self.primary(), self.name("order"));
         let written = self.serves(source, SHOP);
         for volume in self
@@ -96,7 +115,7 @@ impl TestudoRun {
         {
             volume.write(&file, file.clone(), self.user.lab.clock.now());
         }
-        let name = self.ask(kind, force).await?;
+        let name = self.ask(kind, switches).await?;
         let status = self.ended("DisasterOperation", &name).await?;
         let synced = items(&status["steps"])
             .any(|step| text(&step["name"]).ends_with("Sync") && step["state"] == "Completed");
@@ -115,6 +134,30 @@ impl TestudoRun {
             self.instance()["currentOperation"]["name"] != name
         })
         .await?;
+        Ok(status)
+    }
+
+    /// The target must start on exactly the files that the stopped source has.
+    async fn lossless(&self) -> Result<Value, Broken> {
+        let source = self.primary();
+        let target = self.user.apps(peer_of(source));
+        let earlier = target.starts().len();
+        let status = self.operate(OperationType::Failover, &["lossless"]).await?;
+        // One that carries on a failover that has failed has no last sync.
+        if status["state"] != "Completed" || status["resumed"] == true {
+            return Ok(status);
+        }
+        let starts = target.starts();
+        for (claim, written) in self.user.files(source, SHOP) {
+            let mut since = starts[earlier..].iter();
+            let start = since.rfind(|start| start.namespace == SHOP && start.claim == claim);
+            let found = start.map(|start| &start.found);
+            invariant!(
+                found == Some(&written),
+                "lossless",
+                "{source} stopped with {written} in {claim}, and its peer started with {found:?}"
+            );
+        }
         Ok(status)
     }
 
@@ -179,7 +222,7 @@ impl TestudoRun {
         retry(|| scale(1)).await?;
         self.until("the standby's start", || self.user.apps(standby).runs(SHOP))
             .await?;
-        let status = self.operate(OperationType::SyncData, false).await?;
+        let status = self.operate(OperationType::SyncData, &[]).await?;
         retry(|| scale(0)).await?;
         Ok(status)
     }

@@ -63,7 +63,8 @@ impl TestudoRun {
             }
             FaultKind::Cancel => self
                 .violation
-                .note(self.ask(OperationType::Cancel, false).await.map(drop)),
+                .note(self.ask(OperationType::Cancel, &[]).await.map(drop)),
+            FaultKind::ClassMissing => self.take_class(peer_of(primary)).await,
             FaultKind::Lost(place) => {
                 self.power(name(place), false).await;
                 return Some(name(place));

@@ -3,6 +3,7 @@
 mod actions;
 mod faults;
 mod recovery;
+mod standby;
 
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +21,7 @@ use farshore_simulation::steps::{
     self, ACTION_ENDED, CHECKPOINT_REACHED, FirstViolation, POLL_INTERVAL, TIMEOUT,
 };
 use farshore_simulation::trace::{Fields, Trace};
-use farshore_testudo_lab::{App, Options, User};
+use farshore_testudo_lab::{Options, User};
 use farshore_velero_sim::Version;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -96,12 +97,7 @@ impl TestudoRun {
         });
         user.create("OperatorRuntimeConfig", "default", limits)
             .await?;
-        let app = if checkpoint.database {
-            App::shop()
-        } else {
-            App::new(SHOP).deployment("web")
-        };
-        user.deploy("east", &app).await?;
+        run.deploy().await?;
         // Time for it to write some files.
         sleep(Duration::from_secs(3)).await;
         Ok(run)
@@ -198,6 +194,7 @@ impl TestudoRun {
         for place in lost {
             self.power(place, true).await;
         }
+        self.return_class().await?;
         self.trace.event("all faults ended");
         Ok(())
     }

@@ -30,7 +30,9 @@ impl TestudoRun {
         let (primary, instance) = (self.primary(), self.instance());
         let (help, site) = match text(&instance["standbyLock"]) {
             "" | "Failover"
-                if lost == primary || (lost == STORE && during == Action::Operate(Failover)) =>
+                if lost == primary
+                    || (lost == STORE
+                        && matches!(during, Action::Operate(Failover) | Action::Lossless)) =>
             {
                 (Some(Failover), peer_of(primary))
             }
@@ -83,7 +85,7 @@ impl TestudoRun {
             let Some(help) = self.advice(seed) else {
                 return self.checker().all_is_recorded();
             };
-            last = self.operate(help, false).await?["message"].to_string();
+            last = self.operate(help, &[]).await?["message"].to_string();
         }
         Err(("converges", format!("the runbook does not help: {last}")))
     }
@@ -101,7 +103,7 @@ impl TestudoRun {
                 .is_ok_and(|at: jiff::Timestamp| at.as_second() >= mended.as_second())
         };
         if !proven() {
-            self.operate(SyncOnce, false).await?;
+            self.operate(SyncOnce, &[]).await?;
             self.until("a successful sync", proven).await?;
             self.recover(seed).await?;
         }
@@ -169,6 +171,9 @@ impl TestudoRun {
             && model
                 .all(peer_of(primary), "Pod")
                 .all(|pod| namespace_of(pod) != SHOP)
+            && model
+                .all(primary, "Pod")
+                .all(|pod| pod["metadata"]["labels"]["trafficless"].is_null())
             && model.all("hub", "DisasterDrill").next().is_none()
             && SITES.iter().all(|site| {
                 model

@@ -118,6 +118,93 @@ fn a_failover_that_leaves_out_the_stop_the_start_or_the_switch_is_seen() {
 }
 
 #[test]
+fn a_stop_for_a_standby_that_lacks_its_class_or_without_a_rollback_is_seen() {
+    let web = |n: u32| {
+        object(
+            "Deployment",
+            "shop",
+            "web",
+            json!({"replicas": n}),
+            json!({}),
+        )
+    };
+    let failover = |state: &str| {
+        let status = json!({
+            "state": state, "currentStep": "ScaleDownSource", "sourceCluster": "east", "targetCluster": "west",
+            "steps": [{"name": "FinalSync", "state": "Completed"}],
+        });
+        object(
+            "DisasterOperation",
+            NAMESPACE,
+            "move",
+            json!({"operationType": "failover"}),
+            status,
+        )
+    };
+    let history = [
+        (
+            "west",
+            object("PriorityClass", "", "critical", json!({}), json!({})),
+        ),
+        ("east", web(1)),
+        ("hub", failover("Running")),
+        ("east", web(0)),
+        ("east", web(1)),
+        ("hub", failover("Failed")),
+    ];
+    assert_eq!(broken(&history, &[]), None);
+    assert_eq!(broken(&history, &[0, 3]), None);
+    assert_eq!(broken(&history, &[0]), Some("check-first"));
+    assert_eq!(broken(&history, &[4]), Some("check-first"));
+}
+
+#[test]
+fn a_write_to_what_is_anothers_or_by_a_drill_outside_its_namespace_is_seen() {
+    let labelled = |kind, namespace, labels: Value| {
+        let mut object = object(kind, namespace, "a", json!({}), json!({}));
+        object["metadata"]["labels"] = labels;
+        ("west", object)
+    };
+    let foreign = labelled("ConfigMap", "shop", json!({"example.com/foreign": "west"}));
+    let drill = object(
+        "Restore",
+        "velero",
+        "d",
+        json!({"namespaceMapping": {"shop": "copy"}}),
+        json!({}),
+    );
+    let restored =
+        |kind, namespace| labelled(kind, namespace, json!({"velero.io/restore-name": "d"}));
+    let history = [
+        foreign.clone(),
+        ("west", drill),
+        restored("Service", "copy"),
+    ];
+    assert_eq!(broken(&history, &[]), None);
+    let deleting =
+        json!({"replicas": 0, "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}});
+    for change in [
+        labelled("ConfigMap", "shop", json!({})),
+        restored("ClusterRoleBinding", ""),
+        (
+            "west",
+            object("StatefulSet", "shop", "db", deleting, json!({})),
+        ),
+    ] {
+        assert_eq!(
+            broken(&[&history[..], &[change]].concat(), &[]),
+            Some("owners-choices")
+        );
+    }
+    let mut checker = Checker::default();
+    checker.changed("west", &foreign.1, false).unwrap();
+    assert_eq!(
+        checker.changed("west", &foreign.1, true).unwrap_err().0,
+        "owners-choices"
+    );
+}
+
+#[test]
 fn a_schedule_reads_back_as_printed_and_shrinks_to_the_causing_fault_and_its_step() {
     for schedule in (0..100).map(generate::schedule) {
         let read: Schedule = serde_json::from_value(json!(schedule)).unwrap();

@@ -1,6 +1,9 @@
 //! The invariants about the order of steps and about history, checked at every change of every cluster. The lab's oracle
 //! checks the bytes; a later check of the operator would hide from it a step that came too early.
 
+mod check_first;
+mod ownership;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_lab::objects::{condition, items, name_of, namespace_of, text};
@@ -29,6 +32,12 @@ pub struct Checker {
     recorded: BTreeSet<String>,
     /// The secondary cluster when each operation began.
     secondaries: BTreeMap<String, String>,
+    /// The planned failover that is at ScaleDownSource and whose target has lacked the class all through it, with its source.
+    doomed: Option<(String, String)>,
+    /// The objects of another tool on the standby, by cluster, kind and name.
+    foreign: BTreeSet<(String, String, String)>,
+    /// The Restores of drills.
+    drills: BTreeSet<String>,
     pub(super) triggers: Triggers,
 }
 
@@ -84,6 +93,7 @@ impl Checker {
             .model
             .keep(cluster, object, deleted)
             .unwrap_or_default();
+        self.ownership(cluster, &before, object, deleted)?;
         if deleted {
             return Ok(());
         }
@@ -101,6 +111,11 @@ impl Checker {
                     .insert(name_of(object).into(), claim.into());
                 Ok(())
             }
+            "PriorityClass" => {
+                self.doomed.take_if(|(_, source)| source != cluster);
+                Ok(())
+            }
+            "Deployment" | "StatefulSet" => self.scaled(cluster, &before, object),
             "Restore" if before.is_null() => self.restore(cluster, object),
             "DataSync" | "ResourceSync" => self.history(&before["status"], object),
             "DisasterOperation" => self.operation(&before["status"], object),
@@ -119,6 +134,7 @@ impl Checker {
             "Restore {name} was created a second time"
         );
         if restore["spec"]["namespaceMapping"][SHOP].is_string() {
+            self.drills.insert(name.into());
             // A drill's, which is no run.
             self.recorded.insert(name.into());
         }
@@ -202,6 +218,10 @@ impl Checker {
             "undo" => ("ScaleUpSource", "targetCluster", "TargetFenced"),
             _ => return Ok(()),
         };
+        if spec["operationType"] == "failover" && spec["force"] != true && status["resumed"] != true
+        {
+            self.planned_failover(before, operation)?;
+        }
         let instance = self.status("DisasterInstance", SHOP).clone();
         if turned("state", "Running") {
             self.secondaries
