@@ -3,23 +3,12 @@
 use farshore_needs::needs;
 
 use crate::reader::Reader;
-use crate::terminal::{Running, Terminal, says};
-
-/// Asks the target's Velero to look into the store whenever a restore waits for that, which saves up to 15 s each time.
-const HURRY: &str = r#"
-kubectl -n disaster-system get apprestores -w --output-watch-events \
-  -o jsonpath='{.type} {.object.spec.cluster} {.object.spec.sourceCluster}{"\n"}' | while read -r event target source; do
-  [ "$event" != ADDED ] ||
-    kubectl --context "$target" -n velero patch bsl "lab-$source" --type merge -p '{"status": {"lastSyncedTime": null}}' || true
-done
-"#;
+use crate::terminal::{Terminal, says};
 
 #[needs(kubectl)]
 #[test]
 fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand() {
     let terminal = Terminal::open_with(&["--testudo"]);
-    std::fs::write(terminal.folder().join("hurry"), HURRY).unwrap();
-    let _hurry = Running::start(&terminal, "sh hurry 2>/dev/null");
     let mut pages = Reader::of(
         &terminal,
         &[
@@ -51,6 +40,9 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     pages.follow("kind: DisasterInstance", &["shop unchanged"]);
     pages.follow("disaster-system wait di/shop", &[]);
     troubleshoot(&terminal);
+    terminal.does("kubectl wait di/shop --for=condition=Recoverable --timeout=2m");
+    pages.follow("\"Recoverable\"", &["west"]);
+    pages.follow("ExpectedDowntime", &["lossless"]);
     // Softcdata's page has `-A` before `get`, where kubectl refuses it.
     pages.follow("get pod -A -l trafficless=true", &["dr-ds-shop"]);
     pages.follow("4-failover.yaml", &["db-1", "Running"]);

@@ -117,7 +117,7 @@ async fn velero_accepts_every_object_that_the_operator_creates() -> Result<()> {
         }
         assert_eq!(
             Vec::from_iter(created).join(" "),
-            "backups backupstoragelocations configmaps deletebackuprequests restores schedules secrets serverstatusrequests"
+            "backups backupstoragelocations configmaps deletebackuprequests podvolumebackups restores schedules secrets serverstatusrequests"
         );
         let location = user
             .objects("west", "BackupStorageLocation", "velero")
