@@ -111,6 +111,11 @@ async fn drill() -> anyhow::Result<()> {
 }
 
 async fn planned_failover() -> anyhow::Result<()> {
+    let instance = object(INSTANCE).await?;
+    let mut conditions = items(&instance, "/status/conditions").iter();
+    let expected = conditions.find(|condition| condition["type"] == "ExpectedDowntime");
+    let expected = expected.context("the instance has no condition ExpectedDowntime")?;
+    progress(&format!("  time  {}", text(expected, "/message")));
     let failover = user::apply_operation("4-failover.yaml", "shop-failover").await?;
     for condition in ["Lossless", "SourceFenced"] {
         ensure!(
