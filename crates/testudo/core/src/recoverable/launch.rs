@@ -5,16 +5,14 @@ use std::ops::Range;
 
 use farshore_common::kind::Kind;
 use farshore_common::object::{items, name, namespace};
-use farshore_common::text::{line, shell};
+use farshore_common::text::shell;
 use farshore_common::{Cause, ObjectRef, Problem};
 use serde_json::{Value, json};
 
 use super::references::{self, kinds};
 use super::{Observed, Report, Severity, Standby};
+use crate::app_backup::errors::quote;
 use crate::application::{Application, Workload, WorkloadKind};
-
-/// The most characters of a refusal that are quoted.
-const MOST_QUOTED: usize = 500;
 
 /// A workload as it would run.
 #[derive(Clone, Debug)]
@@ -231,7 +229,7 @@ pub(super) fn judge(
         };
         for (what, why) in [("its pod", of_pod), ("starting it", trial.release.as_ref())] {
             let Some(why) = why else { continue };
-            let why: String = line(&why.to_string()).chars().take(MOST_QUOTED).collect();
+            let why = quote(&why.to_string());
             let cause = format!("a dry run of {what} is refused ({why})");
             let problem = Problem::new(launch.cannot_start(seen.target), cause)
                 .advise("Fix what refuses it there, or change the workload and sync")

@@ -30,12 +30,13 @@ use farshore_testudo_api::names;
 use farshore_testudo_api::sync::condition::{STALE_FILES, differences};
 use farshore_testudo_api::sync::{Run, SyncStatus};
 pub use launch::{Admission, Launch, Trial};
-pub use needs::{Api, BackupNeeds, Binding, Needs, SourceNeeds};
+pub use needs::{Api, BackupNeeds, Binding, Denied, Needs, SourceNeeds};
 pub use references::{Objects, Reference, kinds};
 pub use report::{Finding, Report, STANDBY_INCOMPLETE, Severity};
 use serde_json::Value;
 
-use crate::readiness::{cluster_ref, unavailable};
+use crate::readiness::unavailable;
+use crate::velero_install::grant;
 
 /// What was read from the standby's cluster.
 #[derive(Clone, Debug, Default)]
@@ -63,8 +64,7 @@ pub struct Standby {
     pub bindings: Option<Vec<Value>>,
     /// Those of [`BackupNeeds::apis`] that it does not serve.
     pub unserved: Vec<Api>,
-    /// The permissions that the credential lacks, such as `create pods`.
-    pub denied: BTreeSet<String>,
+    pub denied: Denied,
 }
 
 /// What the standby is judged by.
@@ -223,16 +223,17 @@ fn judge_syncs(seen: &Observed, report: &mut Report) {
     }
 }
 
-fn denied(cluster: &str, permissions: &BTreeSet<String>, report: &mut Report) {
-    if permissions.is_empty() {
+fn denied(cluster: &str, denied: &Denied, report: &mut Report) {
+    if denied.permissions.is_empty() {
         return;
     }
-    let all = Vec::from_iter(permissions.iter().map(String::as_str)).join(", ");
-    let cause = Cause::from(format!("the credential of cluster {cluster} may not {all}"));
-    let problem = Problem::new("Some checks are skipped", cause.about(cluster_ref(cluster))).run(
-        words::in_context("kubectl apply -f charts/testudo-access.yaml", cluster),
+    let all = Vec::from_iter(denied.permissions.iter().map(String::as_str)).join(", ");
+    let cause = format!("the credential of cluster {cluster} may not {all}");
+    let command = grant("testudo-access.yaml", cluster, &denied.velero_namespace);
+    report.add(
+        Severity::Denied,
+        Problem::new("Some checks are skipped", cause).run(command),
     );
-    report.add(Severity::Denied, problem);
 }
 
 fn claim_name(volume: &Volume) -> String {
@@ -255,7 +256,9 @@ impl Observed<'_> {
     }
 
     fn sync_again(&self, problem: Problem) -> Problem {
-        problem.advise("The next sync restores it. To sync now, create a synconce operation")
+        problem.advise(
+            "The next successful sync restores it. To sync now, create a synconce operation",
+        )
     }
 }
 

@@ -39,14 +39,25 @@ pub struct SourceNeeds {
     pub bindings: Vec<Binding>,
     /// The references that the source lacks too.
     pub dangling: BTreeSet<String>,
+    /// The Ingresses whose class is among these. Their controller may need no IngressClass.
+    pub classless: BTreeSet<String>,
     /// The PVCs that a data sync copies, as references.
     pub claims: BTreeSet<String>,
     /// A sentence for each pod or controller that a failover does not stop.
     pub unheld: Vec<String>,
     /// The DaemonSets that have no node there either.
     pub idle: BTreeSet<String>,
-    /// The permissions that the credential lacks.
-    pub denied: BTreeSet<String>,
+    pub denied: Denied,
+}
+
+/// What a cluster's credential may not do.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Denied {
+    /// Such as `list rolebindings`.
+    pub permissions: BTreeSet<String>,
+    /// The command that grants them depends on it.
+    pub velero_namespace: String,
 }
 
 /// A RoleBinding or ClusterRoleBinding that names the application's ServiceAccounts.
@@ -146,9 +157,19 @@ impl SourceNeeds {
         }
     }
 
+    /// Notes which references of the source's objects are absent there.
+    pub fn note_absent(&mut self, objects: &Objects, absent: &BTreeSet<Reference>) {
+        self.dangling = absent.iter().map(ToString::to_string).collect();
+        for (reference, (_, users)) in objects.users() {
+            if reference.kind == kinds::INGRESS_CLASS && absent.contains(&reference) {
+                self.classless.extend(users);
+            }
+        }
+    }
+
     /// Whether it need not be read again: no sync has ended since, and it names nothing that you may have fixed.
     pub fn is_current(&self, runs: &str) -> bool {
-        self.runs == runs && self.unheld.is_empty() && self.denied.is_empty()
+        self.runs == runs && self.unheld.is_empty() && self.denied.permissions.is_empty()
     }
 
     /// The roles of its bindings.

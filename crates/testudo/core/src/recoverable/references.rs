@@ -108,7 +108,7 @@ impl Objects {
         self.users().into_keys().collect()
     }
 
-    fn users(&self) -> Users {
+    pub(super) fn users(&self) -> Users {
         let mut all = Users::new();
         let mut add = |reference: Reference, need: Need, user: String| {
             if !reference.name.is_empty() {
@@ -278,6 +278,8 @@ pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
         {
             continue;
         }
+        let was_classless = reference.kind == kinds::INGRESS_CLASS
+            && source.is_some_and(|source| users.is_subset(&source.classless));
         let problem = Problem::new(
             format!("Cluster {} lacks {reference}", seen.target),
             format!("it is needed by {}", words::list(&Vec::from_iter(users))),
@@ -286,7 +288,7 @@ pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {
             report.add(Severity::Restorable, seen.sync_again(problem));
             continue;
         }
-        let severity = if need == Need::Later {
+        let severity = if need == Need::Later || was_classless {
             Severity::Differs
         } else if !reference.namespace.is_empty() && is_restoring(seen.resources) {
             report.unsettled = true;

@@ -188,6 +188,25 @@ fn a_storage_class_keeps_only_a_pod_without_its_volume_from_starting() {
         .finds(Severity::Missing, "no default StorageClass");
 }
 
+#[test]
+fn a_mapped_ingress_class_is_only_named_if_the_source_has_no_class_either() {
+    let ingress = |class: &str| {
+        vec![
+            json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"ingressClassName": class}}),
+        ]
+    };
+    let mut case = Case::new();
+    case.standby.objects.ingresses = ingress("traefik");
+    let mut case = case.lacking_all();
+    case.finds(Severity::Missing, "lacks IngressClass traefik");
+    let source = Objects {
+        ingresses: ingress("nginx"),
+        ..Objects::default()
+    };
+    case.source().note_absent(&source, &source.references());
+    case.finds(Severity::Differs, "lacks IngressClass traefik");
+}
+
 fn quota(spec: Value) -> Vec<Value> {
     vec![json!({"metadata": {"namespace": "shop", "name": "team"}, "spec": spec})]
 }
@@ -352,7 +371,10 @@ fn a_binding_may_have_another_name_but_must_have_the_subject() {
 #[test]
 fn a_missing_permission_is_unknown_and_hides_no_finding() {
     let mut case = Case::deployment(1, json!({"priorityClassName": "gold"}));
-    case.standby.denied.insert("get priorityclasses".into());
+    case.standby.denied = Denied {
+        permissions: ["get priorityclasses".into()].into(),
+        velero_namespace: "velero".into(),
+    };
     case.finds(Severity::Denied, "may not get priorityclasses. Run: kubectl --context west apply -f charts/testudo-access.yaml");
     assert_eq!(case.report().verdict().1, "PermissionMissing");
     case.standby.nodes = Some(Vec::new());

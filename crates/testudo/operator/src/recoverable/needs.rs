@@ -123,15 +123,14 @@ async fn of_source(
         .await?;
     let mut bindings = reader.any(kinds::CLUSTER_ROLE_BINDING, &[""]).await?;
     bindings.extend(reader.any(kinds::ROLE_BINDING, &[""]).await?);
-    let needs = SourceNeeds::of(instance, &objects, &bindings, &syncs.data.status.volumes);
+    let mut needs = SourceNeeds::of(instance, &objects, &bindings, &syncs.data.status.volumes);
     let mut references = objects.references();
     references.extend(needs.roles());
-    let dangling = reader.absent(references, &objects).await?;
+    needs.note_absent(&objects, &reader.absent(references, &objects).await?);
     if application.autoscalers_unread {
-        reader.denied.insert("list horizontalpodautoscalers".into());
+        reader.deny("list horizontalpodautoscalers");
     }
     Ok(SourceNeeds {
-        dangling: dangling.iter().map(ToString::to_string).collect(),
         unheld: application.unheld(source),
         denied: reader.denied,
         ..needs

@@ -6,7 +6,7 @@ use farshore_common::kind::Kind;
 use farshore_common::object::{find, matches};
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_testudo_api::instance::DisasterInstance;
-use farshore_testudo_core::recoverable::{Launch, Objects, Reference, kinds};
+use farshore_testudo_core::recoverable::{Denied, Launch, Objects, Reference, kinds};
 use futures::{FutureExt, StreamExt, stream};
 use serde_json::Value;
 
@@ -15,16 +15,23 @@ use crate::ClusterClient;
 
 pub(super) struct Reader {
     pub cluster: ClusterClient,
-    /// The permissions that were missed, such as `list rolebindings`.
-    pub denied: BTreeSet<String>,
+    /// The permissions that were missed.
+    pub denied: Denied,
 }
 
 impl Reader {
     pub fn new(cluster: ClusterClient) -> Self {
         Self {
+            denied: Denied {
+                permissions: BTreeSet::new(),
+                velero_namespace: cluster.namespace.clone(),
+            },
             cluster,
-            denied: BTreeSet::new(),
         }
+    }
+
+    pub fn deny(&mut self, permission: &str) {
+        self.denied.permissions.insert(permission.into());
     }
 
     /// Notes a missing permission. Any other failure is an error.
@@ -32,7 +39,7 @@ impl Reader {
         if why.kind != CauseKind::Forbidden {
             return Err(why);
         }
-        self.denied.insert(format!("{verb} {}", kind.plural));
+        self.deny(&format!("{verb} {}", kind.plural));
         Ok(())
     }
 

@@ -90,7 +90,7 @@ async fn read_for_pods(
         .iter()
         .any(|trial| trial.pod == Admission::Untried)
     {
-        reader.denied.insert("create pods (as a dry run)".into());
+        reader.deny("create pods (as a dry run)");
     }
     standby.quotas = reader.any(kinds::RESOURCE_QUOTA, own).await?;
     let limited = BTreeSet::from_iter(standby.quotas.iter().map(namespace));

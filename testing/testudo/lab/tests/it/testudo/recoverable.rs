@@ -408,9 +408,16 @@ async fn a_standby_that_is_deleted_is_named_and_a_final_sync_restores_it() -> Re
     says(
         &rechecked(&user).await?,
         INCOMPLETE,
-        "no longer has shop/deployments/web",
+        "no longer has shop/deployments/web, shop/statefulsets/db, PVC shop/data-db-0",
     );
     user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(user.places("shop"), ["west"]);
+    // The oracle has seen the volumes that this test deleted.
+    let seen = user.testudo.oracle.take_violations();
+    assert!(
+        seen.iter().all(|v| v.contains("on west has no volume")),
+        "{seen:?}"
+    );
     Ok(())
 }
 
